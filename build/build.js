@@ -164,7 +164,7 @@ async function compiled() {
       index: join(ROOT, "packages/library/src/index.ts"),
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/test-cluster-supervisor.ts"),
-      "conversion-worker": join(ROOT, "packages/server/src/offline/conversion-worker.ts"),
+      "conversion-worker": join(ROOT, "packages/server/src/offline-tools/conversion-worker.ts"),
       "member-worker": join(ROOT, "packages/server/src/process/member-worker.ts"),
       ...WORKERS,
     },

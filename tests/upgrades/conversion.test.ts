@@ -1,6 +1,6 @@
 /**
  * The first start on a directory of format 1, with real processes. What the data has afterwards is held in ../stored-data.test.ts,
- * and power failures at every step in packages/server/src/storage/format-1.
+ * and power failures at every step in packages/server/src/storage/legacy-format.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

@@ -48,8 +48,8 @@ const RESTORES: readonly KnownFault[] = [
   {
     id: "SN-12b",
     outside:
-      "That a restore refuses a directory with an old log is decided on the machine's own files (offline/staging-directory.ts). " +
-      "packages/server/src/offline/restore-snapshot.test.ts covers it.",
+      "That a restore refuses a directory with an old log is decided on the machine's own files (offline-tools/staging-directory.ts). " +
+      "packages/server/src/offline-tools/restore-snapshot.test.ts covers it.",
   },
 ];
 

@@ -4,7 +4,7 @@
  *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
  * A crash between any two steps is harmless: the next start takes the rest of them. swap.ts has the steps for a member/ that cannot be renamed.
- * The server's opening/staging-and-quarantine.test.ts crashes at every step.
+ * The server's data-directory/staging-and-quarantine.test.ts crashes at every step.
  */
 import { posix } from "node:path";
 import { createLog, ForcedMark, type LogIdentity, type Platform } from "@quorate/member";

@@ -1,7 +1,7 @@
 /**
  * Opens the parts of a member from its log and its database. The log says which member this is, the database which entries are
  * applied; the entries after those are applied again when the member runs. A new member's log is created here, too.
- * server/src/opening/open-data-directory.ts calls this on the machine's disk, and tests on a simulated one: nothing here knows which.
+ * server/src/data-directory/open-data-directory.ts calls this on the machine's disk, and tests on a simulated one: nothing here knows which.
  *
  *   createLog ──▶ an empty log with the identity ── a crash may come here ──▶ openMember writes the entries that begin a new
  *                                                        cluster; a member that joins one waits for the leader's entries

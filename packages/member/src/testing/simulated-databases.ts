@@ -1,5 +1,5 @@
 /**
- * The databases of a simulated machine, in place of server/src/opening/database-directories.ts: the real storage in the real
+ * The databases of a simulated machine, in place of server/src/data-directory/database-directories.ts: the real storage in the real
  * directories, on the simulated disk that also has the log. Its threads' work is done in steps, when the owner says.
  */
 import {

@@ -5,8 +5,8 @@ import { appendFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { CompactedError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
-import { restoreSnapshot } from "../offline/restore-snapshot.ts";
-import { keysHashOf } from "../offline/snapshot-file.ts";
+import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
+import { keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { checkRoom } from "./directory-destination.ts";
 
 /** The member's own HashKV. */

@@ -12,7 +12,7 @@ import { Credentials } from "../tls/credentials.ts";
 import { causeOf } from "../tls/pem-files.ts";
 import { ownCertificates } from "./local-ca.ts";
 
-export { readRoster } from "../opening/member-list-cache.ts";
+export { readRoster } from "../data-directory/member-list-cache.ts";
 
 /** The certificates that the server at `to` shows, good or not, its own first. Rejects with an Error for people. */
 export async function certificatesAt(to: ServerAddress, limitMs: number): Promise<readonly X509Certificate[]> {

@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
-import { hasObserverNote } from "../opening/observer-state-file.ts";
+import { hasObserverNote } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./built-in-ca.ts";

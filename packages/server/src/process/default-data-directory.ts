@@ -10,8 +10,8 @@ import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
-import { hasObserverNote } from "../opening/observer-state-file.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
+import { hasObserverNote } from "../data-directory/observer-state-file.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 
 /**

@@ -37,16 +37,21 @@ import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupDuty } from "../backups/backup-controller.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
+import { hasObserverNote } from "../data-directory/observer-state-file.ts";
+import {
+  makePrivate,
+  openDataDirectory,
+  refuseForeign,
+  snapshotDirectoryOf,
+} from "../data-directory/open-data-directory.ts";
+import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { text } from "../http/responses.ts";
 import type { AuthorityDuties } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
-import type { ObserverDuties } from "../observing/observer-controller.ts";
-import { hasObserverNote } from "../opening/observer-state-file.ts";
-import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/open-data-directory.ts";
-import { removeMarker } from "../opening/staging-and-quarantine.ts";
+import type { ObserverDuties } from "../observer/observer-controller.ts";
 import { identityRoute } from "../peers/identity-route.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
@@ -381,7 +386,7 @@ async function observerDutiesOf(
   log: Log,
   hooks: ServerHooks,
 ): Promise<ObserverDuties> {
-  const { ObserverDuties } = await import("../observing/observer-controller.ts");
+  const { ObserverDuties } = await import("../observer/observer-controller.ts");
   return ObserverDuties.begin(config, { ...world, log }, (text) => hooks.waiting?.(text));
 }
 

@@ -7,9 +7,9 @@ import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/advice";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { formatAdvice } from "../opening/salvage-advice.ts";
 import { holderOf } from "../system/port-owner.ts";
 
 export function logRefusal(error: unknown, config: Config, log: ZapLog): void {

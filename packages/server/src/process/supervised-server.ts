@@ -7,8 +7,8 @@ import { type Action, type Admission, type Exit, type Host, type Outcome, Superv
 import { BootstrapError, MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { adoptStaged, buildFollower, stage, writeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/staging-and-quarantine.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
@@ -204,7 +204,7 @@ export class SupervisedServer implements Host {
   async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
     const config = this.#config;
     const log = this.#log.for("conversion");
-    const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place-conversion.ts");
+    const { checkImport, finishInPlace, importInPlace } = await import("../offline-tools/in-place-conversion.ts");
     if (kind === "convert") checkImport(config, log);
     else if (config.authority !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
@@ -259,7 +259,7 @@ export class SupervisedServer implements Host {
   }
 
   async #resync(action: ActionOf<"resync">): Promise<void> {
-    const { beginAnew } = await import("../observing/resync.ts");
+    const { beginAnew } = await import("../observer/resync.ts");
     const resync = (): Promise<void> => beginAnew(this.#config, action, this.#world);
     await (this.#server?.answeringProbes(resync) ?? resync());
   }

@@ -27,10 +27,7 @@ import { parseUrl } from "@quorate/membership";
 import { shellWord, silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
-import { Newcomer } from "../join/joining-member.ts";
-import { isRunningIn } from "../offline/defrag-and-migrate.ts";
-import { type Copy, readCopy } from "../offline/recovery-source.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
 import {
   adoptStaged,
   asideDirectoryOf,
@@ -38,7 +35,10 @@ import {
   layoutProblem,
   setAside,
   stage,
-} from "../opening/staging-and-quarantine.ts";
+} from "../data-directory/staging-and-quarantine.ts";
+import { Newcomer } from "../join/joining-member.ts";
+import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
+import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
 import { Authority } from "../pki/built-in-ca.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { isRoot, ownerFor } from "./file-ownership.ts";

@@ -3,8 +3,8 @@ import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
-import { rescueCommandFor } from "../opening/salvage-advice.ts";
-import { writeMarker } from "../opening/staging-and-quarantine.ts";
+import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
+import { writeMarker } from "../data-directory/staging-and-quarantine.ts";
 import { NodeDisk } from "../system/disk.ts";
 
 export function noteDamage(text: string, config: Config, log: Log): void {

@@ -4,9 +4,9 @@ import { type Giver, LogOfMember, Mending, type Platform } from "@quorate/member
 import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
-import { DatabaseDirectories } from "../opening/database-directories.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
-import { stagedIn } from "../opening/staging-and-quarantine.ts";
+import { DatabaseDirectories } from "../data-directory/database-directories.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
+import { stagedIn } from "../data-directory/staging-and-quarantine.ts";
 import { fetchDatabase } from "../peers/database-fetcher.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";

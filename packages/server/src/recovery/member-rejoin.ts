@@ -8,10 +8,10 @@ import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmis
 import { askAll, BootstrapError, type Platform } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
+import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
+import { setAside } from "../data-directory/staging-and-quarantine.ts";
 import { Newcomer } from "../join/joining-member.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
-import { rescueCommandFor } from "../opening/salvage-advice.ts";
-import { setAside } from "../opening/staging-and-quarantine.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { Authority } from "../pki/built-in-ca.ts";
 import { Credentials } from "../tls/credentials.ts";

@@ -4,8 +4,8 @@ import { lookForAll } from "@quorate/lifecycle/disaster-recovery/survivors";
 import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
-import { withdraw } from "../opening/staging-and-quarantine.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
+import { withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 /** Withdraws the rescued successor if the old cluster has a majority again. */

@@ -12,8 +12,8 @@ import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescu
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
-import { writeRoster } from "../opening/member-list-cache.ts";
-import { stagedIn, withdraw } from "../opening/staging-and-quarantine.ts";
+import { writeRoster } from "../data-directory/member-list-cache.ts";
+import { stagedIn, withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
 
 const LOOK_EVERY_MS = 500;

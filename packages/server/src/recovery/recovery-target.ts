@@ -32,14 +32,10 @@ import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
-import { isRunningIn } from "../offline/defrag-and-migrate.ts";
-import { type Copy, readCopy } from "../offline/recovery-source.ts";
-import type { Loss, SalvagedCopy, SalvageSources } from "../offline/salvage-directory.ts";
-import { machineWorld } from "../offline/staging-directory.ts";
-import { holdDatabase } from "../opening/database-directories.ts";
-import { readRoster } from "../opening/member-list-cache.ts";
-import { hasObserverNote } from "../opening/observer-state-file.ts";
-import { makeDurably, refuseForeign } from "../opening/open-data-directory.ts";
+import { holdDatabase } from "../data-directory/database-directories.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
+import { hasObserverNote } from "../data-directory/observer-state-file.ts";
+import { makeDurably, refuseForeign } from "../data-directory/open-data-directory.ts";
 import {
   buildFollower,
   discardFollower,
@@ -48,7 +44,11 @@ import {
   stage,
   stagedIn,
   withdraw,
-} from "../opening/staging-and-quarantine.ts";
+} from "../data-directory/staging-and-quarantine.ts";
+import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
+import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
+import type { Loss, SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
+import { machineWorld } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { Authority, randomId } from "../pki/built-in-ca.ts";
 import { ownCertificates } from "../pki/local-ca.ts";
@@ -187,7 +187,7 @@ export class Site {
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
     const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
     if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
-    const { filesOf, salvageCopy } = await import("../offline/salvage-directory.ts");
+    const { filesOf, salvageCopy } = await import("../offline-tools/salvage-directory.ts");
     const files = filesOf(place);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
     const salvage: CorruptDirectory["salvage"] = (sources) =>
@@ -202,7 +202,7 @@ export class Site {
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !holdDatabase(`${path}/member`))
       return null;
-    const { filesOf } = await import("../offline/salvage-directory.ts");
+    const { filesOf } = await import("../offline-tools/salvage-directory.ts");
     const walDirectory = this.freePath();
     makeDurably(walDirectory, this.#world);
     return filesOf({ dataDirectory: path, walDirectory });

@@ -8,7 +8,7 @@ import {
   type WriterRequest,
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
-import type { ConversionMessage } from "./format-1/conversion.ts";
+import type { ConversionMessage } from "./legacy-format/conversion.ts";
 import { storageDisk } from "./storage-disk.ts";
 
 export type StorageWork =
@@ -32,7 +32,7 @@ const machine = storageDisk(isSynced);
 if (work.kind === "task") {
   port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
 } else if (work.kind === "conversion") {
-  const { convertDirectories } = await import("./format-1/conversion.ts");
+  const { convertDirectories } = await import("./legacy-format/conversion.ts");
   const post = (message: ConversionMessage): void => port.postMessage(message);
   try {
     convertDirectories(machine, work.directories, (progress) => post({ kind: "progress", progress }));

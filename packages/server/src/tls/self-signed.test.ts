@@ -9,7 +9,7 @@ import { buildCertificate } from "@quorate/certificates/testing";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/platform";
 import { without } from "../../../../tests/harness/programs.ts";
-import { makePrivate } from "../opening/open-data-directory.ts";
+import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { Credentials } from "./credentials.ts";

@@ -10,9 +10,9 @@ import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/
 import type { Storage } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { DatabaseDirectories } from "../opening/database-directories.ts";
-import { etcdObstacle } from "../opening/open-data-directory.ts";
-import { salvageAdvice } from "../opening/salvage-advice.ts";
+import { DatabaseDirectories } from "../data-directory/database-directories.ts";
+import { etcdObstacle } from "../data-directory/open-data-directory.ts";
+import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { withSalvageAdvice } from "./errors.ts";

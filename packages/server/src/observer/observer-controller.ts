@@ -3,7 +3,7 @@
  *
  *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
  *   enter   without a log: finds the cluster, and an id or a learner's place (lifecycle/src/observer)
- *   adopt   refuses a voter's data, and notes that the directory is an observer's (opening/observer-state-file.ts)
+ *   adopt   refuses a voter's data, and notes that the directory is an observer's (data-directory/observer-state-file.ts)
  *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
  */
 
@@ -32,15 +32,15 @@ import { discoveryWorldOf } from "../bootstrap/cluster-discovery.ts";
 import type { AuthorityConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
-import { ObserverCertificate } from "../join/observer-certificate.ts";
 import {
   hasObserverNote,
   type ObserverNote,
   readObserverNote,
   removeObserverNote,
   writeObserverNote,
-} from "../opening/observer-state-file.ts";
-import { makePrivate } from "../opening/open-data-directory.ts";
+} from "../data-directory/observer-state-file.ts";
+import { makePrivate } from "../data-directory/open-data-directory.ts";
+import { ObserverCertificate } from "../join/observer-certificate.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { randomId } from "../pki/built-in-ca.ts";
 import { machineNames } from "../system/dns.ts";

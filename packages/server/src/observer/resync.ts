@@ -7,8 +7,8 @@ import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
 import { DataDirectoryError, databasesIn, OwnerFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { holdDatabase } from "../opening/database-directories.ts";
-import { asideDirectoryOf, setAside } from "../opening/staging-and-quarantine.ts";
+import { holdDatabase } from "../data-directory/database-directories.ts";
+import { asideDirectoryOf, setAside } from "../data-directory/staging-and-quarantine.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
 

@@ -3,8 +3,8 @@
 import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Log } from "@quorate/platform";
+import { formatAdvice, salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { ZapLog } from "../log/zap-log.ts";
-import { formatAdvice, salvageAdvice } from "../opening/salvage-advice.ts";
 import { MachineClock } from "../system/clock.ts";
 
 /** An etcd is running on the directory. */

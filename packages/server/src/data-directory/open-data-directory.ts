@@ -3,7 +3,7 @@
  * any point. member/src/startup/open-member.ts opens the parts themselves.
  *
  *   <data-dir>/authority/    certificates of a member with --address or --join (pki/built-in-ca.ts)
- *   <data-dir>/observer.json the directory is an observer's (opening/observer-state-file.ts)
+ *   <data-dir>/observer.json the directory is an observer's (data-directory/observer-state-file.ts)
  *   <data-dir>/unmerged.json old members that hold writes which this rescued cluster lacks (recovery/unmerged-writes-file.ts)
  *   <data-dir>/dismissed.json those whose writes an operator has merged or dismissed
  *   <data-dir>/member/       locked by the process that uses it
@@ -14,8 +14,8 @@
  *     reserve                space held back on a volume that is nearly full (member/src/volumes); has no contents
  *     owner                  the id of the member whose database this is
  *     forced                 the last start had --force-new-cluster, which works once
- *     roster.json            who the members are, a cache (opening/member-list-cache.ts)
- *   <data-dir>/aside/        members that were here before; opening/staging-and-quarantine.ts has this and what a rescue leaves
+ *     roster.json            who the members are, a cache (data-directory/member-list-cache.ts)
+ *   <data-dir>/aside/        members that were here before; data-directory/staging-and-quarantine.ts has this and what a rescue leaves
  *
  * For a new member the log is made first, in one atomic step and with the member's identity, and then the database. A directory
  * belongs to a member as soon as it has a log. At a restart the log says which member this is, and the database which entries it

@@ -18,7 +18,7 @@ import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/mess
 import { silentLog } from "@quorate/platform";
 import type { MemberParts } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { openDataDirectory } from "../opening/open-data-directory.ts";
+import { openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { readCopy } from "./recovery-source.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
 import { keysHashOf, snapshotStatus } from "./snapshot-file.ts";

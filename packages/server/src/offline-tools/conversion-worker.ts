@@ -2,7 +2,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { finishConversion } from "@quorate/lifecycle";
 import { type Log, type LogFields, throwIfBroken } from "@quorate/platform";
-import { filesOf } from "../opening/staging-and-quarantine.ts";
+import { filesOf } from "../data-directory/staging-and-quarantine.ts";
 import type { ConversionOrder, ConversionReport } from "./conversion-thread.ts";
 import { importLocked } from "./in-place-conversion.ts";
 import { machineWorld } from "./staging-directory.ts";

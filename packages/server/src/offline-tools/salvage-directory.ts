@@ -15,7 +15,7 @@ import {
 import { idText } from "@quorate/membership";
 import type { Corruption } from "@quorate/platform";
 import { genSaltSync, hashSync } from "bcryptjs";
-import { readRoster } from "../opening/member-list-cache.ts";
+import { readRoster } from "../data-directory/member-list-cache.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
 

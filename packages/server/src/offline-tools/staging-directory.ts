@@ -19,7 +19,7 @@ import type { Platform } from "@quorate/member";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type Config, configOf } from "../config/config.ts";
 import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
-import { makeDurably } from "../opening/open-data-directory.ts";
+import { makeDurably } from "../data-directory/open-data-directory.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";

@@ -6,7 +6,7 @@ import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
 import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";
 import type { Storage, StorageMachine } from "@quorate/mvcc";
 import { assert, type Log } from "@quorate/platform";
-import { needsConversion } from "../storage/format-1/format-detection.ts";
+import { needsConversion } from "../storage/legacy-format/format-detection.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 
@@ -41,7 +41,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
       needsConversion(this.#machine.disk, directory),
     );
     if (directories.length === 0) return;
-    const { convertInThread } = await import("../storage/format-1/conversion-thread.ts");
+    const { convertInThread } = await import("../storage/legacy-format/conversion-thread.ts");
     await convertInThread(directories, { log: this.#log, onProgress });
   }
 

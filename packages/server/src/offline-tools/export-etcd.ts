@@ -20,7 +20,7 @@ import { assert, type Disk, type Log } from "@quorate/platform";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
-import { type OpenedMember, openDataDirectory } from "../opening/open-data-directory.ts";
+import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";

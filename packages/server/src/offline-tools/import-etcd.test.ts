@@ -13,7 +13,7 @@ import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
 import type { MemberParts, Platform } from "../../../member/src/startup/open-member.ts";
-import { openDataDirectory } from "../opening/open-data-directory.ts";
+import { openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";
 import { importEtcd } from "./import-etcd.ts";

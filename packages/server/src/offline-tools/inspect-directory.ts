@@ -13,7 +13,7 @@ import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, S
 import { Tables } from "@quorate/mvcc/salvage";
 import { type Corruption, NO_BYTES, silentLog } from "@quorate/platform";
 import { EntryType } from "@quorate/raft";
-import { salvageAdvice } from "../opening/salvage-advice.ts";
+import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { lockedFiles } from "../system/proc-locks.ts";

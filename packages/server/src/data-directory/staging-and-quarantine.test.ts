@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { silentLog } from "@quorate/platform";
-import { machineWorld } from "../offline/staging-directory.ts";
+import { machineWorld } from "../offline-tools/staging-directory.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { adoptStaged, stagedIn, withdraw } from "./staging-and-quarantine.ts";
 
