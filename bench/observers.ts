@@ -209,13 +209,13 @@ async function addedAnew(cluster: MeasuredCluster): Promise<MeasuredServer> {
 }
 
 async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
-  while (!server.hasEnded && server.uptimeMs < JOIN_LIMIT_MS) {
+  while (!server.hasExited && server.uptimeMs < JOIN_LIMIT_MS) {
     const answer = await callOnce(server.port, rangeCall(keyOf(0)), { limitMs: JOIN_LIMIT_MS }).catch(() => null);
     if (answer === null) await sleep(10);
     else if (RangeResponse.decode(answer).kvs.length === 1) return;
     else throw new Error(`${server.kind} ${server.name} has answered without the key that was put last`);
   }
-  throw new Error(`${server.kind} ${server.name} does not serve: ${server.lastWords}`);
+  throw new Error(`${server.kind} ${server.name} does not serve: ${server.exitReason}`);
 }
 
 /** One client's linearizable reads: as they are, and with all peer ports at a known distance, which makes round trips countable. */

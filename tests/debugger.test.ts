@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { freePorts, MAIN, NODE, until } from "./harness/processes.ts";
 
@@ -35,7 +35,7 @@ for (const [way, argumentsOf] of Object.entries(WAYS)) {
     const { client, peer } = await freePorts();
     const urls = { clientUrl: `http://127.0.0.1:${client}`, peerUrl: `http://127.0.0.1:${peer}` };
     const place = { name: "default", dataDirectory: join(root, String(client)), ...urls };
-    const flags = placeFlags(place, initialClusterOf([place]));
+    const flags = memberFlags(place, initialClusterOf([place]));
     const { pid } = start(argumentsOf(flags));
     await untilHealthy(client);
     await signalInVain(pid!, client, [client, peer]);

@@ -41,7 +41,7 @@ describe("a signal during the start", () => {
           await until(`the log says ${moment}`, () => server.log.includes(moment));
           const ended = server.kill("SIGTERM");
           // Said here, because one that ignores the signal would never end.
-          await until("it has ended", () => server.hasEnded);
+          await until("it has ended", () => server.hasExited);
           assert.equal(await ended, isProcess1 ? 0 : "SIGTERM", server.log);
           return server.log;
         } finally {

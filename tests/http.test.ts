@@ -170,7 +170,7 @@ describe("nonsense on the client port", () => {
     const calls = new Calls(server.ports.client);
     await calls.put("k", "v");
     calls.close();
-    assert.equal(server.hasEnded, false);
+    assert.equal(server.hasExited, false);
   }
 
   it("garbage is answered with 400 or hung up on", async () => {

@@ -57,7 +57,7 @@ async function invitation(machine: number): Promise<string> {
 
 async function untilVotes(member: MemberProcess): Promise<void> {
   await until(`${member.name} votes`, () => {
-    if (member.hasEnded) throw new Error(member.log);
+    if (member.hasExited) throw new Error(member.log);
     return member.log.includes("this member votes now, and can invite others");
   });
 }
@@ -82,7 +82,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     // Any voter can invite, and no invitation lets in two.
     assert.notEqual(await invitation(3), used);
     const stranger = serve(4, "--join", used);
-    await until("the second machine with the same invitation is refused", () => stranger.hasEnded);
+    await until("the second machine with the same invitation is refused", () => stranger.hasExited);
     assert.match(stranger.log, /the invitation was used by the member at https:\/\/[\d.]+\.3:2380; make one for each/);
     assert.ok(!existsSync(dataOf(4)));
 
@@ -98,7 +98,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     await until("a cluster begins by mistake", () => alone.log.includes("ready to serve client requests"));
     await alone.end("SIGTERM");
     const late = serve(5, "--join", await invitation(3));
-    await until("it is refused", () => late.hasEnded);
+    await until("it is refused", () => late.hasExited);
     assert.match(
       late.log,
       /the invitation is to another cluster than that of the member in .*: start it without --join/,
@@ -110,7 +110,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     process.env.NODE_OPTIONS = "--import=data:text/javascript,const%20now=Date.now;Date.now=()=>now()-3*864e5";
     const late = serve(6, "--join", code);
     delete process.env.NODE_OPTIONS;
-    await until("it is refused", () => late.hasEnded);
+    await until("it is refused", () => late.hasExited);
     assert.match(late.log, /cannot start: this machine's clock is 3 days off the cluster's/);
   });
 

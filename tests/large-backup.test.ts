@@ -70,7 +70,7 @@ test("a backup of more than 4 GiB is restored from S3 with every value, and is w
       waitUntilReady: false,
     });
     stops.push(() => member.dispose());
-    await until("the member serves", () => member.hasEnded || member.log.includes("ready to serve"), STEP_MS);
+    await until("the member serves", () => member.hasExited || member.log.includes("ready to serve"), STEP_MS);
     await member.untilReady();
     return member;
   };
@@ -79,7 +79,7 @@ test("a backup of more than 4 GiB is restored from S3 with every value, and is w
     const isOver = (): boolean => {
       const workers = told(`${member.pid}/task/${member.pid}/children`).trim().split(" ");
       workerMib = Math.max(workerMib, ...workers.map(peakMibOf));
-      return member.hasEnded || /made a backup|failed to make a backup/.test(member.log);
+      return member.hasExited || /made a backup|failed to make a backup/.test(member.log);
     };
     await until("a backup is made", isOver, STEP_MS);
     const [made] = member.logged("made a backup");

@@ -122,7 +122,7 @@ test("a key that the cluster creates and deletes while the operator reads the pl
     const choices = { overwrites: false, createsMissing: false, afterRevision: undefined };
     const sides = { copy: await site.read(), cluster, isSameCluster: true, rescue: undefined };
     const isToBeDone = async (): Promise<boolean> => (await it.write("job=later job")) > 0;
-    const result = await mergeCopy({ ...choices, ...sides, scratchPath: site.freePath(), isToBeDone });
+    const result = await mergeCopy({ ...choices, ...sides, scratchPath: site.freePath(), confirmPlan: isToBeDone });
     assert.match(String(result?.left), /^1 key in conflict/);
   } finally {
     cluster.close();

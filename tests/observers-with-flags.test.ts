@@ -25,7 +25,7 @@ function ctl(at: ClusterMember, words: string): Promise<string> {
 
 async function untilLogged(member: ClusterMember, text: RegExp): Promise<void> {
   await until(`${member.name} logs ${text}`, () => {
-    assert.ok(!member.hasEnded || text.test(member.log), `${member.name} has ended`);
+    assert.ok(!member.hasExited || text.test(member.log), `${member.name} has ended`);
     return text.test(member.log);
   });
 }

@@ -94,7 +94,7 @@ class Machine {
   /** The log of a start that fails. */
   async refusal(program: "etcd" | "quorate", options: StartOptions = {}): Promise<string> {
     const server = await this.start(program, { ...options, waitUntilReady: false });
-    await until("the start fails", () => server.hasEnded);
+    await until("the start fails", () => server.hasExited);
     assert.doesNotMatch(server.log, /ready to serve client requests/);
     return server.log;
   }

@@ -76,7 +76,7 @@ describe("a refused start", () => {
 describe("a member of three", () => {
   /** How its log ends, once it has ended. */
   async function endOf(member: ClusterMember): Promise<string> {
-    await until(`${member.name} has ended`, () => member.hasEnded);
+    await until(`${member.name} has ended`, () => member.hasExited);
     return member.log;
   }
 

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberAddRequest, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { initialClusterOf, type MemberPlace, placeFlags } from "@quorate/local-cluster/member-flags";
+import { initialClusterOf, type MemberLocation, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { sleep } from "./closed-loop.ts";
@@ -58,7 +58,7 @@ const CHANGE_LIMIT_MS = 30_000;
 export class MeasuredServer extends MemberProcess {
   readonly kind: ServerKind;
   readonly port: number;
-  readonly place: MemberPlace;
+  readonly place: MemberLocation;
   readonly isTls: boolean;
   /** From the start of its process to the first linearizable read answered. */
   readyMs: number = Number.NaN;
@@ -66,7 +66,13 @@ export class MeasuredServer extends MemberProcess {
   readonly #flags: readonly string[];
   #startedMs = 0;
 
-  private constructor(kind: ServerKind, port: number, place: MemberPlace, healthUrl: string, flags: readonly string[]) {
+  private constructor(
+    kind: ServerKind,
+    port: number,
+    place: MemberLocation,
+    healthUrl: string,
+    flags: readonly string[],
+  ) {
     super(place.name, kind === "etcd" ? {} : { onLine: (line) => console.error(line) });
     this.kind = kind;
     this.port = port;
@@ -112,7 +118,7 @@ export class MeasuredServer extends MemberProcess {
 
   /** Starts the process and does not wait for it. */
   begin(initialCluster: string, state: "new" | "existing"): void {
-    const own = placeFlags(this.place, initialCluster, state);
+    const own = memberFlags(this.place, initialCluster, state);
     const flags = [...own, ...this.#flags, "--log-level=error"];
     this.#startedMs = performance.now();
     if (this.kind === "etcd") this.launch({ program: ETCD, args: flags });
@@ -122,7 +128,7 @@ export class MeasuredServer extends MemberProcess {
 
   async untilReady(): Promise<void> {
     while (!(await isServing(this.#healthUrl))) {
-      if (this.hasEnded) throw new Error(`${this.kind} ${this.name} ended before it was ready: ${this.lastWords}`);
+      if (this.hasExited) throw new Error(`${this.kind} ${this.name} ended before it was ready: ${this.exitReason}`);
       if (performance.now() > this.#startedMs + READY_LIMIT_MS)
         throw new Error(`${this.kind} ${this.name} is not ready`);
       await sleep(POLL_MS);
@@ -134,8 +140,8 @@ export class MeasuredServer extends MemberProcess {
   async untilFollowing(leader: MeasuredServer): Promise<void> {
     const { revision } = (await leader.status()).header!;
     while (((await this.status().catch(() => null))?.header?.revision ?? 0) < revision) {
-      if (this.hasEnded || this.uptimeMs > READY_LIMIT_MS)
-        throw new Error(`${this.kind} ${this.name} does not follow: ${this.lastWords}`);
+      if (this.hasExited || this.uptimeMs > READY_LIMIT_MS)
+        throw new Error(`${this.kind} ${this.name} does not follow: ${this.exitReason}`);
       await sleep(10 * POLL_MS);
     }
   }
@@ -266,7 +272,7 @@ export class MeasuredCluster {
     const deadlineMs = performance.now() + LEADER_LIMIT_MS;
     while (performance.now() < deadlineMs) {
       for (const member of this.members) {
-        const status = member.hasEnded ? null : await member.status().catch(() => null);
+        const status = member.hasExited ? null : await member.status().catch(() => null);
         if (status !== null && status.leader === status.header!.memberId) return member;
       }
       await sleep(POLL_MS);

@@ -335,7 +335,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
         ...(before === undefined ? {} : { directory: before.directory, ports: before.ports }),
         waitUntilReady: false,
       });
-      const isOver = (): boolean => server.hasEnded || server.log.includes("ready to serve client requests");
+      const isOver = (): boolean => server.hasExited || server.log.includes("ready to serve client requests");
       await until("the member serves or has ended", isOver);
       return { server, port };
     });

@@ -101,7 +101,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const flags = ["--join", await tokenOf(a), "--data-dir", basename(copy.dataDirectory)];
     await copy.serve(flags).untilLogged(/this member votes now/);
     assert.match(await a.run("ctl member list"), /(.*, started, .*\n){4}/);
-    assert.equal(c.member.hasEnded, false);
+    assert.equal(c.member.hasExited, false);
     await writer.verify(t);
   });
 

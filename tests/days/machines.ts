@@ -67,14 +67,14 @@ export class Machine {
   /** Waits until the member's log has this; throws if the member ends first. */
   async untilLogged(text: RegExp): Promise<void> {
     await until(`${this.address} logs ${text}`, () => {
-      const { hasEnded, log } = this.member;
+      const { hasExited: hasEnded, log } = this.member;
       if (hasEnded && !text.test(log)) throw new Error(`${this.address} has ended without logging ${text}`);
       return text.test(log);
     });
   }
 
   async untilEnded(): Promise<string> {
-    await until(`${this.address} ends`, () => this.member.hasEnded);
+    await until(`${this.address} ends`, () => this.member.hasExited);
     return this.member.log;
   }
 
@@ -92,7 +92,7 @@ export class Machine {
 
   async kill(): Promise<void> {
     for (const command of this.#commands.splice(0)) await command.stop();
-    if (!this.member.hasEnded) await this.member.end("SIGKILL");
+    if (!this.member.hasExited) await this.member.end("SIGKILL");
   }
 
   async loseDisk(): Promise<void> {

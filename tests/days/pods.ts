@@ -132,7 +132,7 @@ export class Pods {
   }
 
   #publish(coming: readonly Pod[]): void {
-    const there = [...this.#pods.values()].filter((pod) => !pod.process.hasEnded || coming.includes(pod));
+    const there = [...this.#pods.values()].filter((pod) => !pod.process.hasExited || coming.includes(pod));
     const lines = there.map(({ name, host }) => `${host.address} ${name}.${SERVICE}\n${host.address} ${SERVICE}\n`);
     // The pods have this very file mounted, so it is overwritten in place, and never shorter than before.
     const text = `127.0.0.1 localhost\n${lines.join("")}`.padEnd(2048, "\n");

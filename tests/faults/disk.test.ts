@@ -75,7 +75,7 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
       const { error, values } = await fillWithHistory(await cluster.leader());
       assert.match(String(error), /database space exceeded/);
       await followAdvice(member, values);
-      assert.equal(member.hasEnded, false);
+      assert.equal(member.hasExited, false);
     }));
 
   it(
@@ -108,7 +108,7 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
           /NOSPACE.*deleting keys is not enough/.test(await statusOf(member));
         await until("the status tells of the alarm", isAlarmed);
         await load.untilAnswered(50);
-        assert.equal(member.hasEnded, false);
+        assert.equal(member.hasExited, false);
         await member.end("SIGKILL");
         await member.start();
         await until("it runs on the full disk", isAlarmed);

@@ -29,7 +29,7 @@ test("old members are fenced over a link whose round trip takes longer than any 
 
     network.weather = SLOW;
     await restored.start();
-    await until("the old members have exited", () => old.every(({ hasEnded }) => hasEnded));
+    await until("the old members have exited", () => old.every(({ hasExited: hasEnded }) => hasEnded));
     for (const { log } of old) assert.match(log, /the cluster was restored at .* and goes on without this member/);
     await restored.untilHealthy();
     // A response of an old member may be on its way.
@@ -63,7 +63,7 @@ test("members that are partitioned behind proxies during a rescue are fenced ove
 
     network.weather = { ...SLOW, delayMs: 250 };
     network.unreachable = [];
-    await until("the old members have exited", () => old.every(({ hasEnded }) => hasEnded));
+    await until("the old members have exited", () => old.every(({ hasExited: hasEnded }) => hasEnded));
     for (const { log } of old) assert.match(log, /the cluster was rescued at .* and goes on without this member/);
     const endpoints = `--endpoints=${rescued.clientUrl}`;
     const status = await runQuorate(["cluster", "status", endpoints]);

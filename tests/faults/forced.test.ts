@@ -25,7 +25,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       const member = await cluster.follower();
       await member.end("SIGTERM");
       await member.start([FLAG]);
-      await until("the start is refused", () => member.hasEnded);
+      await until("the start is refused", () => member.hasExited);
       assert.match(
         member.log,
         /would throw away what other members have, and there are some: m\d at http:.*, with revision \d+/,
@@ -47,10 +47,10 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await load.untilAnswered(200);
       // The last removal leaves two voters, of which one is away.
       for (const member of replaced) await cluster.remove(member);
-      await until("they have ended", () => replaced.every(({ hasEnded }) => hasEnded));
+      await until("they have ended", () => replaced.every(({ hasExited: hasEnded }) => hasEnded));
       await away.start([FLAG]);
-      await until("the start is refused", () => away.hasEnded);
-      assert.match(away.lastWords, new RegExp(`there are some: \\w+ at ${joined.peerUrl}`));
+      await until("the start is refused", () => away.hasExited);
+      assert.match(away.exitReason, new RegExp(`there are some: \\w+ at ${joined.peerUrl}`));
       await away.start();
       await verify(cluster, load);
     }));
@@ -70,11 +70,11 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await Promise.all(others.map((member) => member.start()));
       await cluster.untilHealthy();
       await load.untilAnswered(200);
-      await until("the forced member has yielded", () => forced.hasEnded);
+      await until("the forced member has yielded", () => forced.hasExited);
       assert.match(forced.log, /the cluster goes on at http:.*, with a leader and another history/);
       await sleep(WOULD_HAVE_ENDED_MS);
       assert.deepEqual(
-        others.map(({ hasEnded }) => hasEnded),
+        others.map(({ hasExited: hasEnded }) => hasEnded),
         [false, false],
       );
       assert.ok(others.some(({ log }) => log.includes("this one goes on until most of the others say so")));

@@ -41,7 +41,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
         // The newest one time, a founder the next: the cluster is renewed while it works.
         const leaver = round === 1 ? cluster.members[0]! : added;
         await cluster.remove(leaver);
-        await until(`${leaver.name}, which was removed, stops by itself`, () => leaver.hasEnded);
+        await until(`${leaver.name}, which was removed, stops by itself`, () => leaver.hasExited);
         await cluster.untilHealthy();
       }
       await load.untilAnswered(100);
@@ -57,7 +57,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
       await cluster.remove(removed);
       for (let start = 0; start < 2; start++) {
         await removed.start();
-        await until("the member that was removed stops by itself", () => removed.hasEnded);
+        await until("the member that was removed stops by itself", () => removed.hasExited);
       }
     }));
 
@@ -68,7 +68,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
       await load.untilAnswered(200);
       const leader = await cluster.leader();
       await cluster.remove(leader);
-      await until("the removed leader stops by itself", () => leader.hasEnded);
+      await until("the removed leader stops by itself", () => leader.hasExited);
       await load.untilAnswered(200);
       await cluster.add();
       await load.untilAnswered(200);
@@ -84,7 +84,7 @@ describe("one of two voters is removed", { timeout: 120_000 }, () => {
       withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
         const removed = await cluster[role]();
         await cluster.remove(removed);
-        await until(`the removed ${role} stops by itself`, () => removed.hasEnded);
+        await until(`the removed ${role} stops by itself`, () => removed.hasExited);
         const { calls } = await cluster.leader();
         const write = { key: Buffer.from("key"), value: Buffer.from("value") };
         const options = { deadlineMs: performance.now() + 10_000 };

@@ -112,9 +112,9 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
       for (const member of [leader, other]) network.cutBothWays(removed.host, member.host);
       await cluster.remove(removed);
       await load.untilAnswered(200);
-      assert.ok(!removed.hasEnded, "it cannot know");
+      assert.ok(!removed.hasExited, "it cannot know");
       network.heal();
-      await until(`${removed.name} stops by itself`, () => removed.hasEnded);
+      await until(`${removed.name} stops by itself`, () => removed.hasExited);
       await cluster.add();
     }));
 

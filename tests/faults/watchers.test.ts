@@ -142,7 +142,7 @@ class Rounds {
       await observer.untilHealthy();
       for (const [line] of observer.log.matchAll(FETCHED)) this.fetches.add(line);
     }
-    for (const { name, hasEnded } of this.everybody) assert.ok(!hasEnded, `${name} has ended by itself`);
+    for (const { name, hasExited: hasEnded } of this.everybody) assert.ok(!hasEnded, `${name} has ended by itself`);
   }
 
   async #begin(victim: ClusterMember, fault: Fault): Promise<void> {

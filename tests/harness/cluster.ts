@@ -22,7 +22,7 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type CallOptions, RpcError } from "@quorate/rpc";
@@ -105,7 +105,7 @@ export class SharedCluster {
   async #whole(): Promise<Cluster> {
     this.#cluster ??= await Cluster.make(this.#options());
     const cluster = this.#cluster;
-    await Promise.all(cluster.members.filter((member) => member.hasEnded).map((member) => member.start()));
+    await Promise.all(cluster.members.filter((member) => member.hasExited).map((member) => member.start()));
     await cluster.untilHealthy();
     while (cluster.members.length < cluster.size) {
       await cluster.add();
@@ -181,7 +181,7 @@ export class Cluster {
   }
 
   get running(): ClusterMember[] {
-    return this.members.filter((member) => !member.hasEnded);
+    return this.members.filter((member) => !member.hasExited);
   }
 
   /** Waits until every running member answers for the cluster, and all name the same leader. */
@@ -386,7 +386,7 @@ export class ClusterMember extends MemberProcess {
     const { name, directory, clientUrl, peerUrl, host } = this;
     const peerListenUrl = `http://${host.address}:${host.ports.peerListen}`;
     const place = { name, dataDirectory: join(directory, "data"), clientUrl, peerUrl, peerListenUrl };
-    const own = placeFlags(place, this.#initialCluster, this.#clusterState);
+    const own = memberFlags(place, this.#initialCluster, this.#clusterState);
     const [given, ...before] = this.program;
     const [program, args] = host.command(given, [...before, ...own, ...this.#flags, ...flags]);
     this.launch({ program, args });

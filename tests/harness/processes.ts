@@ -8,9 +8,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
-import { type MemberEnd, MemberProcess } from "@quorate/local-cluster/member-process";
+import { type MemberExit, MemberProcess } from "@quorate/local-cluster/member-process";
 import "../../packages/server/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 
@@ -123,7 +123,7 @@ export class ServerProcess extends MemberProcess {
     };
     const { cluster = [{ name, ports }], openFiles, addressSpaceKiB, isProcess1 = false } = options;
     const seats = cluster.map((each) => ({ name: each.name, peerUrl: peerUrlOf(each.ports) }));
-    const flags = [...placeFlags(place, initialClusterOf(seats)), CHEAP_PASSWORDS, ...(options.flags ?? [])];
+    const flags = [...memberFlags(place, initialClusterOf(seats)), CHEAP_PASSWORDS, ...(options.flags ?? [])];
     const limits = [
       ...(openFiles === undefined ? [] : [`ulimit -n ${openFiles}`]),
       ...(addressSpaceKiB === undefined ? [] : [`ulimit -v ${addressSpaceKiB}`]),
@@ -159,13 +159,14 @@ export class ServerProcess extends MemberProcess {
   async untilReady(): Promise<void> {
     // A full database is for the test to find out.
     const isReady = (): Promise<boolean> => isServing(`http://${this.endpoint}`, "?exclude=NOSPACE");
-    await until("the server is ready", async () => this.hasEnded || isReady()).catch(() => {});
-    if (this.hasEnded || !(await isReady())) throw new Error(`the server did not become ready; it wrote:\n${this.log}`);
+    await until("the server is ready", async () => this.hasExited || isReady()).catch(() => {});
+    if (this.hasExited || !(await isReady()))
+      throw new Error(`the server did not become ready; it wrote:\n${this.log}`);
   }
 
   /** Sends the signal and waits for the end; the directory stays. */
-  override async end(signal: NodeJS.Signals): Promise<MemberEnd> {
-    if (!this.#isParent || this.hasEnded) return super.end(signal);
+  override async end(signal: NodeJS.Signals): Promise<MemberExit> {
+    if (!this.#isParent || this.hasExited) return super.end(signal);
     process.kill(Number(readFileSync(`/proc/${this.pid}/task/${this.pid}/children`, "latin1")), signal);
     return this.ended();
   }

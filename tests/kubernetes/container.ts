@@ -89,7 +89,7 @@ export class Container {
   }
 
   get isRunning(): boolean {
-    return this.#hasStarted && !this.process.hasEnded;
+    return this.#hasStarted && !this.process.hasExited;
   }
 
   start(): void {

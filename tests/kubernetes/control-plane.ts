@@ -133,7 +133,7 @@ export class ControlPlane {
   /** Waits until `program` has made the object at `path`. */
   async #until(program: MemberProcess, path: string): Promise<void> {
     await until(`${program.name} has started`, () => {
-      if (program.hasEnded) throw new Error(`${program.name} has ended:\n${program.log.slice(-2000)}`);
+      if (program.hasExited) throw new Error(`${program.name} has ended:\n${program.log.slice(-2000)}`);
       return existsSync(this.authority) && this.call("GET", path).catch(() => null);
     });
   }

@@ -193,11 +193,11 @@ export class Kubelet {
           continue;
         }
         container.start();
-        await this.#probe(running, () => isWanted() && !container.process.hasEnded);
+        await this.#probe(running, () => isWanted() && !container.process.hasExited);
         if (!isWanted()) break;
         // A real kubelet waits up to five minutes before it starts such a container again, so nothing may rely on that.
         if (await container.hasFailed())
-          this.troubles.push(`${pod.metadata.name} has failed: ${container.process.lastWords}`);
+          this.troubles.push(`${pod.metadata.name} has failed: ${container.process.exitReason}`);
         await this.#report(running, false);
         await sleep(RESTART_AFTER_MS);
       }

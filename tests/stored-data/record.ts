@@ -116,7 +116,7 @@ async function recordJoined(main: string): Promise<void> {
     const joined: ClusterMember = await cluster.add();
     await cluster.untilHealthy();
     await cluster.remove(founder);
-    await until("the founder has left", () => founder.hasEnded);
+    await until("the founder has left", () => founder.hasExited);
     await cluster.untilHealthy();
     // Once users are needed, the member tells its id to nobody else.
     const memberID = await joined.id();

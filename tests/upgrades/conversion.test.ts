@@ -164,9 +164,9 @@ async function assertRefused(options: StartOptions & { readonly directory: strin
   const files = filesIn(options.directory);
   const server = await ServerProcess.quorate({ ...options, waitUntilReady: false });
   try {
-    await until("the start is refused", () => server.hasEnded);
+    await until("the start is refused", () => server.hasExited);
     assert.equal((await server.ended()).code, 1);
-    assert.match(server.lastWords, reason);
+    assert.match(server.exitReason, reason);
     assert.deepEqual(filesIn(options.directory), files);
   } finally {
     await server.dispose();

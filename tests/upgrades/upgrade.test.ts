@@ -89,7 +89,7 @@ async function failToRoll(cluster: Cluster, older: Program, load: Load): Promise
   member.program = older;
   await member.start();
   assert.equal((await member.ended()).code, 1);
-  assert.match(member.lastWords, /has format "quorate-storage 2"; this program reads "quorate-storage 1"/);
+  assert.match(member.exitReason, /has format "quorate-storage 2"; this program reads "quorate-storage 1"/);
   rmSync(join(member.directory, "restart"));
   const { code, stderr } = await rolling;
   assert.equal(code, 1);

@@ -2,7 +2,7 @@
  * The commands that tell what happens in a store and take it back. They have the flags, variables and client file of `quorate ctl`, and
  * where these say nothing they find the cluster of this machine, as `quorate cluster status` does.
  */
-import { accessHere } from "./cluster/connection/connection-options.ts";
+import { defaultConnectionFlags } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";
 import { answersShell } from "./completion/candidates.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./ctl/command.ts";
@@ -28,7 +28,7 @@ export async function operate(name: OperatingCommand, args: readonly string[], g
   const [first = "", ...words] = args;
   const offered = { name: "quorate", summary: "", commands: [command] };
   if (answersShell(offered, GLOBAL_FLAGS, [first, name, ...words], output)) return EXIT.ok;
-  const surroundings = { ...given, accessHere };
+  const surroundings = { ...given, accessHere: defaultConnectionFlags };
   const runnable = "commands" in command ? groupInSession(command, surroundings) : inSession(command, surroundings);
   const root = { ...offered, commands: [runnable] };
   const manner = ctlManner([], "quorate ctl", GLOBAL_FLAGS, surroundings.isAdvised);

@@ -9,7 +9,7 @@
  * It goes on while the test is busy: a test may wait for a program that talks to the cluster and do nothing else.
  */
 
-import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/supervisor-client";
+import { type MemberAddress, SupervisorClient } from "@quorate/local-cluster/supervisor-client";
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;
@@ -48,9 +48,9 @@ export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
   /** `"o1"`, `"o2"` and so on. They can be paused, killed and cut off as members can, and are not among {@link endpoints}. */
   readonly observers: readonly TestMember[];
-  readonly #keeper: KeeperLink;
+  readonly #keeper: SupervisorClient;
 
-  private constructor(keeper: KeeperLink, started: readonly MemberAddress[], memberCount: number) {
+  private constructor(keeper: SupervisorClient, started: readonly MemberAddress[], memberCount: number) {
     this.#keeper = keeper;
     const all = started.map((member) => new RemoteMember(keeper, member));
     this.members = all.slice(0, memberCount);
@@ -79,9 +79,12 @@ export class TestCluster implements AsyncDisposable {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
     }
     if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
-    const keeper = new KeeperLink();
+    const keeper = new SupervisorClient();
     try {
-      const started = await keeper.ask({ kind: "start", plan: { memberCount, observerCount, flags, startLimitMs } });
+      const started = await keeper.request({
+        kind: "start",
+        plan: { memberCount, observerCount, flags, startLimitMs },
+      });
       return new TestCluster(keeper, started as readonly MemberAddress[], memberCount);
     } catch (error) {
       await keeper.close();
@@ -99,7 +102,7 @@ export class TestCluster implements AsyncDisposable {
    * killed. Rejects if too few members run, or reach each other, to have one.
    */
   async leader(): Promise<TestMember> {
-    const name = await this.#keeper.ask({ kind: "leader" });
+    const name = await this.#keeper.request({ kind: "leader" });
     return this.members.find((member) => member.name === name)!;
   }
 
@@ -113,12 +116,12 @@ export class TestCluster implements AsyncDisposable {
     if (!groups.every((group) => Array.isArray(group) && group.every((member) => all.includes(member)))) {
       throw new TypeError("partition takes lists of this cluster's members, such as partition([cluster.members[0]])");
     }
-    await this.#keeper.ask({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
+    await this.#keeper.request({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
   }
 
   /** Ends a partition. Resolves when the running members follow one leader, or at once if too few run to have one. */
   async heal(): Promise<void> {
-    await this.#keeper.ask({ kind: "heal" });
+    await this.#keeper.request({ kind: "heal" });
   }
 
   /** Kills all members and removes what they have stored. Resolves when no process and no file is left. */
@@ -177,9 +180,9 @@ export interface TestMember {
 class RemoteMember implements TestMember {
   readonly name: string;
   readonly clientUrl: string;
-  readonly #keeper: KeeperLink;
+  readonly #keeper: SupervisorClient;
 
-  constructor(keeper: KeeperLink, { name, clientUrl }: MemberAddress) {
+  constructor(keeper: SupervisorClient, { name, clientUrl }: MemberAddress) {
     this.#keeper = keeper;
     this.name = name;
     this.clientUrl = clientUrl;
@@ -201,10 +204,10 @@ class RemoteMember implements TestMember {
     return this.#do("restart");
   }
   async log(): Promise<string> {
-    return (await this.#keeper.ask({ kind: "log", member: this.name })) as string;
+    return (await this.#keeper.request({ kind: "log", member: this.name })) as string;
   }
 
   async #do(kind: "pause" | "resume" | "kill" | "stop" | "restart"): Promise<void> {
-    await this.#keeper.ask({ kind, member: this.name });
+    await this.#keeper.request({ kind, member: this.name });
   }
 }

@@ -6,17 +6,17 @@
 import { serve } from "@quorate/server";
 
 /** A member without a parent is killed if it has not stopped by itself after this time. */
-const STOP_LIMIT_MS = 20_000;
+const STOP_TIMEOUT_MS = 20_000;
 
 /** Resolves with the exit code; never resolves if a signal ends the process. */
 export function serveWhileParentLives(flags: readonly string[]): Promise<number> {
   const { stdin } = process;
-  let isAlone = false;
+  let isOrphaned = false;
   const parentGone = (): void => {
-    if (isAlone) return;
-    isAlone = true;
+    if (isOrphaned) return;
+    isOrphaned = true;
     process.stderr.write("quorate: the command that started this member has ended; stopping\n");
-    setTimeout(() => process.kill(process.pid, "SIGKILL"), STOP_LIMIT_MS);
+    setTimeout(() => process.kill(process.pid, "SIGKILL"), STOP_TIMEOUT_MS);
     process.kill(process.pid, "SIGTERM");
   };
   // Writing a log line fails once the parent is gone. That must not end the process before it has stopped in order.

@@ -15,7 +15,7 @@ const BLOCK_PORTS = 50;
 const BLOCK_COUNT = (END - FIRST) / BLOCK_PORTS;
 
 /** The blocks that this process holds, one after the other. */
-class PortSupply {
+class PortAllocator {
   /** The next block to try. The first one is random, so that processes that start together seldom try the same. */
   #block = Math.floor(Math.random() * BLOCK_COUNT);
   /** The ports from `next` up to `end` are left of the block that this process holds. */
@@ -53,11 +53,11 @@ class PortSupply {
   }
 }
 
-const supply = new PortSupply();
+const allocator = new PortAllocator();
 
 /** A port of 127.0.0.1 that nobody listens on. */
 export function freePort(): Promise<number> {
-  return supply.take();
+  return allocator.take();
 }
 
 /** Why `port` of 127.0.0.1 cannot be listened on ("EADDRINUSE", "EACCES", ...); null if it can. */

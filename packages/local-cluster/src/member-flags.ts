@@ -1,6 +1,6 @@
 /** The flags of `quorate serve`, and of etcd, that tell a member where it lives and which cluster it belongs to. */
 
-export interface MemberPlace {
+export interface MemberLocation {
   readonly name: string;
   readonly dataDirectory: string;
   readonly clientUrl: string;
@@ -11,8 +11,12 @@ export interface MemberPlace {
 }
 
 /** `initialCluster`: as {@link initialClusterOf} gives it. */
-export function placeFlags(place: MemberPlace, initialCluster: string, state: "new" | "existing" = "new"): string[] {
-  const { name, dataDirectory, clientUrl, peerUrl, peerListenUrl = peerUrl } = place;
+export function memberFlags(
+  location: MemberLocation,
+  initialCluster: string,
+  state: "new" | "existing" = "new",
+): string[] {
+  const { name, dataDirectory, clientUrl, peerUrl, peerListenUrl = peerUrl } = location;
   return [
     `--name=${name}`,
     `--data-dir=${dataDirectory}`,
@@ -25,12 +29,12 @@ export function placeFlags(place: MemberPlace, initialCluster: string, state: "n
   ];
 }
 
-export function initialClusterOf(members: readonly Pick<MemberPlace, "name" | "peerUrl">[]): string {
+export function initialClusterOf(members: readonly Pick<MemberLocation, "name" | "peerUrl">[]): string {
   return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 }
 
 /** Whoever runs a cluster sets these flags for each member, so its user may not. */
-export const PLACE_FLAGS: readonly string[] = [
+export const PER_MEMBER_FLAGS: readonly string[] = [
   "name",
   "data-dir",
   "listen-client-urls",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { lastWords } from "./member-process.ts";
+import { exitReason } from "./member-process.ts";
 
 const READY = '{"level":"info","msg":"ready"}';
 
@@ -11,5 +11,5 @@ for (const [what, written, reason] of [
   ["a wrong configuration", '{"msg":"failed to verify flags","error":"too short"}', "too short"],
   ["silence", "", "it wrote nothing"],
 ] as const) {
-  test(`the reason of ${what} is found`, () => assert.equal(lastWords(written), reason));
+  test(`the reason of ${what} is found`, () => assert.equal(exitReason(written), reason));
 }

@@ -13,10 +13,10 @@ import { createInterface } from "node:readline";
 import { nodeProgram } from "@quorate/server/node-program";
 
 /** How long {@link MemberProcess.stop} lets a member end in order. */
-export const STOP_LIMIT_MS = 15_000;
+export const STOP_TIMEOUT_MS = 15_000;
 const KEPT_LOG_CHARACTERS = 64 * 1024;
 /** Begins the log line in which a member says why it does not start. */
-const REFUSAL = "cannot start: ";
+const START_FAILURE_PREFIX = "cannot start: ";
 /** What Node writes before the message of an error that nobody has caught. */
 const THROWN = /^\w*Error( \[\w+\])?: /;
 
@@ -37,10 +37,10 @@ export interface MemberProcessOptions {
   /** Gets each line that the member writes, without the newline. */
   readonly onLine?: (line: string) => void;
   /** Called when the process has ended and all its lines have been passed on. */
-  readonly onEnd?: (end: MemberEnd) => void;
+  readonly onExit?: (end: MemberExit) => void;
 }
 
-export interface MemberEnd {
+export interface MemberExit {
   /** The exit code, the name of the signal that ended it, or the system's error if it could not be started. */
   readonly code: number | string;
   /** How it ended, for people: "exit code 1", "signal SIGKILL", "spawn etcd ENOENT". */
@@ -52,7 +52,7 @@ export class MemberProcess {
   readonly #options: MemberProcessOptions;
   #child: ChildProcess | null = null;
   #state: "running" | "paused" | "ending" | "killed" | "fallen" = "killed";
-  #ended: Promise<MemberEnd> = Promise.resolve({ code: 0, reason: "it was never started" });
+  #ended: Promise<MemberExit> = Promise.resolve({ code: 0, reason: "it was never started" });
   #log = "";
   /** What it has logged since its last start. */
   #written = "";
@@ -66,13 +66,13 @@ export class MemberProcess {
     return this.#state;
   }
 
-  get hasEnded(): boolean {
+  get hasExited(): boolean {
     return this.#state === "killed" || this.#state === "fallen";
   }
 
   /** Undefined while it does not run, and if it could not be started. */
   get pid(): number | undefined {
-    return this.hasEnded ? undefined : this.#child?.pid;
+    return this.hasExited ? undefined : this.#child?.pid;
   }
 
   /** The end of what it has written, over all its lives. */
@@ -81,13 +81,13 @@ export class MemberProcess {
   }
 
   /** Why it ended, in a sentence; of use once it has. */
-  get lastWords(): string {
-    return lastWords(this.#written);
+  get exitReason(): string {
+    return exitReason(this.#written);
   }
 
   /** It must not run. A program that cannot be started ends at once, with the reason. */
   launch({ program, args, directory, environment, hasOwnSession = false }: Launch): void {
-    const { onLine, onEnd } = this.#options;
+    const { onLine, onExit } = this.#options;
     const found = program === process.execPath ? nodeProgram() : program;
     const child = spawn(found ?? program, args, { cwd: directory, env: environment, detached: hasOwnSession });
     this.#child = child;
@@ -95,20 +95,20 @@ export class MemberProcess {
     this.#written = "";
     child.stdin.on("error", () => {});
     for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding("utf8").on("data", (chunk: string) => this.#heard(chunk));
+      stream.setEncoding("utf8").on("data", (chunk: string) => this.#onData(chunk));
       if (onLine !== undefined) createInterface({ input: stream }).on("line", onLine);
     }
     this.#ended = new Promise((resolve) => {
-      const ended = (end: MemberEnd): void => {
+      const ended = (end: MemberExit): void => {
         // After an error of the start, "close" may follow.
-        if (this.hasEnded) return;
+        if (this.hasExited) return;
         this.#state = this.#state === "ending" ? "killed" : "fallen";
-        onEnd?.(end);
+        onExit?.(end);
         resolve(end);
       };
       child.once("error", (error: NodeJS.ErrnoException) => {
         if (child.pid !== undefined) return;
-        this.#heard(`${error.message}\n`);
+        this.#onData(`${error.message}\n`);
         ended({ code: error.code ?? error.message, reason: error.message });
       });
       child.once("close", (code, signal) => {
@@ -119,25 +119,25 @@ export class MemberProcess {
 
   /** Stops the process where it is (SIGSTOP); its connections stay open. Throws if it does not run. */
   pause(): void {
-    this.#refuseEnded("paused");
+    this.#requireRunning("paused");
     this.#state = "paused";
     this.#child!.kill("SIGSTOP");
   }
 
   /** Throws if it does not run. */
   resume(): void {
-    this.#refuseEnded("resumed");
+    this.#requireRunning("resumed");
     this.#state = "running";
     this.#child!.kill("SIGCONT");
   }
 
   /** Resolves when it has ended, however; at once if it does not run. */
-  ended(): Promise<MemberEnd> {
+  ended(): Promise<MemberExit> {
     return this.#ended;
   }
 
   /** Resolves when the signal has ended it; at once if it does not run. */
-  end(signal: NodeJS.Signals): Promise<MemberEnd> {
+  end(signal: NodeJS.Signals): Promise<MemberExit> {
     // A child that could not be started has the id 0 for a moment, and a signal to 0 would reach our whole process group.
     if (this.pid !== undefined) {
       this.#state = "ending";
@@ -148,35 +148,35 @@ export class MemberProcess {
     return this.#ended;
   }
 
-  /** Ends it in order, or by force after {@link STOP_LIMIT_MS}, of which `forced` is told first. */
+  /** Ends it in order, or by force after {@link STOP_TIMEOUT_MS}, of which `forced` is told first. */
   async stop(forced: () => void = () => {}): Promise<void> {
     const timer = setTimeout(() => {
       forced();
       void this.end("SIGKILL");
-    }, STOP_LIMIT_MS);
+    }, STOP_TIMEOUT_MS);
     await this.end("SIGTERM");
     clearTimeout(timer);
   }
 
-  #heard(chunk: string): void {
+  #onData(chunk: string): void {
     const { keptLogCharacters = KEPT_LOG_CHARACTERS } = this.#options;
     this.#log = (this.#log + chunk).slice(-keptLogCharacters);
     this.#written = (this.#written + chunk).slice(-KEPT_LOG_CHARACTERS);
   }
 
-  #refuseEnded(wanted: string): void {
-    if (this.hasEnded) throw new Error(`${this.name} cannot be ${wanted}: it does not run`);
+  #requireRunning(wanted: string): void {
+    if (this.hasExited) throw new Error(`${this.name} cannot be ${wanted}: it does not run`);
   }
 }
 
 /**
  * Why a member ended, in one sentence, found in what it has `written` in its last life: log lines in JSON among others.
  */
-export function lastWords(written: string): string {
+export function exitReason(written: string): string {
   const lines = written.split("\n").filter((line) => line.trim() !== "");
   const logged = lines.flatMap(fieldsOf);
-  const refusal = logged.findLast(({ msg }) => msg.startsWith(REFUSAL));
-  if (refusal !== undefined) return refusal.msg.slice(REFUSAL.length);
+  const startFailure = logged.findLast(({ msg }) => msg.startsWith(START_FAILURE_PREFIX));
+  if (startFailure !== undefined) return startFailure.msg.slice(START_FAILURE_PREFIX.length);
   // A wrong flag is told before there is a log. Node shows some source before it names an error.
   const plain = lines.filter((line) => fieldsOf(line).length === 0);
   const thrown = plain.find((line) => THROWN.test(line))?.replace(THROWN, "");

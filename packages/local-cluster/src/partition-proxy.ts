@@ -8,7 +8,7 @@
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-export class PeerLinks {
+export class PartitionProxy {
   readonly #names: readonly string[];
   readonly #servers: Server[] = [];
   readonly #connections = new Set<Connection>();
@@ -64,13 +64,13 @@ export class PeerLinks {
   }
 
   #apply(): void {
-    for (const connection of this.#connections) connection.isHeld = !this.connects(connection.from, connection.to);
+    for (const connection of this.#connections) connection.isBlocked = !this.connects(connection.from, connection.to);
   }
 
   #accept(from: string, to: string, socket: Socket): void {
     const connection = new Connection(from, to, socket, () => this.#connections.delete(connection));
     this.#connections.add(connection);
-    connection.isHeld = !this.connects(from, to);
+    connection.isBlocked = !this.connects(from, to);
   }
 }
 
@@ -81,57 +81,57 @@ export class PeerLinks {
 class Connection {
   readonly from: string;
   readonly to: string;
-  readonly #near: Socket;
+  readonly #inbound: Socket;
   readonly #closed: () => void;
   /** Null until the connection has been let through for the first time. */
-  #far: Socket | null = null;
-  #isHeld = true;
+  #outbound: Socket | null = null;
+  #isBlocked = true;
 
-  constructor(from: string, to: string, near: Socket, closed: () => void) {
+  constructor(from: string, to: string, inbound: Socket, closed: () => void) {
     this.from = from;
     this.to = to;
-    this.#near = near;
+    this.#inbound = inbound;
     this.#closed = closed;
-    near.pause();
-    near.on("error", ignore);
-    near.on("close", () => {
-      if (this.#far === null) closed();
+    inbound.pause();
+    inbound.on("error", ignore);
+    inbound.on("close", () => {
+      if (this.#outbound === null) closed();
     });
   }
 
-  set isHeld(isHeld: boolean) {
-    if (isHeld === this.#isHeld) return;
-    this.#isHeld = isHeld;
-    if (isHeld) {
-      this.#near.pause();
-      this.#far?.pause();
+  set isBlocked(isBlocked: boolean) {
+    if (isBlocked === this.#isBlocked) return;
+    this.#isBlocked = isBlocked;
+    if (isBlocked) {
+      this.#inbound.pause();
+      this.#outbound?.pause();
     } else {
-      this.#far ??= this.#reach();
-      this.#near.resume();
-      this.#far.resume();
+      this.#outbound ??= this.#connectOutbound();
+      this.#inbound.resume();
+      this.#outbound.resume();
     }
   }
 
   destroy(): void {
-    this.#near.destroy();
-    this.#far?.destroy();
+    this.#inbound.destroy();
+    this.#outbound?.destroy();
   }
 
-  #reach(): Socket {
-    const far = connect({ path: `${this.to}/own.peers`, allowHalfOpen: true });
-    far.on("error", ignore);
-    far.on("close", this.#closed);
-    this.#carry(this.#near, far);
-    this.#carry(far, this.#near);
-    return far;
+  #connectOutbound(): Socket {
+    const outbound = connect({ path: `${this.to}/own.peers`, allowHalfOpen: true });
+    outbound.on("error", ignore);
+    outbound.on("close", this.#closed);
+    this.#pipe(this.#inbound, outbound);
+    this.#pipe(outbound, this.#inbound);
+    return outbound;
   }
 
-  #carry(source: Socket, sink: Socket): void {
+  #pipe(source: Socket, sink: Socket): void {
     source.on("data", (chunk) => {
       if (!sink.write(chunk)) source.pause();
     });
     sink.on("drain", () => {
-      if (!this.#isHeld) source.resume();
+      if (!this.#isBlocked) source.resume();
     });
     source.on("end", () => sink.end());
     // What was read before is still written.

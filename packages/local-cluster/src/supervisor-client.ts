@@ -11,12 +11,12 @@ import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** The keeper's program: a compiled file beside this one, or the repository's source. */
-const KEEPER = join(
+const SUPERVISOR_PROGRAM = join(
   dirname(import.meta.filename),
   import.meta.filename.endsWith(".ts") ? "test-cluster-supervisor.ts" : "test-cluster-keeper.js",
 );
 
-export interface ClusterPlan {
+export interface TestClusterSpec {
   readonly memberCount: number;
   readonly observerCount: number;
   /** Flags of `quorate serve` for every member, after the usual ones. */
@@ -25,13 +25,13 @@ export interface ClusterPlan {
 }
 
 export type Request =
-  | { readonly kind: "start"; readonly plan: ClusterPlan }
+  | { readonly kind: "start"; readonly plan: TestClusterSpec }
   | { readonly kind: "pause" | "resume" | "kill" | "stop" | "restart" | "log"; readonly member: string }
   /** Members reach each other if a group has both. */
   | { readonly kind: "partition"; readonly groups: readonly (readonly string[])[] }
   | { readonly kind: "heal" | "leader" | "close" };
 
-export interface Question {
+export interface RequestMessage {
   readonly id: number;
   readonly request: Request;
 }
@@ -44,7 +44,7 @@ export interface MemberAddress {
 /** To "start" the members and then the observers, to "leader" a name, to "log" the text, to anything else null. */
 export type Result = readonly MemberAddress[] | string | null;
 
-export type Answer =
+export type SupervisorMessage =
   | { readonly id: number; readonly result: Result }
   /** `error` is for people. */
   | { readonly id: number; readonly error: string }
@@ -58,7 +58,7 @@ export interface Leftovers {
 
 type Outcome = { readonly result: Result } | { readonly error: string };
 
-export class KeeperLink {
+export class SupervisorClient {
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, (outcome: Outcome) => void>();
   readonly #ended: Promise<void>;
@@ -71,18 +71,23 @@ export class KeeperLink {
   constructor() {
     // Flags of this process, such as a loader for TypeScript or a debugger's port, are not meant for the keeper. A group of its
     // own keeps it from the signals of Ctrl-C and of test runners that kill all they have started: it is what cleans up then.
-    const child = fork(KEEPER, [], { execArgv: [], env: environment(), detached: true, stdio: "ignore" as never });
+    const child = fork(SUPERVISOR_PROGRAM, [], {
+      execArgv: [],
+      env: environment(),
+      detached: true,
+      stdio: "ignore" as never,
+    });
     this.#child = child;
     child.unref();
     child.channel?.unref();
-    child.on("message", (answer: Answer) => this.#heard(answer));
+    child.on("message", (response: SupervisorMessage) => this.#onData(response));
     this.#ended = new Promise((resolve) => {
       child.once("error", (error) => {
-        this.#over(`the test cluster cannot be started: ${error.message}`);
+        this.#onExit(`the test cluster cannot be started: ${error.message}`);
         resolve();
       });
       child.once("exit", (code, signal) => {
-        this.#over(
+        this.#onExit(
           this.#closing === null
             ? `the process that runs the test cluster has ended (${signal ?? `exit code ${code}`}), and the cluster with it`
             : "the test cluster is closed",
@@ -93,7 +98,7 @@ export class KeeperLink {
   }
 
   /** Rejects with an Error for people, whose stack is the caller's. */
-  async ask(request: Request): Promise<Result> {
+  async request(request: Request): Promise<Result> {
     const outcome = await this.#outcomeOf(request);
     if ("error" in outcome) throw new Error(outcome.error);
     return outcome.result;
@@ -106,7 +111,7 @@ export class KeeperLink {
       if (this.#waiting.size === 0) this.#child.channel?.ref();
       this.#waiting.set(id, resolve);
       // What cannot be sent is told by the keeper's end.
-      this.#child.send({ id, request } satisfies Question, () => {});
+      this.#child.send({ id, request } satisfies RequestMessage, () => {});
     });
   }
 
@@ -118,24 +123,24 @@ export class KeeperLink {
 
   async #close(): Promise<void> {
     if (this.#end !== null) return;
-    const closed = this.ask({ kind: "close" }).catch(() => {});
+    const closed = this.request({ kind: "close" }).catch(() => {});
     this.#child.ref();
     await closed;
     await this.#ended;
   }
 
-  #heard(answer: Answer): void {
-    if ("leftovers" in answer) {
-      this.#leftovers = answer.leftovers;
+  #onData(response: SupervisorMessage): void {
+    if ("leftovers" in response) {
+      this.#leftovers = response.leftovers;
       return;
     }
-    const resolve = this.#waiting.get(answer.id);
-    this.#waiting.delete(answer.id);
+    const resolve = this.#waiting.get(response.id);
+    this.#waiting.delete(response.id);
     if (this.#waiting.size === 0) this.#child.channel?.unref();
-    resolve?.(answer);
+    resolve?.(response);
   }
 
-  #over(reason: string): void {
+  #onExit(reason: string): void {
     this.#end = reason;
     if (this.#leftovers !== null) remove(this.#leftovers);
     for (const resolve of this.#waiting.values()) resolve({ error: reason });

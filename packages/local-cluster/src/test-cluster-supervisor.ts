@@ -13,11 +13,19 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { freePort } from "./free-ports.ts";
-import { flagAmong, initialClusterOf, PLACE_FLAGS, placeFlags } from "./member-flags.ts";
-import { type Following, followingOf, follows, leaderOf } from "./member-probes.ts";
+import { flagAmong, initialClusterOf, memberFlags, PER_MEMBER_FLAGS } from "./member-flags.ts";
+import { follows, leaderOf, type RaftStatus, raftStatusOf } from "./member-probes.ts";
 import { MemberProcess } from "./member-process.ts";
-import { PeerLinks } from "./partition-proxy.ts";
-import type { Answer, ClusterPlan, Leftovers, MemberAddress, Question, Request, Result } from "./supervisor-client.ts";
+import { PartitionProxy } from "./partition-proxy.ts";
+import type {
+  Leftovers,
+  MemberAddress,
+  Request,
+  RequestMessage,
+  Result,
+  SupervisorMessage,
+  TestClusterSpec,
+} from "./supervisor-client.ts";
 
 /** The command: a compiled file beside this one, or the repository's source. */
 const QUORATE = join(
@@ -25,13 +33,13 @@ const QUORATE = join(
   import.meta.filename.endsWith(".ts") ? "../../cli/src/main.ts" : "quorate.js",
 );
 
-const LOOK_EVERY_MS = 10;
+const POLL_INTERVAL_MS = 10;
 /** How long a new leader or a member that comes back may take; the machine may be very busy. */
-const PATIENCE_MS = 60_000;
+const RECOVERY_TIMEOUT_MS = 60_000;
 const SHOWN_LOG_CHARACTERS = 2000;
 
 /** Flags that the cluster itself gives its members. */
-const OWN_FLAGS: readonly string[] = [...PLACE_FLAGS, "listen-client-http-urls", "config-file"];
+const OWN_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, "listen-client-http-urls", "config-file"];
 
 /**
  * Another leader is found within a second, and a start does not wait for the disk: what members acknowledge survives their end,
@@ -50,19 +58,19 @@ class Member extends MemberProcess {
   }
 }
 
-class KeptCluster {
-  readonly #plan: ClusterPlan;
-  readonly #tellLeftovers: (leftovers: Leftovers | null) => void;
+class SupervisedCluster {
+  readonly #plan: TestClusterSpec;
+  readonly #reportLeftovers: (leftovers: Leftovers | null) => void;
   readonly #members: Member[] = [];
   readonly #observers: Member[] = [];
   #directory: string | null = null;
-  #links: PeerLinks | null = null;
+  #proxy: PartitionProxy | null = null;
   #disposed: Promise<void> | null = null;
 
-  /** `tellLeftovers` is called with what has to be removed if this process ends. */
-  constructor(plan: ClusterPlan, tellLeftovers: (leftovers: Leftovers | null) => void) {
+  /** `reportLeftovers` is called with what has to be removed if this process ends. */
+  constructor(plan: TestClusterSpec, reportLeftovers: (leftovers: Leftovers | null) => void) {
     this.#plan = plan;
-    this.#tellLeftovers = tellLeftovers;
+    this.#reportLeftovers = reportLeftovers;
   }
 
   /** Resolves when all members serve. Rejects with an Error for people; {@link dispose} has to follow in any case. */
@@ -76,24 +84,29 @@ class KeptCluster {
     this.#directory = directory;
     // Paths of sockets are short that way, wherever the folder is.
     process.chdir(directory);
-    this.#links = new PeerLinks([...names, ...observerNames]);
-    await this.#links.listen();
+    this.#proxy = new PartitionProxy([...names, ...observerNames]);
+    await this.#proxy.listen();
     const initialCluster = initialClusterOf(names.map((name) => ({ name, peerUrl: `unix://${name}.peers` })));
-    const begin = async (name: string, among: Member[], ownFlags: readonly string[]): Promise<void> => {
-      const place = {
+    const launch = async (name: string, among: Member[], ownFlags: readonly string[]): Promise<void> => {
+      const location = {
         name,
         dataDirectory: join(directory, name, "data"),
         clientUrl: `http://127.0.0.1:${await freePort()}`,
         peerUrl: `unix://${name}.peers`,
         peerListenUrl: "unix://own.peers",
       };
-      const member = new Member(place, [...placeFlags(place, initialCluster), ...ownFlags, ...TEST_FLAGS, ...flags]);
+      const member = new Member(location, [
+        ...memberFlags(location, initialCluster),
+        ...ownFlags,
+        ...TEST_FLAGS,
+        ...flags,
+      ]);
       among.push(member);
-      this.#begin(member);
+      this.#launch(member);
     };
-    for (const name of names) await begin(name, this.#members, []);
+    for (const name of names) await launch(name, this.#members, []);
     await this.#untilServing(startLimitMs, this.#members);
-    for (const name of observerNames) await begin(name, this.#observers, ["--observer"]);
+    for (const name of observerNames) await launch(name, this.#observers, ["--observer"]);
     if (observerCount > 0) await this.#untilServing(startLimitMs, this.#observers);
     return this.#all.map(({ name, clientUrl }) => ({ name, clientUrl }));
   }
@@ -104,33 +117,34 @@ class KeptCluster {
 
   async resume(member: Member): Promise<void> {
     member.resume();
-    await this.#untilServing(PATIENCE_MS);
+    await this.#untilServing(RECOVERY_TIMEOUT_MS);
   }
 
   async restart(member: Member): Promise<void> {
     await member.end("SIGKILL");
-    this.#begin(member);
-    await this.#untilServing(PATIENCE_MS, [member]);
+    this.#launch(member);
+    await this.#untilServing(RECOVERY_TIMEOUT_MS, [member]);
   }
 
   partition(groups: readonly (readonly string[])[]): void {
-    this.#links!.partition(groups);
+    this.#proxy!.partition(groups);
   }
 
   async heal(): Promise<void> {
-    this.#links!.heal();
-    await this.#untilServing(PATIENCE_MS);
+    this.#proxy!.heal();
+    await this.#untilServing(RECOVERY_TIMEOUT_MS);
   }
 
   /** The name of the member that a majority follows. */
   async leader(): Promise<string> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + RECOVERY_TIMEOUT_MS;
     for (;;) {
-      this.#refuseMinority();
-      const leader = leaderOf(await this.#look(), this.#majority, this.#connects);
+      this.#requireQuorum();
+      const leader = leaderOf(await this.#pollRaftStatus(), this.#majority, this.#connects);
       if (leader !== undefined) return leader.name;
-      if (performance.now() > deadline) throw new Error(this.#complaint("no leader was elected", PATIENCE_MS));
-      await sleep(LOOK_EVERY_MS);
+      if (performance.now() > deadline)
+        throw new Error(this.#timeoutText("no leader was elected", RECOVERY_TIMEOUT_MS));
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -142,21 +156,21 @@ class KeptCluster {
 
   async #dispose(): Promise<void> {
     await Promise.all(this.#all.map((member) => member.end("SIGKILL")));
-    this.#links?.close();
+    this.#proxy?.close();
     if (this.#directory !== null) {
       process.chdir("/");
       rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
     }
-    this.#tellLeftovers(null);
+    this.#reportLeftovers(null);
   }
 
-  #begin(member: Member): void {
+  #launch(member: Member): void {
     if (this.#disposed !== null) throw new Error("the test cluster is closed");
     // It ends when its standard input does, should this process be killed.
     const args = [QUORATE, "cluster", "member", ...member.flags];
     member.launch({ program: process.execPath, args, directory: join(this.#directory!, member.name) });
     const pids = this.#all.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
-    this.#tellLeftovers({ directory: this.#directory!, pids });
+    this.#reportLeftovers({ directory: this.#directory!, pids });
   }
 
   get #all(): readonly Member[] {
@@ -167,84 +181,84 @@ class KeptCluster {
     return Math.floor(this.#members.length / 2) + 1;
   }
 
-  readonly #connects = (a: string, b: string): boolean => this.#links!.connects(a, b);
+  readonly #connects = (a: string, b: string): boolean => this.#proxy!.connects(a, b);
 
   /** The members that run and are not paused. */
-  get #awake(): readonly Member[] {
+  get #running(): readonly Member[] {
     return this.#members.filter((member) => member.state === "running");
   }
 
   /** Asks every running member which leader it follows. Members that do not answer are left out. */
-  async #look(): Promise<readonly Following[]> {
-    const all = await Promise.all(this.#awake.map(followingOf));
+  async #pollRaftStatus(): Promise<readonly RaftStatus[]> {
+    const all = await Promise.all(this.#running.map(raftStatusOf));
     return all.filter((status) => status !== null);
   }
 
   /** Those among which a leader can be elected: the ones that reach a majority. */
   #electors(): readonly Member[] {
-    const awake = this.#awake;
-    return awake.filter(
-      (member) => awake.filter((other) => this.#connects(member.name, other.name)).length >= this.#majority,
+    const running = this.#running;
+    return running.filter(
+      (member) => running.filter((other) => this.#connects(member.name, other.name)).length >= this.#majority,
     );
   }
 
   /**
    * Resolves when all members that can have a leader follow the same one, or at once if there are none. Rejects if one of those
-   * that were just `begun` has ended by itself.
+   * that were just `launched` has ended by itself.
    */
-  async #untilServing(limitMs: number, begun: readonly Member[] = []): Promise<void> {
-    const deadline = performance.now() + limitMs;
+  async #untilServing(timeoutMs: number, launched: readonly Member[] = []): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const fallen = begun.find((member) => member.state === "fallen");
-      if (fallen !== undefined) throw new Error(`${fallen.name} ended: ${fallen.lastWords}\n${logOf(fallen)}`);
+      const crashed = launched.find((member) => member.state === "fallen");
+      if (crashed !== undefined) throw new Error(`${crashed.name} ended: ${crashed.exitReason}\n${logOf(crashed)}`);
       const electors = this.#electors();
       if (electors.length === 0 || this.#disposed !== null) return;
-      const seen = await this.#look();
+      const seen = await this.#pollRaftStatus();
       const leader = leaderOf(seen, this.#majority, this.#connects);
       const followers = leader === undefined ? [] : seen.filter((each) => follows(each, leader));
       if (leader !== undefined && electors.every(({ name }) => followers.some((each) => each.name === name))) {
         if (await this.#areObserving(leader, followers)) return;
       }
-      if (performance.now() > deadline) throw new Error(this.#complaint("the test cluster was not ready", limitMs));
-      await sleep(LOOK_EVERY_MS);
+      if (performance.now() > deadline) throw new Error(this.#timeoutText("the test cluster was not ready", timeoutMs));
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
   /** Whether every running observer that reaches one of these followers knows their leader. */
-  async #areObserving(leader: Following, followers: readonly Following[]): Promise<boolean> {
+  async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
     const able = this.#observers.filter(
       ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
     );
-    return (await Promise.all(able.map(followingOf))).every((each) => each !== null && follows(each, leader));
+    return (await Promise.all(able.map(raftStatusOf))).every((each) => each !== null && follows(each, leader));
   }
 
-  #refuseMinority(): void {
+  #requireQuorum(): void {
     if (this.#electors().length > 0) return;
     const states = this.#members.map(({ name, state }) => `${name} ${state === "fallen" ? "ended by itself" : state}`);
-    const isCut = this.#links!.isPartitioned ? ", and there is a partition" : "";
+    const isCut = this.#proxy!.isPartitioned ? ", and there is a partition" : "";
     throw new Error(
       `no leader can be elected: ${this.#majority} members that reach each other are needed (${states.join(", ")}${isCut})`,
     );
   }
 
-  #complaint(problem: string, limitMs: number): string {
-    return [`${problem} within ${limitMs / 1000} s`, ...this.#all.map(logOf)].join("\n");
+  #timeoutText(problem: string, timeoutMs: number): string {
+    return [`${problem} within ${timeoutMs / 1000} s`, ...this.#all.map(logOf)].join("\n");
   }
 }
 
-class Keeper {
+class Supervisor {
   /** Null until the first question, which asks for it. */
-  #cluster: KeptCluster | null = null;
+  #cluster: SupervisedCluster | null = null;
 
   listen(): void {
-    process.on("message", (question: Question) => void this.#reply(question));
+    process.on("message", (message: RequestMessage) => void this.#reply(message));
     process.on("disconnect", () => this.#end());
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => this.#end());
   }
 
-  async #reply({ id, request }: Question): Promise<void> {
+  async #reply({ id, request }: RequestMessage): Promise<void> {
     try {
-      const result = await this.#answer(request);
+      const result = await this.#handle(request);
       send({ id, result }, () => {
         if (request.kind === "close") process.exit();
       });
@@ -253,9 +267,9 @@ class Keeper {
     }
   }
 
-  async #answer(request: Request): Promise<Result> {
+  async #handle(request: Request): Promise<Result> {
     if (request.kind === "start") {
-      this.#cluster = new KeptCluster(request.plan, (leftovers) => send({ leftovers }));
+      this.#cluster = new SupervisedCluster(request.plan, (leftovers) => send({ leftovers }));
       return this.#cluster.start();
     }
     const cluster = this.#cluster!;
@@ -298,7 +312,7 @@ class Keeper {
 }
 
 /** The test's process may end at any time; "disconnect" tells of it. */
-function send(message: Answer, sent: () => void = () => {}): void {
+function send(message: SupervisorMessage, sent: () => void = () => {}): void {
   if (process.connected) process.send!(message, sent);
   else sent();
 }
@@ -322,4 +336,4 @@ function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-new Keeper().listen();
+new Supervisor().listen();

@@ -2,7 +2,7 @@
  * `quorate cluster`: finds the command and passes it the other arguments. `quorate serve` starts without loading this file.
  */
 import { OFFER } from "../subcommands.ts";
-import { flushOutput, Refusal } from "./confirmation-prompt.ts";
+import { CommandFailure, flushOutput } from "./confirmation-prompt.ts";
 import { UsageError } from "./option-parser.ts";
 import type { ClusterCommand } from "./shell-completion.ts";
 
@@ -133,9 +133,9 @@ export async function cluster(args: readonly string[]): Promise<number> {
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }
   } catch (error) {
-    if (!(error instanceof UsageError || error instanceof Refusal)) throw error;
+    if (!(error instanceof UsageError || error instanceof CommandFailure)) throw error;
     process.stderr.write(`quorate cluster${isKnown ? ` ${command}` : ""}: ${error.message}\n`);
-    if (error instanceof Refusal) return 1;
+    if (error instanceof CommandFailure) return 1;
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   } finally {

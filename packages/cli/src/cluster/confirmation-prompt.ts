@@ -4,13 +4,13 @@ import { type Flag, flag } from "../command-line/flags.ts";
 import type { Session } from "../ctl/session.ts";
 import { type OptionTable, type OptionValues, UsageError } from "./option-parser.ts";
 
-export const CONSENT_OPTIONS: OptionTable = {
+export const CONFIRMATION_OPTIONS: OptionTable = {
   "dry-run": { type: "boolean", help: "Show the plan, and do nothing." },
   yes: { type: "boolean", short: "y", help: "Do not ask." },
 };
 
 /** The same, for commands that have a session. */
-export const CONSENT_FLAGS: readonly Flag[] = [
+export const CONFIRMATION_FLAGS: readonly Flag[] = [
   flag("dry-run", "bool", "show the plan, and do nothing", "false"),
   flag("yes", "bool", "do not ask", "false", "y"),
 ];
@@ -18,17 +18,17 @@ export const CONSENT_FLAGS: readonly Flag[] = [
 const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without";
 
 /** The command does not do what was asked, or not all of it. The message is printed, and the process exits with 1. */
-export class Refusal extends Error {
+export class CommandFailure extends Error {
   readonly kind = "Refusal";
 }
 
-/** Throws an error about files or flags as a {@link Refusal} with the same message. A TypeError is a bug, and keeps its stack. */
-export function asRefusal(error: Error): never {
-  const isKept = error instanceof UsageError || error instanceof Refusal || error instanceof TypeError;
-  throw isKept ? error : new Refusal(error.message, { cause: error });
+/** Throws an error about files or flags as a {@link CommandFailure} with the same message. A TypeError is a bug, and keeps its stack. */
+export function throwAsFailure(error: Error): never {
+  const isKept = error instanceof UsageError || error instanceof CommandFailure || error instanceof TypeError;
+  throw isKept ? error : new CommandFailure(error.message, { cause: error });
 }
 
-export function say(text: string): void {
+export function printLine(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
@@ -44,10 +44,10 @@ export function stepsText(steps: readonly string[]): string {
 }
 
 /**
- * Call when the plan has been shown. Resolves with false for --dry-run. Rejects with {@link Refusal} if the answer is no, and with
+ * Call when the plan has been shown. Resolves with false for --dry-run. Rejects with {@link CommandFailure} if the answer is no, and with
  * {@link UsageError} if there is neither --yes nor a terminal to ask at.
  */
-export async function isToBeDone(values: OptionValues): Promise<boolean> {
+export async function confirmPlan(values: OptionValues): Promise<boolean> {
   if (values["dry-run"] === true) return false;
   if (values.yes === true) return true;
   if (process.stdin.isTTY !== true) throw new UsageError(NO_TERMINAL);
@@ -56,10 +56,13 @@ export async function isToBeDone(values: OptionValues): Promise<boolean> {
 }
 
 /**
- * {@link isToBeDone} for a command with {@link CONSENT_FLAGS}. It asks on standard error, because the output may go to a program, and
+ * {@link confirmPlan} for a command with {@link CONFIRMATION_FLAGS}. It asks on standard error, because the output may go to a program, and
  * rejects with CommandError if there is no terminal.
  */
-export async function isAgreed({ values, surroundings }: Pick<Session, "values" | "surroundings">): Promise<boolean> {
+export async function confirmInSession({
+  values,
+  surroundings,
+}: Pick<Session, "values" | "surroundings">): Promise<boolean> {
   if (values.isTrue("dry-run")) return false;
   if (values.isTrue("yes")) return true;
   const { stdin } = surroundings;
@@ -68,7 +71,7 @@ export async function isAgreed({ values, surroundings }: Pick<Session, "values" 
   return true;
 }
 
-/** Rejects with {@link Refusal} unless the answer is yes. */
+/** Rejects with {@link CommandFailure} unless the answer is yes. */
 async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream): Promise<void> {
   // Only here: completing a command in a shell loads this file, too.
   const { createInterface } = await import("node:readline/promises");
@@ -76,12 +79,12 @@ async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream):
   try {
     const closed = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
     const answer = await Promise.race([terminal.question("Go on? [y/N] ").catch(() => ""), closed]);
-    if (!/^y(es)?$/i.test(answer.trim())) throw new Refusal("nothing was changed");
+    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure("nothing was changed");
   } finally {
     terminal.close();
   }
 }
 
-export function pause(ms: number): Promise<void> {
+export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

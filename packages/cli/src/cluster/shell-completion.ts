@@ -8,7 +8,7 @@ import { OFFER } from "../subcommands.ts";
 import { CERTIFICATES_OPTIONS } from "./certificates/certificates-command.ts";
 import { CLIENT_OPTIONS } from "./certificates/client-credentials-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./local/member-commands.ts";
-import { REFUSED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
+import { RESERVED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
 import { INVITE_OPTIONS } from "./membership/join-token-command.ts";
 import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./membership/membership-commands.ts";
 import { ROLL_OPTIONS } from "./membership/rolling-restart-command.ts";
@@ -63,7 +63,7 @@ export function offerForCluster(
 ): void {
   const dashes = words.slice(0, -1).indexOf("--");
   if (words[0] === "up" && dashes >= 0) {
-    offerForServe(words.slice(dashes + 1), REFUSED_FLAGS, output);
+    offerForServe(words.slice(dashes + 1), RESERVED_FLAGS, output);
     return;
   }
   const commands = (Object.keys(OPTIONS) as ClusterCommand[]).map(

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { followUp, ownCommand, shellWord } from "./suggested-commands.ts";
+import { ownCommand, shellWord, suggestedCtlCommand } from "./suggested-commands.ts";
 
 /** A fresh directory; `add` puts an empty file there, or a link to `target`. */
 function place(t: TestContext): { directory: string; add(path: string, target?: string): string } {
@@ -63,8 +63,8 @@ test("a word is quoted if a shell would read it as something else", () => {
 });
 
 test("a command that is advised has the flags of the one that was typed, and no password", () => {
-  const defragment = (values: Parameters<typeof followUp>[1], endpoints: string | null = null) =>
-    followUp("defrag --cluster", values, endpoints, "quorate");
+  const defragment = (values: Parameters<typeof suggestedCtlCommand>[1], endpoints: string | null = null) =>
+    suggestedCtlCommand("defrag --cluster", values, endpoints, "quorate");
   assert.equal(defragment({}), "quorate ctl defrag --cluster");
   assert.equal(defragment({}, "127.0.0.1:1"), "quorate ctl --endpoints=127.0.0.1:1 defrag --cluster");
   const typed = { endpoints: "https://a:1,https://b:1", cacert: "my ca.pem", user: "root:secret", password: "secret" };
@@ -76,7 +76,10 @@ test("a command that is advised has the flags of the one that was typed, and no 
 
 test("a command that names its own endpoint gets no other, from a flag or from the variable", () => {
   const words = "move-leader a2 --endpoints=https://a:1";
-  assert.equal(followUp(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
+  assert.equal(suggestedCtlCommand(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
   const environment = { ETCDCTL_ENDPOINTS: "b:1" };
-  assert.equal(followUp(words, {}, null, "quorate", environment), `env -u ETCDCTL_ENDPOINTS quorate ctl ${words}`);
+  assert.equal(
+    suggestedCtlCommand(words, {}, null, "quorate", environment),
+    `env -u ETCDCTL_ENDPOINTS quorate ctl ${words}`,
+  );
 });

@@ -40,12 +40,14 @@ export function ownCommand(
   const launcher = join(dirname(installation), "bin/quorate");
   const isOwn = (file: string): boolean => [main, launcher].includes(realPath(file) ?? "");
   // npm puts these folders on the PATH of its scripts; the user's shell does not have them.
-  const folders = PATH.split(delimiter).filter((folder) => folder !== "" && !folder.endsWith("node_modules/.bin"));
-  const first = folders.map((folder) => join(folder, "quorate")).find((file) => existsSync(file));
+  const pathDirectories = PATH.split(delimiter).filter(
+    (directoryPath) => directoryPath !== "" && !directoryPath.endsWith("node_modules/.bin"),
+  );
+  const first = pathDirectories.map((directoryPath) => join(directoryPath, "quorate")).find((file) => existsSync(file));
   if (first !== undefined && isOwn(first)) return "quorate";
-  for (let folder = directory; ; folder = dirname(folder)) {
-    if (isOwn(join(folder, "node_modules/.bin/quorate"))) return "npx quorate";
-    if (folder === dirname(folder)) break;
+  for (let directoryPath = directory; ; directoryPath = dirname(directoryPath)) {
+    if (isOwn(join(directoryPath, "node_modules/.bin/quorate"))) return "npx quorate";
+    if (directoryPath === dirname(directoryPath)) break;
   }
   const hasLauncher = existsSync(launcher);
   const file = hasLauncher ? launcher : main;
@@ -87,7 +89,7 @@ export function directoryFlag(directory: string): string {
  * themselves, and a password is asked for, so that none is shown. `endpoints`: what was asked without a flag or a variable; null: what
  * is asked by default. `program`: what the user types for `quorate`.
  */
-export function followUp(
+export function suggestedCtlCommand(
   words: string,
   values: OptionValues,
   endpoints: string | null,
@@ -95,15 +97,17 @@ export function followUp(
   environment: Invocation["environment"] = process.env,
 ): string {
   const hasOwnEndpoints = words.includes(" --endpoints=");
-  const flags = accessFlags(values, endpoints).filter((flag) => !(hasOwnEndpoints && flag.startsWith("--endpoints=")));
+  const flags = connectionFlags(values, endpoints).filter(
+    (flag) => !(hasOwnEndpoints && flag.startsWith("--endpoints=")),
+  );
   const command = [program, "ctl", ...flags, words].join(" ");
   // Like etcdctl, the command rejects a flag whose variable is set as well.
   const isShadowed = environment.ETCDCTL_ENDPOINTS !== undefined && command.includes(" --endpoints=");
   return isShadowed ? `env -u ETCDCTL_ENDPOINTS ${command}` : command;
 }
 
-/** The flags of {@link followUp}. */
-export function accessFlags(values: OptionValues, endpoints: string | null): string[] {
+/** The flags of {@link suggestedCtlCommand}. */
+export function connectionFlags(values: OptionValues, endpoints: string | null): string[] {
   const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];

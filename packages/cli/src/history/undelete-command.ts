@@ -1,7 +1,7 @@
 /** `quorate undelete PREFIX --since …`: makes a plan (undelete-plan.ts), shows it (undelete-report.ts), asks, and carries it out (undelete-writer.ts). */
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
-import { CONSENT_FLAGS, isAgreed } from "../cluster/confirmation-prompt.ts";
+import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
 import { shellWord } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
@@ -34,7 +34,7 @@ quorate undelete app/ --since 1h --by deploy  # only this user's
 quorate undelete app/ --since yesterday --from snapshot.db`,
   flags: [
     ...PERIOD_FLAGS,
-    ...CONSENT_FLAGS,
+    ...CONFIRMATION_FLAGS,
     flag("by", "string", "only what this user, or the client at this address, has deleted"),
     {
       ...flag("leased", "string", "keys that had a lease come back: none, if it is living, or all", "living"),
@@ -117,7 +117,7 @@ async function finish(session: Session, past: Past, plan: Plan, output: Output):
   try {
     const count = plan.tallies.count("put-back");
     if (output.isJson && count > 0) session.remark(`To put back: ${counted(count)}`);
-    if (count > 0 && (await isAgreed(session))) {
+    if (count > 0 && (await confirmInSession(session))) {
       done = new Tallies();
       await carryOut(past, plan, done, againText(session.values, plan), output);
     }

@@ -1,6 +1,6 @@
 /** `quorate space`: shows what fills the database, and frees space. */
 import { StoreError } from "@quorate/client";
-import { CONSENT_FLAGS } from "../cluster/confirmation-prompt.ts";
+import { CONFIRMATION_FLAGS } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
@@ -38,7 +38,7 @@ quorate space free --history`;
 
 const FREE_FLAGS = [
   flag("history", "bool", "with free: delete no keys, and free the history alone", "false"),
-  ...CONSENT_FLAGS,
+  ...CONFIRMATION_FLAGS,
 ];
 
 export const space: CtlCommand = {

@@ -10,7 +10,7 @@ import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { damageIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
-import { isAgreed, pause, stepsText } from "../cluster/confirmation-prompt.ts";
+import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { sizeText } from "../command-line/result-printer.ts";
 import { textOf } from "../ctl/command.ts";
@@ -39,7 +39,7 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
 
   const plan = await planOf(session, prefix, sinceMs);
   say(plan.text);
-  if (!(await isAgreed(session))) return end({ isDone: false, keyCount: plan.keyCount });
+  if (!(await confirmInSession(session))) return end({ isDone: false, keyCount: plan.keyCount });
 
   const { keyCount, revision } = await deleteKeys(session, prefix);
   if (prefix !== null) say(`Deleted ${keysText(keyCount)}.`);
@@ -130,7 +130,7 @@ async function giveBack(
     let writesWork = await takesWrites(connection);
     for (const { endpoint } of answering) writesWork &&= await at(session, endpoint, takesWrites);
     if (writesWork || performance.now() > untilMs) return { voters, writesWork };
-    await pause(POLL_MS);
+    await sleep(POLL_MS);
   }
 }
 
@@ -160,7 +160,7 @@ async function shrunk(session: Session, voter: Voter, revision: number, say: (te
   const isDamaged = told.status.errors.some((text) => damageIn(text) !== undefined);
   while (told?.usage && (told.usage.isCompacting || told.usage.compactRevision < revision)) {
     if (isDamaged || performance.now() > untilMs) break;
-    await pause(POLL_MS);
+    await sleep(POLL_MS);
     told = await ask(session, endpoint);
   }
   return { ...voter, told: await withVolumeFreed(session, told, untilMs) };
@@ -174,7 +174,7 @@ async function withVolumeFreed(session: Session, first: Told | null, untilMs: nu
     const { dbSize, dbSizeInUse } = told.status;
     const patienceMs = dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
     if (performance.now() > Math.min(untilMs, changedMs + patienceMs)) break;
-    await pause(POLL_MS);
+    await sleep(POLL_MS);
     told = await ask(session, told.endpoint);
     if (told !== null && told.status.dbSize < dbSize) changedMs = performance.now();
   }

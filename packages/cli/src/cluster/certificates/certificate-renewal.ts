@@ -7,54 +7,68 @@ import type { ClientFileSource } from "@quorate/client/client-file";
 import { endsSoon } from "@quorate/health";
 import { signingCertificate } from "@quorate/server/authority";
 import { askToRenew } from "@quorate/server/certificates";
-import { asRefusal, isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
-import { ASKING } from "../connection/connection-options.ts";
-import { directoryHere, endpointsHere } from "../connection/member-on-this-host.ts";
+import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
+import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
+import { signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
 import type { OptionValues } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
-import { lookAt } from "./certificate-scan.ts";
-import { newClientFile, orderOf, replaceFile } from "./client-credentials-file.ts";
-import { adviceFor, fromMsOf, isSignedBy, renewerOf, type Sight, UPGRADE_ADVICE, untilMsOf } from "./expiry-report.ts";
+import { fetchCertificates } from "./certificate-scan.ts";
+import { clientFileRequestOf, newClientFile, replaceFile } from "./client-credentials-file.ts";
+import {
+  adviceFor,
+  fromMsOf,
+  isSignedBy,
+  type PresentedCertificates,
+  renewerOf,
+  UPGRADE_ADVICE,
+  untilMsOf,
+} from "./expiry-report.ts";
 
 /** A member whose certificate has ended is not asked, nor can it ask, before it has renewed that by itself, which takes 5 seconds. */
-const RENEWAL_MS = 20_000;
-const AGAIN_MS = 250;
+const RENEWAL_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 250;
 
-/** Resolves with false for --dry-run. Rejects with {@link Refusal} or UsageError. */
-export async function renewMembers(sights: readonly Sight[], values: OptionValues): Promise<boolean> {
-  const namesOf = (those: readonly Sight[]): string[] => [...new Set(those.map(({ member }) => member))];
-  const ours = sights.filter((sight) => renewerOf(sight) === "member");
+/** Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError. */
+export async function renewMembers(
+  presentations: readonly PresentedCertificates[],
+  values: OptionValues,
+): Promise<boolean> {
+  const namesOf = (those: readonly PresentedCertificates[]): string[] => [
+    ...new Set(those.map(({ member }) => member)),
+  ];
+  const ours = presentations.filter((presented) => renewerOf(presented) === "member");
   const instead = (["operator", "auto-tls"] as const).flatMap((renewer) => {
-    const names = namesOf(sights.filter((sight) => renewerOf(sight) === renewer));
+    const names = namesOf(presentations.filter((presented) => renewerOf(presented) === renewer));
     return names.length === 0 ? [] : [adviceFor(renewer, names, ownCommand())];
   });
   if (ours.length === 0) {
-    const silent = sights.find(({ problem }) => problem !== null);
+    const silent = presentations.find(({ problem }) => problem !== null);
     if (instead.length > 0)
-      throw new Refusal(["these certificates are your own, so only you can renew them.", ...instead].join("\n"));
-    if (silent === undefined) throw new Refusal("this cluster has no certificates");
-    throw new Refusal(
+      throw new CommandFailure(["these certificates are your own, so only you can renew them.", ...instead].join("\n"));
+    if (silent === undefined) throw new CommandFailure("this cluster has no certificates");
+    throw new CommandFailure(
       `no member shows a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
     );
   }
-  const { directory, authority } = signerHere(values);
-  const foreign = ours.find(({ shown }) => !isSignedBy(shown[0]!, authority));
-  if (foreign !== undefined) throw new Refusal(`${foreign.url} is of another cluster than the member in ${directory}`);
-  const early = ours.filter(({ shown }) => shown.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
+  const { directory, ca } = localSigner(values);
+  const foreign = ours.find(({ chain }) => !isSignedBy(chain[0]!, ca));
+  if (foreign !== undefined)
+    throw new CommandFailure(`${foreign.url} is of another cluster than the member in ${directory}`);
+  const early = ours.filter(({ chain }) => chain.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
   if (early.length > 0) {
     const cause =
       "the CA certificate is not yet valid by this machine's clock, and an earlier release cannot reissue it";
-    throw new Refusal(`${cause}.\n${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`);
+    throw new CommandFailure(`${cause}.\n${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`);
   }
 
-  const names = namesOf(ours.filter(({ shownTo, isLearner }) => shownTo === "members" && !isLearner));
-  if (names.length === 0) throw new Refusal("no voter answers at its peer URL, where it would be told to renew");
-  say(stepsText(names.map((name) => `${name} makes a new certificate; wait until it shows that`)));
-  say("No member restarts, and no connection ends.");
-  const left = namesOf(sights).filter((name) => !names.includes(name));
-  if (left.length > 0) say(`Left out, because only voters that answer can renew: ${left.join(", ")}`);
-  for (const advice of instead) say(`Not renewed here: ${advice}`);
-  if (!(await isToBeDone(values))) return false;
+  const names = namesOf(ours.filter(({ presentedTo, isLearner }) => presentedTo === "members" && !isLearner));
+  if (names.length === 0) throw new CommandFailure("no voter answers at its peer URL, where it would be told to renew");
+  printLine(stepsText(names.map((name) => `${name} makes a new certificate; wait until it shows that`)));
+  printLine("No member restarts, and no connection ends.");
+  const left = namesOf(presentations).filter((name) => !names.includes(name));
+  if (left.length > 0) printLine(`Left out, because only voters that answer can renew: ${left.join(", ")}`);
+  for (const advice of instead) printLine(`Not renewed here: ${advice}`);
+  if (!(await confirmPlan(values))) return false;
   const problems = await Promise.all(
     names.map((name) =>
       renew(
@@ -66,75 +80,75 @@ export async function renewMembers(sights: readonly Sight[], values: OptionValue
   const failures = names.flatMap((name, i) =>
     problems[i] === null ? [] : [`${name} has not renewed its certificate: ${problems[i]}`],
   );
-  if (failures.length > 0) throw new Refusal(failures.join("\n"));
+  if (failures.length > 0) throw new CommandFailure(failures.join("\n"));
   return true;
 }
 
 /** `before`: what one member has shown. Resolves with null when it shows a fresh certificate everywhere, or with why it does not. */
-async function renew(before: readonly Sight[], directory: string): Promise<string | null> {
-  const peerUrls = before.filter(({ shownTo }) => shownTo === "members").map(({ url }) => url);
-  const isNew = ({ shown: [own] }: Sight, i: number): boolean =>
+async function renew(before: readonly PresentedCertificates[], directory: string): Promise<string | null> {
+  const peerUrls = before.filter(({ presentedTo }) => presentedTo === "members").map(({ url }) => url);
+  const isNew = ({ chain: [own] }: PresentedCertificates, i: number): boolean =>
     own !== undefined &&
     fromMsOf(own) <= Date.now() &&
-    !own.raw.equals(before[i]!.shown[0]!.raw) &&
+    !own.raw.equals(before[i]!.chain[0]!.raw) &&
     !endsSoon(untilMsOf(own), Date.now());
-  const endMs = performance.now() + RENEWAL_MS;
+  const deadlineMs = performance.now() + RENEWAL_TIMEOUT_MS;
   let problem: string | null = "it was not asked";
-  while (performance.now() < endMs) {
+  while (performance.now() < deadlineMs) {
     if (problem !== null)
-      problem = await askToRenew(directory, peerUrls, ASKING.limitMs).catch(({ message }: Error) => message);
-    await pause(AGAIN_MS);
-    if (!(await Promise.all(before.map(lookAt))).every(isNew)) continue;
-    say(`... ${before[0]!.member} shows its new certificate`);
+      problem = await askToRenew(directory, peerUrls, STATUS_TIMEOUTS.limitMs).catch(({ message }: Error) => message);
+    await sleep(POLL_INTERVAL_MS);
+    if (!(await Promise.all(before.map(fetchCertificates))).every(isNew)) continue;
+    printLine(`... ${before[0]!.member} shows its new certificate`);
     return null;
   }
   return problem ?? "it shows no fresh one; is its clock right?";
 }
 
-/** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link Refusal} or UsageError. */
+/** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError. */
 export async function renewFiles(
   sources: readonly ClientFileSource[],
   days: number | undefined,
   values: OptionValues,
 ): Promise<boolean> {
-  const { directory, authority } = signerHere(values);
+  const { directory, ca } = localSigner(values);
   // Otherwise anybody's file could say under which name it is to be let in.
-  const foreign = sources.find(({ file }) => !isSignedBy(file.certificate, authority));
+  const foreign = sources.find(({ file }) => !isSignedBy(file.certificate, ca));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
-    throw new Refusal(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
+    throw new CommandFailure(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
   }
-  const endpoints = await endpointsHere(directory, values).catch(asRefusal);
-  const orders = sources.map(({ path, file }) => {
-    const before = orderOf(file);
+  const endpoints = await voterEndpoints(directory, values).catch(throwAsFailure);
+  const requests = sources.map(({ path, file }) => {
+    const before = clientFileRequestOf(file);
     return { path: path!, name: before.name, days: days ?? before.days, endpoints, were: file.endpoints };
   });
-  const steps = orders.map(({ path, name, days, were }) => {
+  const steps = requests.map(({ path, name, days, were }) => {
     const change =
       were.toSorted().join() === endpoints.join()
         ? ""
         : `, and the addresses ${endpoints.join()} instead of ${were.join()}`;
     return `write ${path} anew: a key and a certificate for ${name}, good for ${days} days${change}`;
   });
-  say(`${stepsText(steps)}\nCopies of the old files stay good until they end.`);
-  if (!(await isToBeDone(values))) return false;
-  for (const order of orders) {
+  printLine(`${stepsText(steps)}\nCopies of the old files stay good until they end.`);
+  if (!(await confirmPlan(values))) return false;
+  for (const request of requests) {
     try {
-      replaceFile(order.path, newClientFile(directory, order));
+      replaceFile(request.path, newClientFile(directory, request));
     } catch (error) {
-      throw new Refusal(`${order.path} stays as it was: ${(error as Error).message}`, { cause: error });
+      throw new CommandFailure(`${request.path} stays as it was: ${(error as Error).message}`, { cause: error });
     }
-    say(`... ${order.path} is renewed`);
+    printLine(`... ${request.path} is renewed`);
   }
   return true;
 }
 
-function signerHere(values: OptionValues): { readonly directory: string; readonly authority: X509Certificate } {
+function localSigner(values: OptionValues): { readonly directory: string; readonly ca: X509Certificate } {
   try {
-    const directory = directoryHere(values);
-    return { directory, authority: signingCertificate(directory) };
+    const directory = signingDirectory(values);
+    return { directory, ca: signingCertificate(directory) };
   } catch (error) {
-    throw new Refusal(`certificates are renewed on the machine of a voter: ${(error as Error).message}`, {
+    throw new CommandFailure(`certificates are renewed on the machine of a voter: ${(error as Error).message}`, {
       cause: error,
     });
   }

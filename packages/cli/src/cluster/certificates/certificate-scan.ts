@@ -11,10 +11,15 @@ import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { parseUrl } from "@quorate/membership";
 import { directoryWithData } from "@quorate/server/authority";
 import { certificatesAt, readRoster } from "@quorate/server/certificates";
-import { type Access, ASKING, credentialsAsOf, givenDirectory } from "../connection/connection-options.ts";
+import {
+  type ConnectionOptions,
+  credentialsAsOf,
+  givenDirectory,
+  STATUS_TIMEOUTS,
+} from "../connection/connection-options.ts";
 import { type Address, addressText, type Credentials, Endpoint } from "../connection/endpoint-client.ts";
 import type { OptionValues } from "../option-parser.ts";
-import { fromMsOf, type Sight, type Sights, untilMsOf } from "./expiry-report.ts";
+import { type CertificateScan, fromMsOf, type PresentedCertificates, untilMsOf } from "./expiry-report.ts";
 
 interface Listed {
   /** Empty if it has never started. */
@@ -24,28 +29,28 @@ interface Listed {
   readonly peerUrls: readonly string[];
 }
 
-export async function surveyCertificates(access: Access, values: OptionValues): Promise<Sights> {
-  const asked = await membersAt(access.addresses, access.credentials);
-  const known = typeof asked === "string" ? rosterFor(access, values) : asked;
-  if (known !== null) return { sights: await sightsOf(known), unlisted: null };
+export async function scanCertificates(connection: ConnectionOptions, values: OptionValues): Promise<CertificateScan> {
+  const asked = await membersAt(connection.addresses, connection.credentials);
+  const known = typeof asked === "string" ? cachedMembersFor(connection, values) : asked;
+  if (known !== null) return { presentations: await scanMembers(known), memberListError: null };
 
   // An endpoint without a scheme may speak TLS, too.
-  const secure = access.addresses.map((address) => ({ ...address, isTls: true }));
+  const secure = connection.addresses.map((address) => ({ ...address, isTls: true }));
   const given = secure
     .map(addressText)
     .map((name) => ({ name, isLearner: false, clientUrls: [`https://${name}`], peerUrls: [] }));
-  const sights = await sightsOf(given);
-  const shown = sights.flatMap((sight) => sight.shown);
+  const presentations = await scanMembers(given);
+  const chain = presentations.flatMap((presented) => presented.chain);
   const nowMs = Date.now();
-  const validMs = Math.min(Math.max(nowMs, ...shown.map(fromMsOf)), ...shown.map(untilMsOf));
+  const validMs = Math.min(Math.max(nowMs, ...chain.map(fromMsOf)), ...chain.map(untilMsOf));
   const earlier = validMs === nowMs ? "" : await membersAt(secure, credentialsAsOf(values, validMs));
-  if (typeof earlier !== "string") return { sights: await sightsOf(earlier), unlisted: null };
-  return { sights, unlisted: earlier || (asked as string) };
+  if (typeof earlier !== "string") return { presentations: await scanMembers(earlier), memberListError: null };
+  return { presentations, memberListError: earlier || (asked as string) };
 }
 
 /** The members as the first endpoint that answers lists them, or why none does. */
 async function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
-  const endpoints = addresses.map((address) => new Endpoint(address, credentials, ASKING.limitMs));
+  const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.limitMs));
   try {
     const path = "/etcdserverpb.Cluster/MemberList";
     const lists = endpoints.map((each) =>
@@ -66,7 +71,7 @@ async function membersAt(addresses: readonly Address[], credentials: Credentials
 }
 
 /** Null if there is no member here, or if the endpoints that were given may be those of another cluster. */
-function rosterFor({ addresses, areGiven }: Access, values: OptionValues): readonly Listed[] | null {
+function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
   const named = givenDirectory(values);
   let directory: string | undefined;
   try {
@@ -85,24 +90,33 @@ function rosterFor({ addresses, areGiven }: Access, values: OptionValues): reado
   return isMeant ? members : null;
 }
 
-function sightsOf(members: readonly Listed[]): Promise<Sight[]> {
+function scanMembers(members: readonly Listed[]): Promise<PresentedCertificates[]> {
   const started = members
     .filter(({ name }) => name !== "")
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-  const places = started.flatMap(({ name, isLearner, clientUrls, peerUrls }) => [
+  const targets = started.flatMap(({ name, isLearner, clientUrls, peerUrls }) => [
     ...clientUrls.map((url) => ({ member: name, isLearner, shownTo: "clients" as const, url })),
     ...peerUrls.map((url) => ({ member: name, isLearner, shownTo: "members" as const, url })),
   ]);
-  return Promise.all(places.map(lookAt));
+  return Promise.all(targets.map(fetchCertificates));
 }
 
-/** Makes a handshake at the URL of `place`, and resolves with the certificates seen, or with why there are none. Never rejects. */
-export async function lookAt(place: Omit<Sight, "shown" | "problem">): Promise<Sight> {
-  const seen = (shown: readonly X509Certificate[], problem: string | null): Sight => ({ ...place, shown, problem });
+/** Makes a handshake at the URL of `target`, and resolves with the certificates seen, or with why there are none. Never rejects. */
+export async function fetchCertificates(
+  target: Omit<PresentedCertificates, "chain" | "problem">,
+): Promise<PresentedCertificates> {
+  const seen = (chain: readonly X509Certificate[], problem: string | null): PresentedCertificates => ({
+    ...target,
+    chain,
+    problem,
+  });
   try {
-    const { scheme, host, port, path } = parseUrl(place.url);
+    const { scheme, host, port, path } = parseUrl(target.url);
     if (scheme === "http" || scheme === "unix") return seen([], null);
-    return seen(await certificatesAt(scheme === "unixs" ? { path: path! } : { host, port }, ASKING.limitMs), null);
+    return seen(
+      await certificatesAt(scheme === "unixs" ? { path: path! } : { host, port }, STATUS_TIMEOUTS.limitMs),
+      null,
+    );
   } catch (error) {
     return seen([], (error as Error).message);
   }

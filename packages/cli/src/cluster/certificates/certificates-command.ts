@@ -3,16 +3,16 @@ import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
 import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
-import { CONSENT_OPTIONS, Refusal, say } from "../confirmation-prompt.ts";
+import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
-  ACCESS_OPTIONS,
-  accessOf,
-  authorityFileOf,
+  CONNECTION_OPTIONS,
   clientFileOf,
   givenDirectory,
+  resolveConnection,
   setting,
+  trustedCaOf,
 } from "../connection/connection-options.ts";
-import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
 import {
   type OptionTable,
   type OptionValues,
@@ -22,8 +22,8 @@ import {
   wholeNumber,
 } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
-import { DAYS_MOST } from "./client-credentials-file.ts";
-import { type Held, reportOn } from "./expiry-report.ts";
+import { DAYS_MAX } from "./client-credentials-file.ts";
+import { type CertificateFile, reportOn } from "./expiry-report.ts";
 import type { LocalCa } from "./trust-check.ts";
 
 export const CERTIFICATES_OPTIONS: OptionTable = {
@@ -33,9 +33,9 @@ export const CERTIFICATES_OPTIONS: OptionTable = {
     value: "DAYS",
     help: "How long renewed client files are good. Default: as long as each was.",
   },
-  ...CONSENT_OPTIONS,
-  "data-dir": HERE_OPTIONS["data-dir"]!,
-  ...ACCESS_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
+  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+  ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -56,19 +56,19 @@ Exit codes: 0 all are good for 30 more days, or were renewed; 1 some expire soon
 cluster, were not seen or were not renewed; 2 arguments that make no sense, or a FILE that is unreadable or has the wrong key.
 `;
 
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
 export async function certificatesCommand(args: readonly string[]): Promise<number> {
   const { values: flags, names } = readOptionsAndNames(args, CERTIFICATES_OPTIONS);
   if (flags.help === true) {
     process.stdout.write(HELP);
     return 0;
   }
-  const days = wholeNumber(flags, "days", 1, DAYS_MOST);
+  const days = wholeNumber(flags, "days", 1, DAYS_MAX);
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
   // Only here: they load much of the server, and completing a command in a shell loads this file.
   const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificates");
-  const { surveyCertificates } = await import("./certificate-scan.ts");
+  const { scanCertificates } = await import("./certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
   const { isOfAnotherCluster, trustOf } = await import("./trust-check.ts");
   const readWithKey = (contents: Uint8Array): X509Certificate[] => {
@@ -76,12 +76,12 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     checkKeyInFile(contents, certificates);
     return certificates;
   };
-  const files = names.map((path) => ({ ...heldIn(path, readWithKey), isArgument: true }));
+  const files = names.map((path) => ({ ...readCertificateFile(path, readWithKey), isArgument: true }));
 
   if (flags.renew === true && files.length > 0) {
     const other = files.find(({ isClientFile }) => !isClientFile);
     if (other !== undefined) {
-      throw new Refusal(
+      throw new CommandFailure(
         `${other.name} is no client file: have its authority sign a new certificate with the same common name`,
       );
     }
@@ -95,27 +95,31 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
 
   // A client file that is asked about also says where its cluster is, unless the member on this machine is of another one.
   const local = localCaOf(flags, certificatesInFile);
-  const leader = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
-  const leading = flags.endpoints === undefined ? leader?.name : undefined;
-  const values: OptionValues = { "client-file": leading, ...flags };
-  const access = await accessOf(values, { takesEnded: true });
-  let sights = await surveyCertificates(access, values);
+  const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
+  const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;
+  const values: OptionValues = { "client-file": locatingPath, ...flags };
+  const connection = await resolveConnection(values, { allowExpired: true });
+  let presentations = await scanCertificates(connection, values);
   if (values.renew === true) {
-    if (!(await renewMembers(sights.sights, values))) return 0;
-    sights = await surveyCertificates(access, values);
-    say("");
+    if (!(await renewMembers(presentations.presentations, values))) return 0;
+    presentations = await scanCertificates(connection, values);
+    printLine("");
   }
-  const [source, own, authorityFile] = [clientFileOf(values), setting(values, "cert"), authorityFileOf(values)];
-  const held = [
+  const [source, own, trustedCa] = [clientFileOf(values), setting(values, "cert"), trustedCaOf(values)];
+  const certificateFile = [
     ...files,
-    ...(source === null ? [] : [heldBy(source)]),
-    ...(own === undefined ? [] : [heldIn(own, certificatesInFile)]),
+    ...(source === null ? [] : [certificateFileOf(source)]),
+    ...(own === undefined ? [] : [readCertificateFile(own, certificatesInFile)]),
   ];
-  const trusted = authorityFile === null ? [] : trustedIn(authorityFile, certificatesInFile);
-  const seen = { ...sights, held, trusted };
-  const { text, isWell } = reportOn({ ...seen, trust: trustOf(seen, local, ownCommand()) }, Date.now(), ownCommand());
-  say(text);
-  return isWell ? 0 : 1;
+  const trusted = trustedCa === null ? [] : trustedIn(trustedCa, certificatesInFile);
+  const seen = { ...presentations, held: certificateFile, trusted };
+  const { text, isHealthy } = reportOn(
+    { ...seen, trust: trustOf(seen, local, ownCommand()) },
+    Date.now(),
+    ownCommand(),
+  );
+  printLine(text);
+  return isHealthy ? 0 : 1;
 }
 
 type Read = (contents: Uint8Array | string) => X509Certificate[];
@@ -131,20 +135,20 @@ function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
 }
 
 /** Throws {@link UsageError}. */
-function heldIn(path: string, read: (contents: Uint8Array) => X509Certificate[]): Held {
+function readCertificateFile(path: string, read: (contents: Uint8Array) => X509Certificate[]): CertificateFile {
   try {
     const contents = readFileSync(path);
     return hasEndpoints(contents)
-      ? heldBy(new ClientFileSource(path))
-      : { name: path, isClientFile: false, shown: read(contents) };
+      ? certificateFileOf(new ClientFileSource(path))
+      : { name: path, isClientFile: false, chain: read(contents) };
   } catch (error) {
     const { message } = error as Error;
     throw new UsageError(message.includes(path) ? message : `${path} cannot be used: ${message}`, { cause: error });
   }
 }
 
-function heldBy({ path, file }: ClientFileSource): Held {
-  return { name: path ?? "FILE", isClientFile: true, shown: [file.certificate, ...file.authorities] };
+function certificateFileOf({ path, file }: ClientFileSource): CertificateFile {
+  return { name: path ?? "FILE", isClientFile: true, chain: [file.certificate, ...file.authorities] };
 }
 
 /** `given`: a path, or PEM. Clients do without the damaged certificates in such a file. */

@@ -2,8 +2,8 @@
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { timeText } from "@quorate/health";
-import { say } from "../confirmation-prompt.ts";
-import { directoryHere, endpointsHere, HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { printLine } from "../confirmation-prompt.ts";
+import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
 import {
   type OptionTable,
   type OptionValues,
@@ -14,7 +14,7 @@ import {
   wholeNumber,
 } from "../option-parser.ts";
 import { ownCommand, shellWord } from "../suggested-commands.ts";
-import { DAY_MS, DAYS_MOST, newClientFile, replaceFile } from "./client-credentials-file.ts";
+import { DAY_MS, DAYS_MAX, newClientFile, replaceFile } from "./client-credentials-file.ts";
 
 export const CLIENT_OPTIONS: OptionTable = {
   out: {
@@ -25,7 +25,7 @@ export const CLIENT_OPTIONS: OptionTable = {
   },
   days: { type: "string", value: "365", help: "How long the certificate is good." },
   split: { type: "string", value: "FILE", help: "Write the authority of this client file into a file of its own." },
-  ...HERE_OPTIONS,
+  ...HOST_MEMBER_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -55,13 +55,13 @@ export async function clientCommand(args: readonly string[]): Promise<number> {
   }
   const empty = ["out", "split"].find((each) => values[each] === "");
   if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
-  const whole = textOf(values, "split");
-  if (whole !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
+  const splitPath = textOf(values, "split");
+  if (splitPath !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
     throw new UsageError("--split takes a client file that is there already, and nothing else");
   }
   try {
-    if (whole === undefined) await write(nameIn(names), values);
-    else split(whole);
+    if (splitPath === undefined) await write(nameIn(names), values);
+    else split(splitPath);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -82,10 +82,10 @@ function nameIn(names: readonly string[]): string {
 }
 
 async function write(name: string, values: OptionValues): Promise<void> {
-  const days = wholeNumber(values, "days", 1, DAYS_MOST) ?? 365;
+  const days = wholeNumber(values, "days", 1, DAYS_MAX) ?? 365;
   const path = textOf(values, "out") ?? `${name}.pem`;
-  const directory = directoryHere(values);
-  const text = newClientFile(directory, { name, days, endpoints: await endpointsHere(directory, values) });
+  const directory = signingDirectory(values);
+  const text = newClientFile(directory, { name, days, endpoints: await voterEndpoints(directory, values) });
   if (Date.now() < CLOCK_MS_MIN) {
     const until = timeText(Date.now() + days * DAY_MS);
     process.stderr.write(
@@ -107,7 +107,7 @@ async function write(name: string, values: OptionValues): Promise<void> {
     const why = code === "EEXIST" ? `${path} is there already: ${renewal}, or remove it for a new one` : message;
     throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
   }
-  say(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
+  printLine(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
 
   commands:                  export ${CLIENT_FILE_VARIABLE}=${shellWord(path)}
   a program:                 connect({ file: ${JSON.stringify(path)} })
@@ -119,16 +119,16 @@ function split(path: string): void {
   const source = new ClientFileSource(path);
   if (source.path === null) throw new UsageError("--split takes the path of a client file");
   const { ca } = pemsOf(source.file);
-  const authorityPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
-  const before = existsSync(authorityPath) ? readFileSync(authorityPath, "latin1") : null;
-  if (before === null) writeFileSync(authorityPath, ca, { flag: "wx" });
+  const caPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
+  const before = existsSync(caPath) ? readFileSync(caPath, "latin1") : null;
+  if (before === null) writeFileSync(caPath, ca, { flag: "wx" });
   else if (before !== ca) {
     if (!isSameCa(before, ca))
-      throw new Error(`${authorityPath} is there already, with something else in it: remove it first`);
-    replaceFile(authorityPath, ca);
+      throw new Error(`${caPath} is there already, with something else in it: remove it first`);
+    replaceFile(caPath, ca);
   }
-  const [own, authority] = [path, authorityPath].map(shellWord);
-  say(`# ${authorityPath} has the authority. ${path} is both the certificate and the key.
+  const [own, authority] = [path, caPath].map(shellWord);
+  printLine(`# ${caPath} has the authority. ${path} is both the certificate and the key.
 export ETCDCTL_ENDPOINTS=${shellWord(source.file.endpoints.join())}
 export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }

@@ -16,23 +16,23 @@ import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
 import { identify, issuedAtMsOf } from "@quorate/server/authority";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
-export const DAYS_MOST = 36_500;
+export const DAYS_MAX = 36_500;
 
-export interface ClientOrder {
+export interface ClientFileRequest {
   readonly name: string;
   readonly days: number;
   readonly endpoints: readonly string[];
 }
 
 /** The text of a client file with a new key. Throws an Error for people if this machine, or this user, cannot sign. */
-export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientOrder): string {
-  const { own, authority } = identify(dataDirectory, name, days * DAY_MS);
+export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientFileRequest): string {
+  const { own, authority: ca } = identify(dataDirectory, name, days * DAY_MS);
   const [key, certificate] = [createPrivateKey(own), new X509Certificate(own)];
-  return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(authority)] });
+  return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(ca)] });
 }
 
 /** The name and the days with which a file was made. Earlier releases let a certificate begin a day before they issued it. */
-export function orderOf({ certificate }: ClientFile): Pick<ClientOrder, "name" | "days"> {
+export function clientFileRequestOf({ certificate }: ClientFile): Pick<ClientFileRequest, "name" | "days"> {
   const issuedAtMs = issuedAtMsOf(certificate) ?? Date.parse(certificate.validFrom) + DAY_MS;
   const days = Math.round((Date.parse(certificate.validTo) - issuedAtMs) / DAY_MS);
   return { name: /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? "", days: Math.max(1, days) };

@@ -12,7 +12,12 @@ import {
 } from "../../../../certificates/src/testing/certificate-builder.ts";
 import { Authority } from "../../../../server/src/pki/built-in-ca.ts";
 import { asEarlier } from "../../../../server/src/testing/legacy-certificates.ts";
-import { type Held, reportOn, type Seen, type Sight } from "./expiry-report.ts";
+import {
+  type CertificateFile,
+  type CertificateInventory,
+  type PresentedCertificates,
+  reportOn,
+} from "./expiry-report.ts";
 import { type LocalCa, trustOf } from "./trust-check.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 1);
@@ -21,21 +26,21 @@ const x509 = ({ pem }: BuiltCertificate): X509Certificate => new X509Certificate
 const extensions = [basicConstraints(true)];
 const root = buildCertificate({ name: "root", extensions, notAfter: inDays(1000) });
 
-function sight(member: string, ...shown: BuiltCertificate[]): Sight {
+function presented(member: string, ...chain: BuiltCertificate[]): PresentedCertificates {
   return {
     member,
     isLearner: false,
-    shownTo: "clients",
+    presentedTo: "clients",
     url: `https://${member}:2379`,
-    shown: shown.map(x509),
+    chain: chain.map(x509),
     problem: null,
   };
 }
 
 function report(
-  seen: Partial<Seen>,
+  seen: Partial<CertificateInventory>,
   local: LocalCa | null = null,
-): { readonly text: string; readonly isWell: boolean } {
+): { readonly text: string; readonly isHealthy: boolean } {
   const all = { sights: [], held: [], trusted: [x509(root)], unlisted: null, ...seen };
   return reportOn({ ...all, trust: trustOf(all, local, "quorate") }, NOW_MS, "quorate");
 }
@@ -46,8 +51,12 @@ const lasting = (days: number, by = root): BuiltCertificate =>
 test("the table has each certificate once, and of the trusted authorities those that vouch for one", () => {
   const unused = buildCertificate({ name: "unused", extensions, notAfter: inDays(-5) });
   const before = buildCertificate({ name: "root", key: root.key, extensions, notAfter: inDays(-5) });
-  const sights = [sight("a", lasting(30)), sight("a", lasting(30)), { ...sight("a"), shownTo: "members" as const }];
-  assert.deepEqual(report({ sights, trusted: [unused, before, root].map(x509) }), {
+  const presentations = [
+    presented("a", lasting(30)),
+    presented("a", lasting(30)),
+    { ...presented("a"), shownTo: "members" as const },
+  ];
+  assert.deepEqual(report({ presentations, trusted: [unused, before, root].map(x509) }), {
     isWell: true,
     text: `CERTIFICATE OF    SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
 a                 clients   2030-01-31 00:00 UTC  30         you
@@ -60,25 +69,34 @@ All are good; the first ends in 30 days.`,
 
 test("whatever ends soon, has ended or was not seen is not well, and comes with what to do", () => {
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
-  const held = [{ name: "app.crt", isClientFile: false, shown: [x509(lasting(-1))] }];
-  const cases: readonly (readonly [Partial<Seen>, RegExp])[] = [
-    [{ sights: [sight("a", lasting(29))] }, /1 certificate ends soon.\na: have your authority sign.*--cert-file/],
+  const certificateFile = [{ name: "app.crt", isClientFile: false, shown: [x509(lasting(-1))] }];
+  const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
     [
-      { sights: [sight("a", lasting(-1)), sight("b", lasting(0))] },
+      { presentations: [presented("a", lasting(29))] },
+      /1 certificate ends soon.\na: have your authority sign.*--cert-file/,
+    ],
+    [
+      { presentations: [presented("a", lasting(-1)), presented("b", lasting(0))] },
       /ended +you\n(.|\n)*2 certificates have ended.\na, b: /,
     ],
     [
-      { sights: [sight("a", lasting(99, between), between)] },
+      { presentations: [presented("a", lasting(99, between), between)] },
       /authority "root"(.|\n)*\nauthority "between": make a new/,
     ],
-    [{ sights: [sight("a", buildCertificate({ name: "a", notAfter: inDays(1) }))] }, /a: with --auto-tls/],
-    [{ held }, /app.crt: have its authority sign/],
-    [{ sights: [{ ...sight("a"), problem: "refused" }] }, /unknown\n\nNothing was seen at https:\/\/a:2379: refused/],
-    [{ sights: [sight("a", lasting(99))], unlisted: "no user" }, /peer ports were not looked at.*\(no user\)/],
+    [{ presentations: [presented("a", buildCertificate({ name: "a", notAfter: inDays(1) }))] }, /a: with --auto-tls/],
+    [{ files: certificateFile }, /app.crt: have its authority sign/],
+    [
+      { presentations: [{ ...presented("a"), problem: "refused" }] },
+      /unknown\n\nNothing was seen at https:\/\/a:2379: refused/,
+    ],
+    [
+      { presentations: [presented("a", lasting(99))], memberListError: "no user" },
+      /peer ports were not looked at.*\(no user\)/,
+    ],
   ];
   for (const [seen, said] of cases) {
     assert.match(report(seen).text, said);
-    assert.equal(report(seen).isWell, false);
+    assert.equal(report(seen).isHealthy, false);
   }
 });
 
@@ -86,99 +104,110 @@ test("a certificate that is not yet valid is not well, be it a member's, a CA's 
   const notBefore = inDays(2);
   const early = buildCertificate({ name: "member", by: root, notBefore });
   const earlyRoot = buildCertificate({ name: "root", key: root.key, extensions, notBefore });
-  const sights = [sight("a", lasting(99))];
-  const cases: readonly (readonly [Partial<Seen>, RegExp])[] = [
-    [{ sights: [sight("a", early)] }, /\na: have your authority sign/],
-    [{ sights, trusted: [x509(earlyRoot)] }, /\nauthority "root": make a new/],
-    [{ sights, held: [{ name: "app.crt", isClientFile: false, shown: [x509(early)] }] }, /\napp.crt: have its/],
+  const presentations = [presented("a", lasting(99))];
+  const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
+    [{ presentations: [presented("a", early)] }, /\na: have your authority sign/],
+    [{ presentations, trusted: [x509(earlyRoot)] }, /\nauthority "root": make a new/],
+    [{ presentations, files: [{ name: "app.crt", isClientFile: false, chain: [x509(early)] }] }, /\napp.crt: have its/],
   ];
   for (const [seen, advice] of cases) {
-    const { text, isWell } = report(seen);
+    const { text, isHealthy } = report(seen);
     assert.match(
       text,
       /not yet valid +you\n(.|\n)*1 certificate is not valid until 2030-01-03 00:00 UTC. If it is 2030-01-01/,
     );
     assert.match(text, advice);
-    assert.equal(isWell, false);
+    assert.equal(isHealthy, false);
   }
-  assert.equal(report({ sights, trusted: [earlyRoot, root].map(x509) }).isWell, true);
+  assert.equal(report({ presentations, trusted: [earlyRoot, root].map(x509) }).isHealthy, true);
 });
 
 test("a file of the operator's is said to be unverified unless it has the members' CA", () => {
-  const sights = [sight("a", lasting(99))];
-  const held = (by: BuiltCertificate): Held[] => [
-    { name: "app.crt", isClientFile: false, shown: [x509(lasting(99, by))] },
+  const presentations = [presented("a", lasting(99))];
+  const certificateFile = (by: BuiltCertificate): CertificateFile[] => [
+    { name: "app.crt", isClientFile: false, chain: [x509(lasting(99, by))] },
   ];
-  assert.match(report({ sights, held: held(root) }).text, /All are good; the first ends in 99 days.$/);
+  assert.match(
+    report({ presentations, files: certificateFile(root) }).text,
+    /All are good; the first ends in 99 days.$/,
+  );
   const other = buildCertificate({ name: "other", extensions });
-  assert.match(report({ sights, held: held(other) }).text, /\nOnly the dates of app.crt were checked/);
+  assert.match(
+    report({ presentations, files: certificateFile(other) }).text,
+    /\nOnly the dates of app.crt were checked/,
+  );
 });
 
 /** A cluster with the built-in CA, as its member shows it, and a client file of it. `earlier`: an earlier release has issued both. */
 function cluster(t: TestContext, wallMs = NOW_MS) {
-  const authority = new Authority(mkdtempSync(join(tmpdir(), "quorate-report-")));
-  t.after(() => rmSync(authority.directory, { recursive: true }));
+  const ca = new Authority(mkdtempSync(join(tmpdir(), "quorate-report-")));
+  t.after(() => rmSync(ca.directory, { recursive: true }));
   const clock = { wallMs: () => wallMs, monotonicMs: () => 0 };
-  authority.create(clock);
-  const member = authority.certify(createPublicKey(authority.memberKey()), "a", clock);
-  const client = authority.identify("app", 99 * 86_400_000, clock);
+  ca.create(clock);
+  const member = ca.certify(createPublicKey(ca.memberKey()), "a", clock);
+  const client = ca.identify("app", 99 * 86_400_000, clock);
   const of = (change: (pem: string) => string) => ({
-    sights: [{ ...sight("a"), shown: certificatesIn(change(member)) }],
+    sights: [{ ...presented("a"), shown: certificatesIn(change(member)) }],
     file: { name: "app.pem", isClientFile: true, isArgument: true, shown: certificatesIn(change(client)) },
-    ca: new X509Certificate(change(authority.certificatePem)),
+    ca: new X509Certificate(change(ca.certificatePem)),
   });
-  return { ...of((pem) => pem), earlier: of((pem) => asEarlier(pem, authority)) };
+  return { ...of((pem) => pem), earlier: of((pem) => asEarlier(pem, ca)) };
 }
 
 test("a client file is good only if the cluster's CA has signed it, and its CA vouches for the members", (t) => {
   const [ours, theirs] = [cluster(t), cluster(t)];
-  const { sights } = ours;
+  const { sights: presentations } = ours;
   const local = { directory: "a.etcd", certificate: ours.ca };
-  for (const file of [ours.file, ours.earlier.file]) assert.equal(report({ sights, held: [file] }, local).isWell, true);
-  const withShown = (...shown: X509Certificate[]): Held[] => [{ ...ours.file, shown }];
-  const cases: readonly (readonly [Partial<Seen>, LocalCa | null, RegExp])[] = [
+  for (const file of [ours.file, ours.earlier.file])
+    assert.equal(report({ presentations, files: [file] }, local).isHealthy, true);
+  const withShown = (...chain: X509Certificate[]): CertificateFile[] => [{ ...ours.file, chain }];
+  const cases: readonly (readonly [Partial<CertificateInventory>, LocalCa | null, RegExp])[] = [
     [
-      { sights, held: [theirs.file] },
+      { presentations, files: [theirs.file] },
       null,
       /app.pem +another cluster's\n(.|\n)*app.pem is of another cluster: it is not signed/,
     ],
-    [{ sights: theirs.sights, held: [theirs.file] }, local, /app.pem is of another cluster than the member in a.etcd/],
-    [{ sights, held: withShown(theirs.file.shown[0]!, ours.ca) }, null, /app.pem is of another cluster/],
-    [{ sights, held: withShown(x509(lasting(99)), ours.ca) }, null, /app.pem is of another cluster/],
     [
-      { sights, held: withShown(ours.file.shown[0]!, theirs.ca) },
+      { presentations: theirs.sights, files: [theirs.file] },
+      local,
+      /app.pem is of another cluster than the member in a.etcd/,
+    ],
+    [{ presentations, files: withShown(theirs.file.shown[0]!, ours.ca) }, null, /app.pem is of another cluster/],
+    [{ presentations, files: withShown(x509(lasting(99)), ours.ca) }, null, /app.pem is of another cluster/],
+    [
+      { presentations, files: withShown(ours.file.shown[0]!, theirs.ca) },
       null,
       /A client with app.pem refuses https:\/\/a:2379/,
     ],
     [
-      { sights, held: [{ name: "ca.pem", isClientFile: false, shown: [theirs.ca] }] },
+      { presentations, files: [{ name: "ca.pem", isClientFile: false, chain: [theirs.ca] }] },
       null,
       /ca.pem is of another cluster/,
     ],
-    [{ sights: [sight("a")], held: [ours.file] }, null, /app.pem could not be verified/],
-    [{ sights: [...sights, ...theirs.sights] }, null, /do not all belong to one cluster/],
+    [{ presentations: [presented("a")], files: [ours.file] }, null, /app.pem could not be verified/],
+    [{ presentations: [...presentations, ...theirs.sights] }, null, /do not all belong to one cluster/],
   ];
-  for (const [seen, here, said] of cases) {
-    const { text, isWell } = report(seen, here);
+  for (const [seen, context, said] of cases) {
+    const { text, isHealthy } = report(seen, context);
     assert.match(text, said);
     assert.doesNotMatch(text, /All are good|--renew app.pem/);
-    assert.equal(isWell, false);
+    assert.equal(isHealthy, false);
   }
 });
 
 test("after an earlier release's start with the clock ahead, each holder of its CA certificate is named with what to do", (t) => {
-  const { sights, file, earlier } = cluster(t, NOW_MS + 3 * 86_400_000);
-  assert.equal(report({ sights, held: [file] }).isWell, true);
+  const { sights: presentations, file, earlier } = cluster(t, NOW_MS + 3 * 86_400_000);
+  assert.equal(report({ presentations, files: [file] }).isHealthy, true);
   const withEarlierCa = { ...file, shown: [file.shown[0]!, earlier.ca] };
-  const cases: readonly (readonly [Partial<Seen>, RegExp])[] = [
-    [{ sights: earlier.sights }, /\na: restart each with this release/],
-    [{ sights, held: [earlier.file] }, /quorate cluster certificates --renew app.pem/],
-    [{ sights, held: [withEarlierCa] }, /quorate cluster certificates --renew app.pem/],
-    [{ sights, trusted: [earlier.ca] }, /reissue it with the same key, as authority\/authority.pem/],
+  const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
+    [{ presentations: earlier.sights }, /\na: restart each with this release/],
+    [{ presentations, files: [earlier.file] }, /quorate cluster certificates --renew app.pem/],
+    [{ presentations, files: [withEarlierCa] }, /quorate cluster certificates --renew app.pem/],
+    [{ presentations, trusted: [earlier.ca] }, /reissue it with the same key, as authority\/authority.pem/],
   ];
   for (const [seen, advice] of cases) {
     assert.match(report(seen).text, /not valid until 2030-01-03 00:00 UTC/);
     assert.match(report(seen).text, advice);
-    assert.equal(report(seen).isWell, false);
+    assert.equal(report(seen).isHealthy, false);
   }
 });

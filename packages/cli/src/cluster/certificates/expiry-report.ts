@@ -6,34 +6,34 @@ import { shellWord } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 
 /** What a member shows at one of its URLs. */
-export interface Sight {
+export interface PresentedCertificates {
   readonly member: string;
   readonly isLearner: boolean;
-  readonly shownTo: "clients" | "members";
+  readonly presentedTo: "clients" | "members";
   readonly url: string;
   /** Its own certificate, and those that it sends along. Empty without TLS, and if there is a `problem`. */
-  readonly shown: readonly X509Certificate[];
+  readonly chain: readonly X509Certificate[];
   readonly problem: string | null;
 }
 
-export interface Sights {
-  readonly sights: readonly Sight[];
+export interface CertificateScan {
+  readonly presentations: readonly PresentedCertificates[];
   /** Why it is not known who the members are; null if it is. */
-  readonly unlisted: string | null;
+  readonly memberListError: string | null;
 }
 
 /** A file that the user has named. */
-export interface Held {
+export interface CertificateFile {
   readonly name: string;
   readonly isClientFile: boolean;
   /** It is a FILE of the command, and not one of the credentials that flags and variables name. Default false. */
   readonly isArgument?: boolean;
   /** Its own certificate, and the others in it. */
-  readonly shown: readonly X509Certificate[];
+  readonly chain: readonly X509Certificate[];
 }
 
-export interface Seen extends Sights {
-  readonly held: readonly Held[];
+export interface CertificateInventory extends CertificateScan {
+  readonly files: readonly CertificateFile[];
   /** The authorities that the user trusts, of which those count that vouch for something. */
   readonly trusted: readonly X509Certificate[];
   readonly trust: Trust;
@@ -64,7 +64,7 @@ const RENEWERS: Readonly<Record<Renewer, string>> = {
 
 interface Row {
   readonly name: string;
-  readonly shownTo: string;
+  readonly presentedTo: string;
   /** Null: there is no certificate, and `remark` says why. */
   readonly untilMs: number | null;
   /** When it becomes valid; undefined if it has. */
@@ -81,50 +81,50 @@ export function untilMsOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
-  return certificate.issuer === authority.subject && certificate.verify(authority.publicKey);
+export function isSignedBy(certificate: X509Certificate, ca: X509Certificate): boolean {
+  return certificate.issuer === ca.subject && certificate.verify(ca.publicKey);
 }
 
-export function renewerOf({ shown }: Pick<Sight, "shown">): Renewer {
-  const [own] = shown;
+export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Renewer {
+  const [own] = chain;
   if (own === undefined) return "nobody";
-  if (shown.some((each) => isOwnAuthority(each.toString()))) return "member";
+  if (chain.some((each) => isOwnAuthority(each.toString()))) return "member";
   return isSignedBy(own, own) ? "auto-tls" : "operator";
 }
 
-/** `program`: what the user types for `quorate`. `isWell`: all certificates were seen, belong together, are valid, and none expires soon. */
+/** `program`: what the user types for `quorate`. `isHealthy`: all certificates were seen, belong together, are valid, and none expires soon. */
 export function reportOn(
-  seen: Seen,
+  seen: CertificateInventory,
   nowMs: number,
   program: string,
-): { readonly text: string; readonly isWell: boolean } {
+): { readonly text: string; readonly isHealthy: boolean } {
   const rows = rowsOf(seen, nowMs);
   const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
-  const ending = dated.filter(({ untilMs }) => endsSoon(untilMs, nowMs));
-  const endedCount = ending.filter(({ untilMs }) => untilMs <= nowMs).length;
+  const expiring = dated.filter(({ untilMs }) => endsSoon(untilMs, nowMs));
+  const expiredCount = expiring.filter(({ untilMs }) => untilMs <= nowMs).length;
   const counted = (count: number, one: string, several: string): string[] =>
     count === 0 ? [] : [count === 1 ? `1 certificate ${one}.` : `${count} certificates ${several}.`];
-  const troubles = [
+  const problems = [
     ...seen.trust.problems,
     ...aboutNotYetValid(rows, nowMs, program),
-    ...counted(endedCount, "has ended", "have ended"),
-    ...counted(ending.length - endedCount, "ends soon", "end soon"),
-    ...[...new Set(ending.map(({ renewer }) => renewer))].map((renewer) => {
-      const names = ending.filter((row) => row.renewer === renewer).map(({ name }) => name);
+    ...counted(expiredCount, "has ended", "have ended"),
+    ...counted(expiring.length - expiredCount, "ends soon", "end soon"),
+    ...[...new Set(expiring.map(({ renewer }) => renewer))].map((renewer) => {
+      const names = expiring.filter((row) => row.renewer === renewer).map(({ name }) => name);
       return adviceFor(renewer, [...new Set(names)], program);
     }),
-    ...seen.sights
+    ...seen.presentations
       .filter(({ problem }) => problem !== null)
       .map(({ url, problem }) => `Nothing was seen at ${url}: ${problem}.`),
-    ...(seen.unlisted === null ? [] : [`${UNLISTED} (${seen.unlisted}). ${UNLISTED_ADVICE}`]),
+    ...(seen.memberListError === null ? [] : [`${UNLISTED} (${seen.memberListError}). ${UNLISTED_ADVICE}`]),
   ];
   const firstMs = Math.min(...dated.map(({ untilMs }) => untilMs));
-  const well =
+  const healthyText =
     dated.length === 0
       ? "This cluster has no certificates."
       : `All are good; the first ends ${remainingText(firstMs, nowMs)}.`;
-  const lines = [...(troubles.length === 0 ? [well] : troubles), ...seen.trust.notes];
-  return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isWell: troubles.length === 0 };
+  const lines = [...(problems.length === 0 ? [healthyText] : problems), ...seen.trust.notes];
+  return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isHealthy: problems.length === 0 };
 }
 
 function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string): string[] {
@@ -181,7 +181,7 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
   }
 }
 
-function rowsOf({ sights, held, trusted, trust }: Seen, nowMs: number): Row[] {
+function rowsOf({ presentations, files: certificateFile, trusted, trust }: CertificateInventory, nowMs: number): Row[] {
   const datesOf = (own: X509Certificate, ...cas: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> => {
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
@@ -189,58 +189,59 @@ function rowsOf({ sights, held, trusted, trust }: Seen, nowMs: number): Row[] {
   // A member and a client file are renewed together with their copy of the built-in CA's certificate.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
     datesOf(own!, ...others.filter((each) => isOwnAuthority(each.toString()) && isSignedBy(own!, each)));
-  const ofMembers = sights.map(({ member, shownTo, shown, problem }): Row => {
-    const [own] = shown;
-    const row = { name: member, shownTo, renewer: renewerOf({ shown }) };
+  const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
+    const [own] = chain;
+    const row = { name: member, shownTo: presentedTo, renewer: renewerOf({ chain }) };
     return own === undefined
       ? { ...row, untilMs: null, remark: problem === null ? "no TLS" : "unknown" }
-      : { ...row, ...withBuiltInCa(shown) };
+      : { ...row, ...withBuiltInCa(chain) };
   });
-  const ofFiles = held.map(({ name, isClientFile, shown }): Row => {
+  const ofFiles = certificateFile.map(({ name, isClientFile, chain }): Row => {
     if (trust.foreign.includes(name))
-      return { name, shownTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
-    if (isOwnAuthority(shown[0]!.toString())) return { name, shownTo: "", renewer: "nobody", ...datesOf(shown[0]!) };
-    const renewer = shown[0]!.ca
+      return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
+    if (isOwnAuthority(chain[0]!.toString()))
+      return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
+    const renewer = chain[0]!.ca
       ? "authority"
-      : isClientFile && renewerOf({ shown }) === "member"
+      : isClientFile && renewerOf({ chain }) === "member"
         ? "client-file"
         : "holder";
-    return { name, shownTo: renewer === "authority" ? "" : "members", renewer, ...withBuiltInCa(shown) };
+    return { name, presentedTo: renewer === "authority" ? "" : "members", renewer, ...withBuiltInCa(chain) };
   });
-  const ours = held.filter(({ name }) => !trust.foreign.includes(name));
-  const vouching = authoritiesOf([...sights, ...ours], trusted, nowMs);
+  const ours = certificateFile.filter(({ name }) => !trust.foreign.includes(name));
+  const issuingCas = issuingCasOf([...presentations, ...ours], trusted, nowMs);
   // The user's copy of the built-in CA's certificate may be older than the one that the members show.
   const copies = trusted.filter(
-    (each) => isOwnAuthority(each.toString()) && vouching.some(({ publicKey }) => publicKey.equals(each.publicKey)),
+    (each) => isOwnAuthority(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
   );
-  const ofAuthorities = [...vouching, ...copies].map((each): Row => {
+  const caRows = [...issuingCas, ...copies].map((each): Row => {
     const name = `authority ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
     return {
       name,
-      shownTo: "",
+      presentedTo: "",
       ...datesOf(each),
       renewer: isOwnAuthority(each.toString()) ? "nobody" : "authority",
     };
   });
   // A member with several URLs mostly shows the same at all.
-  return [...new Map([...ofMembers, ...ofFiles, ...ofAuthorities].map((row) => [JSON.stringify(row), row])).values()];
+  return [...new Map([...ofMembers, ...ofFiles, ...caRows].map((row) => [JSON.stringify(row), row])).values()];
 }
 
 /** The CAs that vouch for something that is shown, at any remove. Of a renewed CA, the later certificate counts if it is valid at `nowMs`. */
-export function authoritiesOf(
-  all: readonly Pick<Sight, "shown">[],
+export function issuingCasOf(
+  all: readonly Pick<PresentedCertificates, "chain">[],
   trusted: readonly X509Certificate[],
   nowMs: number = Number.POSITIVE_INFINITY,
 ): X509Certificate[] {
   const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
   const found = new Map<string, X509Certificate>();
-  for (const { shown } of all) {
-    const candidates = [...shown.slice(1), ...trusted].sort(
+  for (const { chain } of all) {
+    const candidates = [...chain.slice(1), ...trusted].sort(
       (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
     );
-    for (let each = shown[0]; each !== undefined && !isSignedBy(each, each); ) {
+    for (let each = chain[0]; each !== undefined && !isSignedBy(each, each); ) {
       const signed: X509Certificate = each;
-      each = candidates.find((authority) => isSignedBy(signed, authority));
+      each = candidates.find((ca) => isSignedBy(signed, ca));
       if (each === undefined || found.has(each.fingerprint256)) break;
       found.set(each.fingerprint256, each);
     }
@@ -249,18 +250,24 @@ export function authoritiesOf(
 }
 
 /** The year by which a certificate says that it does not end (RFC 5280, section 4.1.2.5). */
-const NO_END = "9999";
+const NO_EXPIRY_YEAR = "9999";
 
 function tableOf(rows: readonly Row[], nowMs: number): string {
-  const cells = rows.map(({ name, shownTo, fromMs, untilMs, renewer, remark = "" }) => {
-    if (untilMs === null) return [name, shownTo, remark, "", ""];
+  const cells = rows.map(({ name, presentedTo, fromMs, untilMs, renewer, remark = "" }) => {
+    if (untilMs === null) return [name, presentedTo, remark, "", ""];
     const until = timeText(untilMs);
     if (fromMs !== undefined)
-      return [name, shownTo, until.startsWith(NO_END) ? "no end" : until, "not yet valid", RENEWERS[renewer]];
-    if (until.startsWith(NO_END)) return [name, shownTo, "no end", "", ""];
+      return [
+        name,
+        presentedTo,
+        until.startsWith(NO_EXPIRY_YEAR) ? "no end" : until,
+        "not yet valid",
+        RENEWERS[renewer],
+      ];
+    if (until.startsWith(NO_EXPIRY_YEAR)) return [name, presentedTo, "no end", "", ""];
     return [
       name,
-      shownTo,
+      presentedTo,
       until,
       untilMs <= nowMs ? "ended" : String(Math.floor((untilMs - nowMs) / DAY_MS)),
       RENEWERS[renewer],

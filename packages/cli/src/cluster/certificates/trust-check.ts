@@ -9,7 +9,14 @@ import type { X509Certificate } from "node:crypto";
 import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/authority";
 import { refusalApartFromDates } from "@quorate/server/certificates";
 import { shellWord } from "../suggested-commands.ts";
-import { authoritiesOf, fromMsOf, type Held, isSignedBy, type Seen, type Trust } from "./expiry-report.ts";
+import {
+  type CertificateFile,
+  type CertificateInventory,
+  fromMsOf,
+  isSignedBy,
+  issuingCasOf,
+  type Trust,
+} from "./expiry-report.ts";
 
 /** The built-in CA of the member on this machine. */
 export interface LocalCa {
@@ -18,26 +25,26 @@ export interface LocalCa {
 }
 
 /** Whether the file is a client file or a certificate of a built-in CA, and that CA is not `local`. */
-export function isOfAnotherCluster({ shown: [own] }: Held, local: LocalCa | null): boolean {
+export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: LocalCa | null): boolean {
   return local !== null && isByOwnAuthority(own!) && !isSignedBy(own!, local.certificate);
 }
 
 /** `local`: the CA that the files named as arguments must belong to, whatever the members show. `program`: what the user types for `quorate`. */
-export function trustOf(seen: Omit<Seen, "trust">, local: LocalCa | null, program: string): Trust {
-  const cas = seen.sights.flatMap(({ shown }) => builtInCaOf(shown) ?? []);
+export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
+  const cas = seen.presentations.flatMap(({ chain }) => builtInCaOf(chain) ?? []);
   const [problems, notes, foreign] = [new Set<string>(), new Set<string>(), new Set<string>()];
   if (cas.some(({ publicKey }) => !publicKey.equals(cas[0]!.publicKey))) {
-    const each = seen.sights.flatMap(({ url, shown }) =>
-      builtInCaOf(shown) ? `${url} of ${issuerOf(shown[0]!)}` : [],
+    const each = seen.presentations.flatMap(({ url, chain }) =>
+      builtInCaOf(chain) ? `${url} of ${issuerOf(chain[0]!)}` : [],
     );
     problems.add(`These URLs do not all belong to one cluster: ${each.join(", ")}.`);
   }
-  for (const held of seen.held) {
-    const { name, isClientFile, shown } = held;
-    const own = shown[0]!;
+  for (const certificateFile of seen.files) {
+    const { name, isClientFile, chain } = certificateFile;
+    const own = chain[0]!;
     const isBuiltIn = isByOwnAuthority(own) || (isClientFile && showsBuiltInCaToClients(seen));
     const instead = `On the machine of a voter, "${program} cluster client NAME" writes a client file for this cluster.`;
-    if (held.isArgument === true && isOfAnotherCluster(held, local)) {
+    if (certificateFile.isArgument === true && isOfAnotherCluster(certificateFile, local)) {
       foreign.add(name);
       const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellWord(name)}.` : "";
       problems.add(`${name} is of another cluster than the member in ${local!.directory}. ${instead}${check}`);
@@ -48,15 +55,15 @@ export function trustOf(seen: Omit<Seen, "trust">, local: LocalCa | null, progra
       const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
       problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
     } else {
-      const problem = isClientFile ? clientFileProblem(held, seen, isBuiltIn ? cas : null) : null;
+      const problem = isClientFile ? clientFileProblem(certificateFile, seen, isBuiltIn ? cas : null) : null;
       if (problem !== null) problems.add(problem);
-      else if (!isBuiltIn && !sharesCaWithMembers(held, seen)) {
+      else if (!isBuiltIn && !sharesCaWithMembers(certificateFile, seen)) {
         notes.add(`Only the dates of ${name} were checked: no member's certificate is known to be of the same CA.`);
       }
     }
   }
-  const outdated = seen.sights.filter(
-    ({ shown }) => builtInCaOf(shown) !== undefined && isOfEarlierRelease({ notBeforeMs: fromMsOf(shown[0]!) }),
+  const outdated = seen.presentations.filter(
+    ({ chain }) => builtInCaOf(chain) !== undefined && isOfEarlierRelease({ notBeforeMs: fromMsOf(chain[0]!) }),
   );
   if (outdated.length > 0) {
     const names = [...new Set(outdated.map(({ member }) => member))].join(", ");
@@ -69,32 +76,36 @@ export function trustOf(seen: Omit<Seen, "trust">, local: LocalCa | null, progra
 
 /** Why a program with this file would not get in; null if nothing is known. `cas`: those that members trust for clients, if known. */
 function clientFileProblem(
-  { name, shown: [own, ...authorities] }: Held,
-  { sights }: Pick<Seen, "sights">,
+  { name, chain: [own, ...authorities] }: CertificateFile,
+  { presentations }: Pick<CertificateInventory, "presentations">,
   cas: readonly X509Certificate[] | null,
 ): string | null {
   const refusal = cas === null ? null : refusalApartFromDates([own!], cas, "client");
   if (refusal !== null) return `The members refuse the certificate in ${name}: ${refusal}.`;
-  for (const { shownTo, shown, url } of sights) {
-    const distrust = shownTo === "clients" && shown.length > 0 && refusalApartFromDates(shown, authorities, "server");
+  for (const { presentedTo, chain, url } of presentations) {
+    const distrust =
+      presentedTo === "clients" && chain.length > 0 && refusalApartFromDates(chain, authorities, "server");
     if (distrust)
       return `A client with ${name} refuses ${url}, because of the CA certificate in that file: ${distrust}.`;
   }
   return null;
 }
 
-function builtInCaOf(shown: readonly X509Certificate[]): X509Certificate | undefined {
-  return shown.find((each) => isOwnAuthority(each.toString()) && isSignedBy(shown[0]!, each));
+function builtInCaOf(chain: readonly X509Certificate[]): X509Certificate | undefined {
+  return chain.find((each) => isOwnAuthority(each.toString()) && isSignedBy(chain[0]!, each));
 }
 
-function showsBuiltInCaToClients({ sights }: Pick<Seen, "sights">): boolean {
-  return sights.some(({ shownTo, shown }) => shownTo === "clients" && builtInCaOf(shown) !== undefined);
+function showsBuiltInCaToClients({ presentations }: Pick<CertificateInventory, "presentations">): boolean {
+  return presentations.some(({ presentedTo, chain }) => presentedTo === "clients" && builtInCaOf(chain) !== undefined);
 }
 
-function sharesCaWithMembers(held: Held, { sights, trusted }: Pick<Seen, "sights" | "trusted">): boolean {
-  const known = [...trusted, ...held.shown];
-  const ofMembers = [...sights.flatMap(({ shown }) => shown), ...authoritiesOf(sights, known)];
-  const ofFile = [held.shown[0]!, ...authoritiesOf([held], [...known, ...ofMembers])];
+function sharesCaWithMembers(
+  certificateFile: CertificateFile,
+  { presentations, trusted }: Pick<CertificateInventory, "presentations" | "trusted">,
+): boolean {
+  const known = [...trusted, ...certificateFile.chain];
+  const ofMembers = [...presentations.flatMap(({ chain }) => chain), ...issuingCasOf(presentations, known)];
+  const ofFile = [certificateFile.chain[0]!, ...issuingCasOf([certificateFile], [...known, ...ofMembers])];
   return ofFile.some(({ publicKey }) => ofMembers.some((each) => each.publicKey.equals(publicKey)));
 }
 

@@ -9,13 +9,13 @@ import { TlsDialler } from "@quorate/client/machine";
 import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/authority";
 import { ClientTls } from "@quorate/server/client-tls";
 import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
-import { endpointsOf, readPlan } from "../local/cluster-config.ts";
-import { controlOf } from "../local/control-api.ts";
+import { endpointsOf, readClusterConfig } from "../local/cluster-config.ts";
+import { connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import { type Address, BadAddress, type Credentials, parseAddress } from "./endpoint-client.ts";
 
-export const ACCESS_OPTIONS: OptionTable = {
+export const CONNECTION_OPTIONS: OptionTable = {
   "client-file": {
     type: "string",
     value: "FILE",
@@ -48,7 +48,7 @@ export const ACCESS_OPTIONS: OptionTable = {
   password: { type: "string", value: "PASSWORD", help: "The user's password. Default: $ETCDCTL_PASSWORD." },
 };
 
-export interface Access {
+export interface ConnectionOptions {
   /** At least one. */
   readonly addresses: readonly Address[];
   /** False: they are those of this machine, because nobody has named any. */
@@ -59,21 +59,21 @@ export interface Access {
 }
 
 /** How long members may take to answer. */
-export const ASKING = { limitMs: 2000, secondLookMs: 1000 } as const;
+export const STATUS_TIMEOUTS = { limitMs: 2000, secondLookMs: 1000 } as const;
 
-/** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `takesEnded`. */
-export async function accessOf(
+/** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `allowExpired`. */
+export async function resolveConnection(
   values: OptionValues,
-  { takesEnded = false }: { readonly takesEnded?: boolean } = {},
-): Promise<Access> {
+  { allowExpired = false }: { readonly allowExpired?: boolean } = {},
+): Promise<ConnectionOptions> {
   const source = clientFileOf(values);
   const credentials = {
     ...credentialsOf(values),
-    ...(source === null ? {} : { tls: tlsBy(source, values, takesEnded) }),
+    ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
   };
   const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
   const local = given === undefined ? await endpointsOfLocalCluster() : null;
-  const addresses = (given ?? local ?? (await endpointsBesideDiverged(givenDirectory(values))) ?? "127.0.0.1:2379")
+  const addresses = (given ?? local ?? (await peerEndpointsIfDiverged(givenDirectory(values))) ?? "127.0.0.1:2379")
     .split(",")
     .filter((text) => text !== "")
     .map((text) => addressOf(text, values));
@@ -81,12 +81,12 @@ export async function accessOf(
   return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
-/** What {@link accessOf} takes when nothing is given, as flags of `quorate ctl`. */
-export async function accessHere(dataDirectory?: string): Promise<string[]> {
+/** What {@link resolveConnection} takes when nothing is given, as flags of `quorate ctl`. */
+export async function defaultConnectionFlags(dataDirectory?: string): Promise<string[]> {
   const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
   const endpoints =
     (await endpointsOfLocalCluster()) ??
-    (await endpointsBesideDiverged(givenDirectory(values))) ??
+    (await peerEndpointsIfDiverged(givenDirectory(values))) ??
     "http://127.0.0.1:2379";
   const { caFile, certFile, keyFile } = tlsFilesOf(values);
   const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
@@ -94,18 +94,21 @@ export async function accessHere(dataDirectory?: string): Promise<string[]> {
 }
 
 /** The other members' endpoints if the member on this machine is diverged, and so serves no client; otherwise null. */
-async function endpointsBesideDiverged(given: string | undefined): Promise<string | null> {
+async function peerEndpointsIfDiverged(given: string | undefined): Promise<string | null> {
   const directory = divergedDirectory(given, process.cwd());
   if (directory === null) return null;
-  const roster = (await import("@quorate/server/recovery")).readRoster(directory);
-  return roster?.members.flatMap(({ id, clientUrls }) => (id === roster.memberId ? [] : clientUrls)).join() || null;
+  const cachedMembers = (await import("@quorate/server/recovery")).readRoster(directory);
+  return (
+    cachedMembers?.members.flatMap(({ id, clientUrls }) => (id === cachedMembers.memberId ? [] : clientUrls)).join() ||
+    null
+  );
 }
 
 /** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);
-  if ((await controlOf(directory)) === null) return null;
-  return endpointsOf(readPlan(directory)!);
+  if ((await connectToSupervisor(directory)) === null) return null;
+  return endpointsOf(readClusterConfig(directory)!);
 }
 
 /** Those of flags, variables and the member here, without a client file. Throws {@link UsageError}. */
@@ -126,10 +129,10 @@ export function credentialsAsOf(values: OptionValues, wallMs: number): Credentia
   return { tls: tlsOf(values, () => wallMs), user: undefined };
 }
 
-function tlsBy(source: ClientFileSource, values: OptionValues, takesEnded: boolean): Credentials["tls"] {
+function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allowExpired: boolean): Credentials["tls"] {
   const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
   const given = { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
-  const dialler = new TlsDialler(asUsage(() => source.tls(given, takesEnded)));
+  const dialler = new TlsDialler(asUsage(() => source.tls(given, allowExpired)));
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
@@ -179,7 +182,7 @@ function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls
 }
 
 /** The authorities that are trusted: the path of their file, or the PEM of those in a client file; null: those of this machine. */
-export function authorityFileOf(values: OptionValues): string | null {
+export function trustedCaOf(values: OptionValues): string | null {
   const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
   return source === null ? tlsFilesOf(values).caFile : pemsOf(source.file).ca;
 }

@@ -29,7 +29,7 @@ export class BadAddress extends Error {
 const DEFAULT_PORT = 2379;
 
 /** The problem of a member that runs while nobody can log in, because a log-in is an entry of the log. */
-export const LOG_IN_UNANSWERED = "it runs, and logs nobody in";
+export const LOGIN_TIMED_OUT = "it runs, and logs nobody in";
 
 /** Problems of members that run but were asked in the wrong way, and what to do then. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
@@ -108,19 +108,19 @@ export class Endpoint {
   certificateUntilMs: number | null = null;
   readonly #client: RpcClient;
   readonly #user: Credentials["user"];
-  readonly #limitMs: number;
+  readonly #timeoutMs: number;
   #session: Promise<Metadata> | null;
   #connectProblem: string | null = null;
 
   /**
-   * Connects with the first call. `limitMs`: how long each call may take, connecting included. `session`: that of another
+   * Connects with the first call. `timeoutMs`: how long each call may take, connecting included. `session`: that of another
    * endpoint of the same cluster, whose token is valid here as well; a learner cannot issue one.
    */
-  constructor(address: Address, credentials: Credentials, limitMs: number, session: Promise<Metadata> | null = null) {
+  constructor(address: Address, credentials: Credentials, timeoutMs: number, session: Promise<Metadata> | null = null) {
     this.#session = session;
     this.text = addressText(address);
     this.#user = credentials.user;
-    this.#limitMs = limitMs;
+    this.#timeoutMs = timeoutMs;
     const { host, port, isTls } = address;
     this.#client = new RpcClient({
       connect: () => {
@@ -150,13 +150,13 @@ export class Endpoint {
     request: Init<Request>,
   ): Promise<Response> {
     const session = await this.session().catch((error: Error) => {
-      if (!isLate(error)) throw error;
+      if (!isTimeout(error)) throw error;
       return null;
     });
     if (session !== null) return this.#call(path, requestType, responseType, request, session);
     // Without a quorum nobody can log in, but whoever shows a certificate may ask. Others hear that a name is missing.
     return this.#call(path, requestType, responseType, request, []).catch((error: Error) => {
-      throw error.message.includes("user name is empty") ? new Error(LOG_IN_UNANSWERED, { cause: error }) : error;
+      throw error.message.includes("user name is empty") ? new Error(LOGIN_TIMED_OUT, { cause: error }) : error;
     });
   }
 
@@ -187,12 +187,12 @@ export class Endpoint {
     request: Init<Request>,
     metadata: Metadata,
   ): Promise<Response> {
-    const deadlineMs = clock.monotonicMs() + this.#limitMs;
+    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     return new Promise((resolve, reject) => {
       this.#client.unary(path, requestType.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
-          const text = isLate(error)
-            ? `no answer within ${this.#limitMs / 1000} s`
+          const text = isTimeout(error)
+            ? `no answer within ${this.#timeoutMs / 1000} s`
             : (this.#connectProblem ?? error.message);
           reject(new Error(text, { cause: error }));
           return;
@@ -208,8 +208,8 @@ export class Endpoint {
 }
 
 /** `error` is the client's, or what {@link Endpoint.call} has made of it. */
-function isLate({ message, cause }: Error): boolean {
-  return message === "context deadline exceeded" || (cause instanceof Error && isLate(cause));
+function isTimeout({ message, cause }: Error): boolean {
+  return message === "context deadline exceeded" || (cause instanceof Error && isTimeout(cause));
 }
 
 /** OpenSSL's errors are lines such as `40BD2CFE:error:0A00045C:SSL routines:ssl3_read_bytes:tlsv13 alert certificate required:...`. */

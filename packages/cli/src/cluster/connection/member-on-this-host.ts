@@ -2,23 +2,23 @@
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { closedDirectory, directoryWithAuthority } from "@quorate/server/authority";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
-import { ACCESS_OPTIONS, addressOf, credentialsOf, givenDirectory } from "./connection-options.ts";
+import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
 import { Endpoint, parseAddress } from "./endpoint-client.ts";
 
-export const HERE_OPTIONS: OptionTable = {
+export const HOST_MEMBER_OPTIONS: OptionTable = {
   "data-dir": {
     type: "string",
     value: "DIR",
     help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
-  user: ACCESS_OPTIONS.user!,
-  password: ACCESS_OPTIONS.password!,
+  user: CONNECTION_OPTIONS.user!,
+  password: CONNECTION_OPTIONS.password!,
 };
 
-const ANSWER_MS = 5_000;
+const RPC_TIMEOUT_MS = 5_000;
 
 /** Throws an Error for people if there is no member that could sign. */
-export function directoryHere(values: OptionValues): string {
+export function signingDirectory(values: OptionValues): string {
   const given = givenDirectory(values);
   const directory = directoryWithAuthority(given, process.cwd());
   if (directory !== null) return directory;
@@ -33,16 +33,16 @@ export function directoryHere(values: OptionValues): string {
 }
 
 /** The caller closes it. Throws {@link UsageError}. */
-export function endpointHere(values: OptionValues): Endpoint {
+export function hostMemberEndpoint(values: OptionValues): Endpoint {
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
   // On its own machine a member is reached without TLS.
   const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
-  return new Endpoint(address, credentialsOf(values), ANSWER_MS);
+  return new Endpoint(address, credentialsOf(values), RPC_TIMEOUT_MS);
 }
 
 /** Rejects with an Error for people, which is a UsageError if flags or variables make no sense. */
-export async function membersHere(values: OptionValues): Promise<readonly Member[]> {
-  const endpoint = endpointHere(values);
+export async function listMembersViaHostMember(values: OptionValues): Promise<readonly Member[]> {
+  const endpoint = hostMemberEndpoint(values);
   try {
     const path = "/etcdserverpb.Cluster/MemberList";
     const { members } = await endpoint.call(path, MemberListRequest, MemberListResponse, { linearizable: true });
@@ -62,19 +62,19 @@ export async function membersHere(values: OptionValues): Promise<readonly Member
 
 /**
  * Where clients find the voters of the cluster in `directory`, sorted. Its roster tells if the member does not: because it is down, has no
- * majority or wants a user, or because a member of another cluster answers. Rejects as {@link membersHere} does.
+ * majority or wants a user, or because a member of another cluster answers. Rejects as {@link listMembersViaHostMember} does.
  */
-export async function endpointsHere(directory: string, values: OptionValues): Promise<string[]> {
+export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
-  const roster = (await import("@quorate/server/certificates")).readRoster(directory);
-  const told = await membersHere(values).catch((error: Error) => {
-    if (roster === null || error instanceof UsageError) throw error;
+  const cachedMembers = (await import("@quorate/server/certificates")).readRoster(directory);
+  const listed = await listMembersViaHostMember(values).catch((error: Error) => {
+    if (cachedMembers === null || error instanceof UsageError) throw error;
     return [];
   });
-  const isOwn = roster === null || told.some(({ ID }) => ID === roster.memberId);
+  const isOwn = cachedMembers === null || listed.some(({ ID }) => ID === cachedMembers.memberId);
   const members = isOwn
-    ? told.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs }))
-    : roster.members;
+    ? listed.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs }))
+    : cachedMembers.members;
   const endpoints = members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls));
   if (endpoints.length === 0) throw new Error("no member has told its address yet: try again when the one here serves");
   return endpoints.sort();

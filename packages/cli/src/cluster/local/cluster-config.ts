@@ -18,11 +18,11 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { arithmetic, hasMajority } from "@quorate/health";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
-import type { Listed } from "@quorate/local-cluster/member-probes";
+import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
+import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 
-export interface MemberPlan {
+export interface MemberConfig {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
@@ -30,25 +30,25 @@ export interface MemberPlan {
   readonly isLearner?: boolean;
 }
 
-export interface ClusterPlan {
+export interface ClusterConfig {
   readonly token: string;
-  readonly members: readonly MemberPlan[];
+  readonly members: readonly MemberConfig[];
   /** Whether all members have been ready at once. */
   readonly hasFormed: boolean;
   /** Names and ports of members that have gone, or are about to come. Default: none. */
-  readonly vacancies?: readonly MemberPlan[];
+  readonly vacancies?: readonly MemberConfig[];
   /** Default: none. */
-  readonly observers?: readonly MemberPlan[];
+  readonly observers?: readonly MemberConfig[];
 }
 
 /** The directory's cluster cannot be started as asked; the message says what to do. */
-export class PlanRefused extends Error {
+export class ClusterConfigError extends Error {
   readonly kind = "PlanRefused";
 }
 
-export const MEMBERS_MOST = 7;
+export const MEMBERS_MAX = 7;
 /** Each is a process with all the data. */
-export const OBSERVERS_MOST = 16;
+export const OBSERVERS_MAX = 16;
 export const MEMBERS_DEFAULT = 3;
 const HOST = "127.0.0.1";
 
@@ -56,37 +56,37 @@ const HOST = "127.0.0.1";
  * The ports in etcd's Procfile, continued in the same way. The seventh is 12379, because there is no port 72379. The peer port is
  * always the next one.
  */
-export const CUSTOMARY_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
+export const DEFAULT_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
 
 /** A new cluster with pairs of ports from `basePort` on, which is not 0; undefined: with the customary ports. */
-export function newPlan(memberCount: number, basePort: number | undefined): ClusterPlan {
-  const members = Array.from({ length: memberCount }, (_, i): MemberPlan => {
-    const clientPort = basePort === undefined ? CUSTOMARY_CLIENT_PORTS[i]! : basePort + 2 * i;
+export function newClusterConfig(memberCount: number, basePort: number | undefined): ClusterConfig {
+  const members = Array.from({ length: memberCount }, (_, i): MemberConfig => {
+    const clientPort = basePort === undefined ? DEFAULT_CLIENT_PORTS[i]! : basePort + 2 * i;
     return { name: `m${i + 1}`, clientPort, peerPort: clientPort + 1 };
   });
   return { token: `quorate-${randomBytes(8).toString("hex")}`, members, hasFormed: false };
 }
 
 /** A new cluster on ports chosen by the caller, two for each member. */
-export function newPlanOn(ports: readonly number[]): ClusterPlan {
-  const plan = newPlan(ports.length / 2, 1);
-  const members = plan.members.map((member, i) => ({
+export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig {
+  const config = newClusterConfig(ports.length / 2, 1);
+  const members = config.members.map((member, i) => ({
     ...member,
     clientPort: ports[2 * i]!,
     peerPort: ports[2 * i + 1]!,
   }));
-  return { ...plan, members };
+  return { ...config, members };
 }
 
-/** The cluster that lives in `directory`; null if it is new. Throws {@link PlanRefused}. */
-export function readPlan(directory: string): ClusterPlan | null {
-  const file = planFile(directory);
+/** The cluster that lives in `directory`; null if it is new. Throws {@link ClusterConfigError}. */
+export function readClusterConfig(directory: string): ClusterConfig | null {
+  const file = configFile(directory);
   if (!existsSync(file)) {
     if (existsSync(directory) && !statSync(directory).isDirectory()) {
-      throw new PlanRefused(`${directory} is no directory; choose another --data-dir`);
+      throw new ClusterConfigError(`${directory} is no directory; choose another --data-dir`);
     }
     if (existsSync(directory) && readdirSync(directory).length > 0) {
-      throw new PlanRefused(
+      throw new ClusterConfigError(
         `${directory} is not empty and has no cluster.json, so it is no cluster of this command; choose another --data-dir`,
       );
     }
@@ -96,20 +96,20 @@ export function readPlan(directory: string): ClusterPlan | null {
     return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
   } catch (error) {
     const problem = (error as Error).message;
-    throw new PlanRefused(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
+    throw new ClusterConfigError(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
       cause: error,
     });
   }
 }
 
-export function writePlan(directory: string, plan: ClusterPlan): void {
+export function writeClusterConfig(directory: string, config: ClusterConfig): void {
   try {
     makeDirectory(directory);
-    const file = planFile(directory);
-    writeFileSync(`${file}.new`, `${JSON.stringify({ format: 1, ...plan }, null, 2)}\n`, { mode: 0o600 });
+    const file = configFile(directory);
+    writeFileSync(`${file}.new`, `${JSON.stringify({ format: 1, ...config }, null, 2)}\n`, { mode: 0o600 });
     renameSync(`${file}.new`, file);
   } catch (error) {
-    throw new PlanRefused(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
+    throw new ClusterConfigError(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
   }
 }
 
@@ -120,47 +120,47 @@ function makeDirectory(directory: string): void {
   mkdirSync(directory, { mode: 0o700 });
 }
 
-/** Throws {@link PlanRefused} if the flags contradict the existing cluster, or the members that have their data are no majority. */
+/** Throws {@link ClusterConfigError} if the flags contradict the existing cluster, or the members that have their data are no majority. */
 export function checkAgainst(
-  plan: ClusterPlan,
+  config: ClusterConfig,
   directory: string,
   asked: { readonly memberCount: number | undefined; readonly basePort: number | undefined },
 ): void {
-  const count = plan.members.length;
+  const count = config.members.length;
   const instead = "leave the flag out, or choose another --data-dir";
   if (asked.memberCount !== undefined && asked.memberCount !== count) {
     const change = '"cluster add" and "cluster remove" change that while it runs';
-    throw new PlanRefused(
+    throw new ClusterConfigError(
       `the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}; ${change}`,
     );
   }
-  const places = [...plan.members, ...(plan.vacancies ?? [])];
-  const first = (places.find(({ name }) => name === "m1") ?? places[0]!).clientPort;
+  const slots = [...config.members, ...(config.vacancies ?? [])];
+  const first = (slots.find(({ name }) => name === "m1") ?? slots[0]!).clientPort;
   if (asked.basePort !== undefined && asked.basePort !== 0 && asked.basePort !== first) {
-    throw new PlanRefused(
+    throw new ClusterConfigError(
       `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
     );
   }
-  if (!plan.hasFormed) return;
-  const seats = plan.members.map((each) => ({
+  if (!config.hasFormed) return;
+  const memberStates = config.members.map((each) => ({
     ...each,
     isLearner: each.isLearner === true,
     answers: hasData(directory, each),
   }));
-  if (hasMajority(seats)) return;
-  const lost = seats.filter(({ answers }) => !answers).map(({ name }) => name);
+  if (hasMajority(memberStates)) return;
+  const lost = memberStates.filter(({ answers }) => !answers).map(({ name }) => name);
   const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
   const way =
     lost.length < count
       ? `go on with the data that is left: ${command("rescue")}`
       : `choose another --data-dir, or go back to a backup: ${command("restore BACKUP")}`;
-  throw new PlanRefused(
-    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${arithmetic(seats)}. Put it back, or ${way}`,
+  throw new ClusterConfigError(
+    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${arithmetic(memberStates)}. Put it back, or ${way}`,
   );
 }
 
 /** A rescue or a restore leaves a successor beside `member`, which the next start puts in its place. */
-export function hasData(directory: string, { name }: MemberPlan): boolean {
+export function hasData(directory: string, { name }: MemberConfig): boolean {
   try {
     return readdirSync(join(directory, name)).some((entry) => entry.startsWith("member"));
   } catch (error) {
@@ -170,59 +170,59 @@ export function hasData(directory: string, { name }: MemberPlan): boolean {
 }
 
 /**
- * The flags of `quorate serve` (and of etcd) that make `member` part of `plan`. `listed`: the cluster's own list, with which the flags
+ * The flags of `quorate serve` (and of etcd) that make `member` part of `config`. `listed`: the cluster's own list, with which the flags
  * of a member that joins have to agree.
  */
 export function flagsOf(
-  plan: ClusterPlan,
-  member: MemberPlan,
+  config: ClusterConfig,
+  member: MemberConfig,
   directory: string,
-  listed?: readonly Listed[],
+  listed?: readonly ListedMember[],
 ): string[] {
   const { name } = member;
   const own = { name, dataDirectory: join(directory, name), clientUrl: clientUrl(member), peerUrl: peerUrl(member) };
-  const planned = plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) }));
+  const planned = config.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) }));
   const all = listed?.flatMap(({ peerUrls }, i) =>
     peerUrls.map((url) => planned.find((each) => each.peerUrl === url) ?? { name: `other.${i}`, peerUrl: url }),
   );
-  const flags = placeFlags(own, initialClusterOf(all ?? planned), plan.hasFormed ? "existing" : "new");
-  return [...flags, `--initial-cluster-token=${plan.token}`];
+  const flags = memberFlags(own, initialClusterOf(all ?? planned), config.hasFormed ? "existing" : "new");
+  return [...flags, `--initial-cluster-token=${config.token}`];
 }
 
-/** The flags of `quorate serve` that make `observer` follow the members of `plan`. */
-export function observerFlagsOf(plan: ClusterPlan, observer: MemberPlan, directory: string): string[] {
+/** The flags of `quorate serve` that make `observer` follow the members of `config`. */
+export function observerFlagsOf(config: ClusterConfig, observer: MemberConfig, directory: string): string[] {
   const { name } = observer;
   const dataDirectory = join(directory, `${name}.observer`);
   const own = { name, dataDirectory, clientUrl: clientUrl(observer), peerUrl: peerUrl(observer) };
-  const members = initialClusterOf(plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) })));
-  return ["--observer", ...placeFlags(own, members, "existing")];
+  const members = initialClusterOf(config.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) })));
+  return ["--observer", ...memberFlags(own, members, "existing")];
 }
 
-export function clientUrl(member: MemberPlan): string {
+export function clientUrl(member: MemberConfig): string {
   return `http://${HOST}:${member.clientPort}`;
 }
 
-export function peerUrl(member: MemberPlan): string {
+export function peerUrl(member: MemberConfig): string {
   return `http://${HOST}:${member.peerPort}`;
 }
 
 /** The client addresses as etcdctl's --endpoints takes them. */
-export function endpointsOf(plan: Pick<ClusterPlan, "members">): string {
-  return plan.members.map((member) => `${HOST}:${member.clientPort}`).join(",");
+export function endpointsOf(config: Pick<ClusterConfig, "members">): string {
+  return config.members.map((member) => `${HOST}:${member.clientPort}`).join(",");
 }
 
-function planFile(directory: string): string {
+function configFile(directory: string): string {
   return join(directory, "cluster.json");
 }
 
 /** Throws a plain Error that says what is wrong with the file's content. */
-function planOf(content: unknown): ClusterPlan {
+function planOf(content: unknown): ClusterConfig {
   const { format, token, members, hasFormed, vacancies, observers } = (content ?? {}) as Record<string, unknown>;
   if (format !== 1) throw new Error(`format is ${JSON.stringify(format)}, not 1`);
   if (typeof token !== "string" || token === "") throw new Error("token is missing");
   if (typeof hasFormed !== "boolean") throw new Error("hasFormed is missing");
-  if (!Array.isArray(members) || members.length < 1 || members.length > MEMBERS_MOST) {
-    throw new Error(`members is not a list of 1 to ${MEMBERS_MOST}`);
+  if (!Array.isArray(members) || members.length < 1 || members.length > MEMBERS_MAX) {
+    throw new Error(`members is not a list of 1 to ${MEMBERS_MAX}`);
   }
   if (vacancies !== undefined && !Array.isArray(vacancies)) throw new Error("vacancies is not a list");
   if (observers !== undefined && !Array.isArray(observers)) throw new Error("observers is not a list");
@@ -235,7 +235,7 @@ function planOf(content: unknown): ClusterPlan {
   };
 }
 
-function memberOf(content: unknown): MemberPlan {
+function memberOf(content: unknown): MemberConfig {
   const { name, clientPort, peerPort, isLearner } = (content ?? {}) as Record<string, unknown>;
   if (typeof name !== "string" || !/^[\w-]+$/.test(name)) throw new Error("a member has no name");
   const isPort = (port: unknown): port is number => Number.isInteger(port) && Number(port) > 0 && Number(port) < 65536;

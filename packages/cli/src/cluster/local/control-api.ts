@@ -17,7 +17,7 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { throwIfBroken } from "@quorate/platform";
-import type { MemberPlan } from "./cluster-config.ts";
+import type { MemberConfig } from "./cluster-config.ts";
 
 /** What became of a member that was to be started or stopped. */
 export interface Outcome {
@@ -28,14 +28,14 @@ export interface Outcome {
   readonly text: string;
 }
 
-export interface Controlled {
-  endedMembers(): readonly string[];
+export interface ControlHandler {
+  exitedMembers(): readonly string[];
   /** An outcome for each member of these names; other names are left out. */
-  startAgain(names: readonly string[]): Promise<readonly Outcome[]>;
+  restartMembers(names: readonly string[]): Promise<readonly Outcome[]>;
   /** Likewise. Without names the cluster ends, and this command with it. */
   stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
   /** These three reject with an Error for people if the cluster's directory cannot be written. */
-  reserve(place: MemberPlan): Promise<Outcome>;
+  reserve(slot: MemberConfig): Promise<Outcome>;
   admit(name: string): Promise<Outcome>;
   /** Null if no member can say for sure who the members are. */
   settle(): Promise<readonly Outcome[] | null>;
@@ -43,7 +43,7 @@ export interface Controlled {
 
 const HOST = "127.0.0.1";
 /** Longer than a member needs to apply a large log. */
-const ANSWER_LIMIT_MS = 120_000;
+const RESPONSE_TIMEOUT_MS = 120_000;
 
 /** The side of the running `quorate cluster up`. */
 export class ControlServer {
@@ -56,10 +56,10 @@ export class ControlServer {
   }
 
   /** Rejects if the port or the file cannot be had. */
-  static async open(directory: string, controlled: Controlled): Promise<ControlServer> {
+  static async open(directory: string, handler: ControlHandler): Promise<ControlServer> {
     const secret = randomBytes(16).toString("hex");
     const server = createServer((asked, response) => {
-      void answer(asked, response, controlled, secret);
+      void handleRequest(asked, response, handler, secret);
     });
     await new Promise<void>((resolve, reject) => {
       server.once("error", reject);
@@ -80,10 +80,10 @@ export class ControlServer {
   }
 }
 
-async function answer(
+async function handleRequest(
   { method, url = "", headers }: IncomingMessage,
   response: ServerResponse,
-  controlled: Controlled,
+  handler: ControlHandler,
   secret: string,
 ): Promise<void> {
   const end = (status: number, content: unknown): void => {
@@ -92,32 +92,32 @@ async function answer(
   const given = Buffer.from(headers.authorization ?? "");
   const wanted = Buffer.from(secret);
   if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
-  if (method === "GET" && url === "/ended") return end(200, controlled.endedMembers());
-  const [, order, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
+  if (method === "GET" && url === "/ended") return end(200, handler.exitedMembers());
+  const [, action, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
   if (method !== "POST" || list === undefined) return end(404, null);
   try {
-    end(200, await carryOut(order!, list === "" ? [] : list.split(","), controlled));
+    end(200, await dispatch(action!, list === "" ? [] : list.split(","), handler));
   } catch (error) {
     throwIfBroken(error);
     end(500, (error as Error).message);
   }
 }
 
-function carryOut(order: string, words: readonly string[], controlled: Controlled): Promise<unknown> {
+function dispatch(action: string, words: readonly string[], handler: ControlHandler): Promise<unknown> {
   const [name = "", clientPort, peerPort] = words;
-  if (order === "start") return controlled.startAgain(words);
-  if (order === "stop") return controlled.stopMembers(words);
-  if (order === "reserve")
-    return controlled.reserve({ name, clientPort: Number(clientPort), peerPort: Number(peerPort) });
-  return order === "admit" ? controlled.admit(name) : controlled.settle();
+  if (action === "start") return handler.restartMembers(words);
+  if (action === "stop") return handler.stopMembers(words);
+  if (action === "reserve")
+    return handler.reserve({ name, clientPort: Number(clientPort), peerPort: Number(peerPort) });
+  return action === "admit" ? handler.admit(name) : handler.settle();
 }
 
 /** Connects another command with the `quorate cluster up` that runs the directory's cluster. Resolves with null if none does. */
-export async function controlOf(directory: string): Promise<ControlClient | null> {
+export async function connectToSupervisor(directory: string): Promise<ControlClient | null> {
   try {
     const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
     const client = new ControlClient(port, secret);
-    await client.endedMembers();
+    await client.exitedMembers();
     return client;
   } catch {
     return null;
@@ -133,37 +133,37 @@ export class ControlClient {
     this.#secret = secret;
   }
 
-  endedMembers(): Promise<readonly string[]> {
-    return this.#ask("GET", "/ended");
+  exitedMembers(): Promise<readonly string[]> {
+    return this.#request("GET", "/ended");
   }
 
-  async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
-    const outcomes = await this.#ask<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
+  async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
+    const outcomes = await this.#request<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
     // A `cluster up` of an earlier release may still run, and calls the field `isReady`.
     return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
   }
 
   /** Without names: the whole cluster. */
   stop(names: readonly string[]): Promise<readonly Outcome[]> {
-    return this.#ask("POST", `/stop/${names.join()}`);
+    return this.#request("POST", `/stop/${names.join()}`);
   }
 
-  reserve({ name, clientPort, peerPort }: MemberPlan): Promise<Outcome> {
-    return this.#ask("POST", `/reserve/${name},${clientPort},${peerPort}`);
+  reserve({ name, clientPort, peerPort }: MemberConfig): Promise<Outcome> {
+    return this.#request("POST", `/reserve/${name},${clientPort},${peerPort}`);
   }
 
   admit(name: string): Promise<Outcome> {
-    return this.#ask("POST", `/admit/${name}`);
+    return this.#request("POST", `/admit/${name}`);
   }
 
   settle(): Promise<readonly Outcome[] | null> {
-    return this.#ask("POST", "/settle/");
+    return this.#request("POST", "/settle/");
   }
 
-  #ask<Answer>(method: string, path: string): Promise<Answer> {
+  #request<Answer>(method: string, path: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const headers = { authorization: this.#secret };
-      const signal = AbortSignal.timeout(ANSWER_LIMIT_MS);
+      const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
       const options = { host: HOST, port: this.#port, method, path, headers, signal, agent: false };
       const asked = request(options, (response) => {
         const chunks: Buffer[] = [];

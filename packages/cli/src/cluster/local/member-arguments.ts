@@ -1,40 +1,40 @@
-/** What people name, as a change of the members of a local cluster. All throw {@link UsageError} or {@link Refusal}. */
+/** What people name, as a change of the members of a local cluster. All throw {@link UsageError} or {@link CommandFailure}. */
 import type { Seat } from "@quorate/health";
-import { Refusal } from "../confirmation-prompt.ts";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
-import type { ClusterPlan } from "./cluster-config.ts";
-import { nextName, placesOf } from "./member-slots.ts";
-import type { LocalView, LocalWish } from "./membership-change.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+import { nextName, slotsOf } from "./member-slots.ts";
+import type { LocalChange, LocalView } from "./membership-change.ts";
 
 /** Without a name, a learner that an interrupted call has left gets its vote, or else one more member comes. */
-export function addingLocally(view: LocalView, word: string | undefined): LocalWish {
-  const unfinished = placesOf(view.plan).find(({ name }) => view.seatOf(name)?.isLearner === true);
-  const name = word === undefined ? (unfinished?.name ?? nextName(view.plan)) : view.nameFor(word);
-  if (view.isLost(name) && !view.seatOf(name)!.isLearner) {
-    throw new Refusal(
+export function localAddChange(view: LocalView, word: string | undefined): LocalChange {
+  const unfinished = slotsOf(view.config).find(({ name }) => view.memberStateOf(name)?.isLearner === true);
+  const name = word === undefined ? (unfinished?.name ?? nextName(view.config)) : view.nameFor(word);
+  if (view.isLost(name) && !view.memberStateOf(name)!.isLearner) {
+    throw new CommandFailure(
       `${name} is a member already: "cluster start ${name}" starts it, and "cluster replace ${name}" gives it new data`,
     );
   }
-  return renewing(view, name);
+  return ensureMember(view, name);
 }
 
-export function removingLocally(view: LocalView, word: string): LocalWish {
-  return { comes: [], goes: seatsNamed(view, known(view, word)) };
+export function localRemoveChange(view: LocalView, word: string): LocalChange {
+  return { comes: [], goes: membersNamed(view, requireKnownName(view, word)) };
 }
 
-/** `successor`: its name; default: the same, and the same ports. */
-export function replacingLocally(view: LocalView, word: string, successor: string | undefined): LocalWish {
-  const name = known(view, word);
-  const next = successor === undefined ? name : view.nameFor(successor);
-  if (next === name) return renewing(view, name);
-  if (view.seatOf(name) !== undefined && view.seatOf(next)?.isLearner === false) {
-    throw new Refusal(`${next} votes already; "cluster remove ${name}" removes ${name}`);
+/** `replacement`: its name; default: the same, and the same ports. */
+export function localReplaceChange(view: LocalView, word: string, replacement: string | undefined): LocalChange {
+  const name = requireKnownName(view, word);
+  const next = replacement === undefined ? name : view.nameFor(replacement);
+  if (next === name) return ensureMember(view, name);
+  if (view.memberStateOf(name) !== undefined && view.memberStateOf(next)?.isLearner === false) {
+    throw new CommandFailure(`${next} votes already; "cluster remove ${name}" removes ${name}`);
   }
-  return { comes: [next], goes: seatsNamed(view, name) };
+  return { comes: [next], goes: membersNamed(view, name) };
 }
 
 /** `words`: all members that should be, each alone or with commas between. */
-export function resizingLocally(view: LocalView, words: readonly string[]): LocalWish {
+export function localResizeChange(view: LocalView, words: readonly string[]): LocalChange {
   const named = words.flatMap((word) => word.split(",")).map((word) => word.trim());
   const comes = named.filter((word) => word !== "").map(view.nameFor);
   if (comes.length === 0) throw new UsageError("name all members that the cluster should have");
@@ -42,28 +42,30 @@ export function resizingLocally(view: LocalView, words: readonly string[]): Loca
   if (twice !== undefined) throw new UsageError(`${twice} is named twice`);
   return {
     comes,
-    goes: view.seats.filter((seat) => !seat.isObserver && !comes.some((name) => view.seatOf(name) === seat)),
+    goes: view.memberStates.filter(
+      (memberState) => !memberState.isObserver && !comes.some((name) => view.memberStateOf(name) === memberState),
+    ),
   };
 }
 
-export function noMember(word: string, { members }: ClusterPlan): UsageError {
+export function noMember(word: string, { members }: ClusterConfig): UsageError {
   const names = members.map(({ name }) => name).join(", ");
   return new UsageError(`the cluster has no member ${JSON.stringify(word)}; its members are ${names}`);
 }
 
 /** A member that is well may be the successor that an earlier call has brought. */
-function renewing(view: LocalView, name: string): LocalWish {
-  return { comes: [name], goes: view.isLost(name) ? seatsNamed(view, name) : [] };
+function ensureMember(view: LocalView, name: string): LocalChange {
+  return { comes: [name], goes: view.isLost(name) ? membersNamed(view, name) : [] };
 }
 
 /** A vacancy is known as well: an earlier call may have removed its member. */
-function known(view: LocalView, word: string): string {
+function requireKnownName(view: LocalView, word: string): string {
   const name = view.nameFor(word);
-  if (view.seatOf(name) === undefined && !placesOf(view.plan).some((each) => each.name === name))
-    throw noMember(word, view.plan);
+  if (view.memberStateOf(name) === undefined && !slotsOf(view.config).some((each) => each.name === name))
+    throw noMember(word, view.config);
   return name;
 }
 
-function seatsNamed(view: LocalView, name: string): Seat[] {
-  return view.seats.filter((seat) => seat === view.seatOf(name));
+function membersNamed(view: LocalView, name: string): Seat[] {
+  return view.memberStates.filter((memberState) => memberState === view.memberStateOf(name));
 }

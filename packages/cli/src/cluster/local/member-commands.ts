@@ -2,14 +2,19 @@
 
 import { arithmetic, hasMajority } from "@quorate/health";
 import { membersAt } from "@quorate/local-cluster/member-probes";
-import { CONSENT_OPTIONS, isToBeDone, say } from "../confirmation-prompt.ts";
-import { ACCESS_OPTIONS } from "../connection/connection-options.ts";
+import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../confirmation-prompt.ts";
+import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryOf, shownDirectory } from "../suggested-commands.ts";
-import { type ClusterPlan, peerUrl } from "./cluster-config.ts";
+import { type ClusterConfig, peerUrl } from "./cluster-config.ts";
 import type { Outcome } from "./control-api.ts";
-import { addingLocally, noMember, removingLocally } from "./member-arguments.ts";
-import { answerOf, planIn, reshapeLocally, runningIn } from "./membership-change.ts";
+import { localAddChange, localRemoveChange, noMember } from "./member-arguments.ts";
+import {
+  changeLocalMembership,
+  requireClusterConfig,
+  requireSupervisor,
+  supervisorResponse,
+} from "./membership-change.ts";
 
 export const START_OPTIONS: OptionTable = {
   "data-dir": {
@@ -20,12 +25,12 @@ export const START_OPTIONS: OptionTable = {
   help: { type: "boolean", short: "h" },
 };
 
-export const STOP_OPTIONS: OptionTable = { ...CONSENT_OPTIONS, ...START_OPTIONS };
+export const STOP_OPTIONS: OptionTable = { ...CONFIRMATION_OPTIONS, ...START_OPTIONS };
 
 export const REMOVE_OPTIONS: OptionTable = {
   ...STOP_OPTIONS,
-  user: ACCESS_OPTIONS.user!,
-  password: ACCESS_OPTIONS.password!,
+  user: CONNECTION_OPTIONS.user!,
+  password: CONNECTION_OPTIONS.password!,
 };
 
 export const ADD_OPTIONS: OptionTable = {
@@ -42,11 +47,11 @@ export async function startCommand(args: readonly string[]): Promise<number> {
     return help("start [NAME...]", does, START_OPTIONS, "0 these members are ready; 1 one is not");
   }
   const directory = directoryOf(values);
-  refuseStrangers(names, planIn(directory));
-  const control = await runningIn(directory);
-  const asked = names.length > 0 ? names : await answerOf(control.endedMembers());
-  if (asked.length > 0) return tell(await answerOf(control.startAgain(asked)));
-  say("all members run already");
+  rejectUnknownNames(names, requireClusterConfig(directory));
+  const control = await requireSupervisor(directory);
+  const asked = names.length > 0 ? names : await supervisorResponse(control.exitedMembers());
+  if (asked.length > 0) return printOutcomes(await supervisorResponse(control.restartMembers(asked)));
+  printLine("all members run already");
   return 0;
 }
 
@@ -59,20 +64,20 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
     return help("stop [NAME...]", does, STOP_OPTIONS, "0 these members have stopped; 1 one has not");
   }
   const directory = directoryOf(values);
-  const plan = planIn(directory);
-  refuseStrangers(names, plan);
-  const control = await runningIn(directory);
+  const config = requireClusterConfig(directory);
+  rejectUnknownNames(names, config);
+  const control = await requireSupervisor(directory);
   if (names.length > 0) {
-    const before = await presenceIn(plan, await answerOf(control.endedMembers()));
+    const before = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
     const after = before.map((each) => ({ ...each, answers: each.answers && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
-    say(`stop ${[...new Set(names)].join(", ")}: after this step ${arithmetic(after)}${stops}`);
+    printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${arithmetic(after)}${stops}`);
     const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ answers }) => answers);
-    if (costsMajority) await isToBeDone(values);
+    if (costsMajority) await confirmPlan(values);
   } else if (values["dry-run"] === true) {
-    say(`stop all members: the cluster ends, and its data stays in ${shownDirectory(directory)}`);
+    printLine(`stop all members: the cluster ends, and its data stays in ${shownDirectory(directory)}`);
   }
-  return values["dry-run"] === true ? 0 : tell(await answerOf(control.stop(names)));
+  return values["dry-run"] === true ? 0 : printOutcomes(await supervisorResponse(control.stop(names)));
 }
 
 export async function addCommand(args: readonly string[]): Promise<number> {
@@ -84,7 +89,7 @@ export async function addCommand(args: readonly string[]): Promise<number> {
     return help("add [NAME]", does, ADD_OPTIONS, "0 the member votes; 1 it does not, and it says what was done");
   }
   if (names.length > 1) throw new UsageError("name one member, or none");
-  await reshapeLocally(values, (view) => addingLocally(view, names[0]));
+  await changeLocalMembership(values, (view) => localAddChange(view, names[0]));
   return 0;
 }
 
@@ -97,11 +102,11 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
     return help("remove NAME", does, REMOVE_OPTIONS, "0 it is no member any more; 1 it still is");
   }
   if (names.length !== 1) throw new UsageError("name one member");
-  await reshapeLocally(values, (view) => removingLocally(view, names[0]!));
+  await changeLocalMembership(values, (view) => localRemoveChange(view, names[0]!));
   return 0;
 }
 
-interface Presence {
+interface MemberLiveness {
   /** In the plan; "" for a member that somebody has added by hand. */
   readonly name: string;
   readonly isLearner: boolean;
@@ -109,7 +114,7 @@ interface Presence {
 }
 
 /** Asks at the peer ports, which want no password and no majority. */
-async function presenceIn({ members }: ClusterPlan, ended: readonly string[]): Promise<Presence[]> {
+async function probeMembers({ members }: ClusterConfig, ended: readonly string[]): Promise<MemberLiveness[]> {
   const lists = await Promise.all(members.map((each) => (ended.includes(each.name) ? null : membersAt(peerUrl(each)))));
   const listed = lists.find((list) => list !== null);
   if (listed === undefined) return members.map(({ name, isLearner = false }) => ({ name, isLearner, answers: false }));
@@ -122,19 +127,19 @@ async function presenceIn({ members }: ClusterPlan, ended: readonly string[]): P
   );
 }
 
-function refuseStrangers(names: readonly string[], plan: ClusterPlan): void {
-  const known = [...plan.members, ...(plan.observers ?? [])];
-  const stranger = names.find((name) => !known.some((each) => each.name === name));
-  if (stranger !== undefined) throw noMember(stranger, plan);
+function rejectUnknownNames(names: readonly string[], config: ClusterConfig): void {
+  const requireKnownName = [...config.members, ...(config.observers ?? [])];
+  const unknown = names.find((name) => !requireKnownName.some((each) => each.name === name));
+  if (unknown !== undefined) throw noMember(unknown, config);
 }
 
-function tell(outcomes: readonly Outcome[]): number {
-  for (const { name, text } of outcomes) say(`${name} ${text}`);
+function printOutcomes(outcomes: readonly Outcome[]): number {
+  for (const { name, text } of outcomes) printLine(`${name} ${text}`);
   return outcomes.every(({ isDone }) => isDone) ? 0 : 1;
 }
 
 function help(command: string, does: string, options: OptionTable, exitCodes: string): number {
-  say(`Usage:
+  printLine(`Usage:
 
   quorate cluster ${command} [flags]
     ${does}

@@ -7,7 +7,7 @@
 
 /** A message that is repeated within this time is shown once, and counted. */
 const REPEAT_MS = 10_000;
-const FIELDS_LENGTH_MOST = 300;
+const FIELDS_LENGTH_MAX = 300;
 
 /** Warnings that every member of a local cluster logs, or every first start. They need no action. */
 const EXPECTED: ReadonlySet<string> = new Set([
@@ -35,7 +35,7 @@ const FRAME_FIELDS: ReadonlySet<string> = new Set([
   "local-member-id",
 ]);
 
-export class MemberLines {
+export class MemberLogFilter {
   /** By message: when it was last shown, and how often it has come since. */
   readonly #shown = new Map<string, { atMs: number; skipped: number }>();
   #memberId: string | null = null;
@@ -111,5 +111,5 @@ function fieldsOf(entry: LogEntry): string {
   }
   if (parts.length === 0) return "";
   const text = parts.join(", ");
-  return ` (${text.length > FIELDS_LENGTH_MOST ? `${text.slice(0, FIELDS_LENGTH_MOST)}...` : text})`;
+  return ` (${text.length > FIELDS_LENGTH_MAX ? `${text.slice(0, FIELDS_LENGTH_MAX)}...` : text})`;
 }

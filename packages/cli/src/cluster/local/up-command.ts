@@ -1,38 +1,38 @@
 /** `quorate cluster up`: reads the flags and finds or plans the cluster. cluster-supervisor.ts then runs it. */
 
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
-import { flagAmong, PLACE_FLAGS } from "@quorate/local-cluster/member-flags";
+import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { limitDebugger } from "@quorate/server/exposure";
 import { newDirectoryProblem } from "@quorate/server/unexpanded";
 import { type OptionTable, optionsText, readOptions, textOf, UsageError, wholeNumber } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import {
-  type ClusterPlan,
+  type ClusterConfig,
+  ClusterConfigError,
   checkAgainst,
   MEMBERS_DEFAULT,
-  MEMBERS_MOST,
-  newPlan,
-  newPlanOn,
-  OBSERVERS_MOST,
-  PlanRefused,
-  readPlan,
-  writePlan,
+  MEMBERS_MAX,
+  newClusterConfig,
+  newClusterConfigOnPorts,
+  OBSERVERS_MAX,
+  readClusterConfig,
+  writeClusterConfig,
 } from "./cluster-config.ts";
-import { LocalCluster } from "./cluster-supervisor.ts";
-import { controlOf } from "./control-api.ts";
+import { ClusterSupervisor } from "./cluster-supervisor.ts";
+import { connectToSupervisor } from "./control-api.ts";
 import { withObservers } from "./member-slots.ts";
 
 export const UP_OPTIONS: OptionTable = {
   members: {
     type: "string",
     value: String(MEMBERS_DEFAULT),
-    help: `How many members, 1 to ${MEMBERS_MOST}. An odd number: a fourth member makes three no safer.`,
+    help: `How many members, 1 to ${MEMBERS_MAX}. An odd number: a fourth member makes three no safer.`,
   },
   observers: {
     type: "string",
     value: "0",
-    help: `How many observers, which only serve, 0 to ${OBSERVERS_MOST}. Their number is kept, and may be changed at any start.`,
+    help: `How many observers, which only serve, 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
   },
   "base-port": {
     type: "string",
@@ -87,13 +87,13 @@ export async function upCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  limitDebugger({ ...silentLog, warn: sayOfDebugger, error: sayOfDebugger });
+  limitDebugger({ ...silentLog, warn: logDebuggerWarning, error: logDebuggerWarning });
   const serveFlags = split < 0 ? [] : args.slice(split + 1);
-  refuseOwnFlags(serveFlags);
-  const memberCount = wholeNumber(values, "members", 1, MEMBERS_MOST);
+  rejectReservedFlags(serveFlags);
+  const memberCount = wholeNumber(values, "members", 1, MEMBERS_MAX);
   const basePort = wholeNumber(values, "base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));
   const server = textOf(values, "server");
-  const observerCount = wholeNumber(values, "observers", 0, OBSERVERS_MOST);
+  const observerCount = wholeNumber(values, "observers", 0, OBSERVERS_MAX);
   if (server !== undefined && (observerCount ?? 0) > 0) {
     throw new UsageError("--observers follow members of Quorate, so they cannot go with --server");
   }
@@ -101,17 +101,17 @@ export async function upCommand(args: readonly string[]): Promise<number> {
   if (problem !== null) throw new UsageError(problem);
   const directory = directoryOf(values);
   const command = ownCommand();
-  let plan: ClusterPlan;
+  let config: ClusterConfig;
   try {
-    plan = await planFor(directory, { memberCount, observerCount, basePort });
+    config = await loadOrCreateConfig(directory, { memberCount, observerCount, basePort });
   } catch (error) {
-    if (!(error instanceof PlanRefused)) throw error;
+    if (!(error instanceof ClusterConfigError)) throw error;
     process.stderr.write(`quorate cluster up: ${error.message}\n`);
     return 1;
   }
   const isOwn = server === undefined;
-  const cluster = new LocalCluster({
-    plan,
+  const cluster = new ClusterSupervisor({
+    config,
     directory,
     shownDirectory: shownDirectory(directory),
     commandFor: (words) =>
@@ -125,39 +125,41 @@ export async function upCommand(args: readonly string[]): Promise<number> {
   return cluster.run();
 }
 
-function sayOfDebugger(message: string, fields?: LogFields): void {
+function logDebuggerWarning(message: string, fields?: LogFields): void {
   process.stderr.write(`quorate cluster up: ${message} (${fields?.address})\n`);
 }
 
-/** The plan of the cluster in the directory, or a new one. Throws {@link PlanRefused}, also if one of its ports is taken. */
-async function planFor(
+/** The plan of the cluster in the directory, or a new one. Throws {@link ClusterConfigError}, also if one of its ports is taken. */
+async function loadOrCreateConfig(
   directory: string,
   {
     memberCount,
     observerCount,
     basePort,
   }: Readonly<Record<"memberCount" | "observerCount" | "basePort", number | undefined>>,
-): Promise<ClusterPlan> {
-  const observed = async (plan: ClusterPlan): Promise<ClusterPlan> =>
-    observerCount === undefined ? plan : withObservers(plan, observerCount);
-  const found = readPlan(directory);
+): Promise<ClusterConfig> {
+  const observed = async (config: ClusterConfig): Promise<ClusterConfig> =>
+    observerCount === undefined ? config : withObservers(config, observerCount);
+  const found = readClusterConfig(directory);
   if (found !== null) {
-    await refuseIfRunning(directory);
+    await rejectIfRunning(directory);
     checkAgainst(found, directory, { memberCount, basePort });
-    const plan = await observed(found);
-    await refuseTakenPorts(
-      plan,
+    const config = await observed(found);
+    await rejectPortsInUse(
+      config,
       `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `,
     );
-    if (plan !== found) writePlan(directory, plan);
-    return plan;
+    if (config !== found) writeClusterConfig(directory, config);
+    return config;
   }
   const count = memberCount ?? MEMBERS_DEFAULT;
-  const plan = await observed(basePort === 0 ? newPlanOn(await freePorts(2 * count)) : newPlan(count, basePort));
-  await refuseTakenPorts(plan, "");
+  const config = await observed(
+    basePort === 0 ? newClusterConfigOnPorts(await freePorts(2 * count)) : newClusterConfig(count, basePort),
+  );
+  await rejectPortsInUse(config, "");
   // Written last, so that a refused start leaves nothing behind.
-  writePlan(directory, plan);
-  return plan;
+  writeClusterConfig(directory, config);
+  return config;
 }
 
 async function freePorts(count: number): Promise<number[]> {
@@ -176,22 +178,24 @@ const TLS_FLAGS: readonly string[] = [
   "auto-tls",
 ];
 
-/** Throws {@link PlanRefused} if another `quorate cluster up` runs this cluster, and says how to bring back who is missing. */
-async function refuseIfRunning(directory: string): Promise<void> {
-  const control = await controlOf(directory);
+/** Throws {@link ClusterConfigError} if another `quorate cluster up` runs this cluster, and says how to bring back who is missing. */
+async function rejectIfRunning(directory: string): Promise<void> {
+  const control = await connectToSupervisor(directory);
   if (control === null) return;
-  const ended = await control.endedMembers();
+  const ended = await control.exitedMembers();
   const command = `${ownCommand()} cluster start${directoryFlag(directory)}`;
   const advice =
     ended.length === 0
       ? "Ctrl-C there stops it"
       : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} ended; this brings back who is missing: ${command}`;
-  throw new PlanRefused(`the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`);
+  throw new ClusterConfigError(
+    `the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`,
+  );
 }
 
-async function refuseTakenPorts(plan: ClusterPlan, why: string): Promise<void> {
+async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<void> {
   const taken: string[] = [];
-  for (const { name, clientPort, peerPort } of [...plan.members, ...(plan.observers ?? [])]) {
+  for (const { name, clientPort, peerPort } of [...config.members, ...(config.observers ?? [])]) {
     for (const [port, use] of [
       [clientPort, "clients"],
       [peerPort, "peers"],
@@ -202,18 +206,18 @@ async function refuseTakenPorts(plan: ClusterPlan, why: string): Promise<void> {
     }
   }
   if (taken.length === 0) return;
-  throw new PlanRefused(
+  throw new ClusterConfigError(
     `cannot listen:\n${taken.join("\n")}\n${why}--base-port PORT with another --data-dir starts a cluster elsewhere, ` +
       "--base-port 0 on any free ports",
   );
 }
 
 /** Flags of `quorate serve` that cannot follow `--`. */
-export const REFUSED_FLAGS: readonly string[] = [...PLACE_FLAGS, ...TLS_FLAGS];
+export const RESERVED_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, ...TLS_FLAGS];
 
 /** Throws {@link UsageError} for flags that must differ between members, or would have no effect here. */
-function refuseOwnFlags(serveFlags: readonly string[]): void {
-  const own = flagAmong(PLACE_FLAGS, serveFlags);
+function rejectReservedFlags(serveFlags: readonly string[]): void {
+  const own = flagAmong(PER_MEMBER_FLAGS, serveFlags);
   if (own !== undefined) {
     throw new UsageError(`--${own} differs from member to member; this command sets it, so it cannot follow --`);
   }

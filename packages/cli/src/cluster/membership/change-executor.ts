@@ -37,63 +37,63 @@ import {
   seatsOf,
   stepText,
 } from "@quorate/health";
-import { isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
-import { type Access, ASKING } from "../connection/connection-options.ts";
+import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
+import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import type { OptionValues } from "../option-parser.ts";
-import { diagnoseSurvey, survey } from "../status/status-collector.ts";
-import type { SurveyReport } from "../status/status-report.ts";
+import { collectStatus, diagnoseStatus } from "../status/status-collector.ts";
+import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
 /** How new members come to run. */
-export interface Arrivals {
+export interface JoinStrategy {
   /** A newcomer adds itself as a learner, and takes the place of a member that had its address. */
-  readonly areInvited: boolean;
+  readonly usesJoinTokens: boolean;
   /** Lines that are shown below the plan. */
   readonly remarks?: readonly string[];
   /** Called once, before the first step. */
-  expect?(change: Change, report: SurveyReport): void | Promise<void>;
-  /** Called after each look at the cluster, before the step that follows from it. Rejects with {@link Refusal}. */
+  expect?(change: Change, report: StatusReport): void | Promise<void>;
+  /** Called after each look at the cluster, before the step that follows from it. Rejects with {@link CommandFailure}. */
   follow?(): Promise<void>;
-  /** Called for each learner of the change that has never started: once, when it is in `report`. Rejects with {@link Refusal}. */
-  start?(peerUrl: string, report: SurveyReport): void | Promise<void>;
+  /** Called for each learner of the change that has never started: once, when it is in `report`. Rejects with {@link CommandFailure}. */
+  start?(peerUrl: string, report: StatusReport): void | Promise<void>;
 }
 
-const LOOK_EVERY_MS = 500;
-const CALL_MS = 10_000;
+const POLL_INTERVAL_MS = 500;
+const RPC_TIMEOUT_MS = 10_000;
 /** For a step that waits for no person and no data, but perhaps for an election. */
-const STEP_MS = 60_000;
+const STEP_TIMEOUT_MS = 60_000;
 /** Members refuse changes until they have been connected for 5 seconds. One that refuses for longer will not take this one. */
-const SETTLING_MS = 7_000;
+const RECONFIG_CHECK_DELAY_MS = 7_000;
 
 /** Running clients read the list of members every 5 seconds (client/src/cluster/members.ts), and then need a moment to grant a lease. */
-const CLIENTS_FOLLOW_MS = 7_000;
+const CLIENT_DISCOVERY_MS = 7_000;
 
 const ALL_NEW_WARNING =
   "No voter keeps its address. Only Quorate's library follows while it runs: give etcd's clients, such as kube-apiserver, and running " +
   '"ctl" commands the new addresses too, or they lose the cluster at the last step.';
 
-export class Reshaping {
-  readonly #access: Access;
+export class ChangeExecutor {
+  readonly #connection: ConnectionOptions;
   /** Those that were given, and all that members have advertised since: the given ones may be among those that go. */
   readonly #addresses = new Map<string, Address>();
 
-  constructor(access: Access) {
-    this.#access = access;
-    for (const address of access.addresses) this.#addresses.set(addressText(address), address);
+  constructor(connection: ConnectionOptions) {
+    this.#connection = connection;
+    for (const address of connection.addresses) this.#addresses.set(addressText(address), address);
   }
 
-  /** Rejects with {@link Refusal} if no member tells how the cluster is. */
-  async look(): Promise<SurveyReport> {
-    const { credentials } = this.#access;
-    const seen = await survey({ addresses: [...this.#addresses.values()], credentials, ...ASKING });
+  /** Rejects with {@link CommandFailure} if no member tells how the cluster is. */
+  async look(): Promise<StatusReport> {
+    const { credentials } = this.#connection;
+    const seen = await collectStatus({ addresses: [...this.#addresses.values()], credentials, ...STATUS_TIMEOUTS });
     const { report } = seen;
     if (report === null) {
-      const { title, advice = "" } = diagnoseSurvey(seen, Date.now()).findings[0]!;
-      throw new Refusal(`${title} ${advice}`.trim());
+      const { title, advice = "" } = diagnoseStatus(seen, Date.now()).findings[0]!;
+      throw new CommandFailure(`${title} ${advice}`.trim());
     }
     if (seen.foreign.length > 0)
-      throw new Refusal(`the endpoint ${seen.foreign[0]} belongs to another cluster than the others`);
+      throw new CommandFailure(`the endpoint ${seen.foreign[0]} belongs to another cluster than the others`);
     // Only those that answer are asked first next time, so that the address of one that has gone cannot lead to another cluster.
     const answering = report.members.filter((each) => each.kind === "reported" && !each.isLearner);
     const known = new Map(this.#addresses);
@@ -109,111 +109,114 @@ export class Reshaping {
 
   /**
    * Shows the plan, asks, and carries it out. `waitMs`: how long each new member may take to be started and to catch up. Resolves with
-   * false for --dry-run. Rejects with {@link Refusal}.
+   * false for --dry-run. Rejects with {@link CommandFailure}.
    */
   async make(
     change: Change,
-    report: SurveyReport,
-    arrivals: Arrivals,
+    report: StatusReport,
+    joinStrategy: JoinStrategy,
     values: OptionValues,
     waitMs: number,
   ): Promise<boolean> {
     requireMajority(report);
-    const seats = seatsIn(report);
-    const { steps, refusal } = planOf(seats, change);
-    for (const line of steps.length > 0 ? rejectionsIn(report) : []) say(`${line} It counts as down in this plan.`);
-    if (steps.length > 0) say(`Now ${arithmetic(seats)}.\n${stepsText(steps.map(({ text }) => text))}`);
-    if (refusal !== null) throw new Refusal(refusal);
+    const memberStates = memberStatesIn(report);
+    const { steps, refusal } = planOf(memberStates, change);
+    for (const line of steps.length > 0 ? rejectionsIn(report) : [])
+      printLine(`${line} It counts as down in this plan.`);
+    if (steps.length > 0) printLine(`Now ${arithmetic(memberStates)}.\n${stepsText(steps.map(({ text }) => text))}`);
+    if (refusal !== null) throw new CommandFailure(refusal);
     if (steps.length > 0) {
-      arrivals.remarks?.forEach(say);
-      if (movesAllVoters(change, seats)) say(ALL_NEW_WARNING);
-      if (!(await isToBeDone(values))) return false;
-      await arrivals.expect?.(change, report);
-      await this.#carryOut(change, seats, arrivals, waitMs);
+      joinStrategy.remarks?.forEach(printLine);
+      if (movesAllVoters(change, memberStates)) printLine(ALL_NEW_WARNING);
+      if (!(await confirmPlan(values))) return false;
+      await joinStrategy.expect?.(change, report);
+      await this.#runSteps(change, memberStates, joinStrategy, waitMs);
     }
     const after = steps.length > 0 ? await this.look() : report;
     const urls = after.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
-    say(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${arithmetic(seatsIn(after))}.`);
-    say(`Clients find the cluster at ${urls.join()}`);
+    printLine(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${arithmetic(memberStatesIn(after))}.`);
+    printLine(`Clients find the cluster at ${urls.join()}`);
     const before = report.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     const gone = before.filter((url) => !urls.includes(url));
-    if (gone.length > 0) say(clientAdvice(gone, hasOwnCa(after.members)));
+    if (gone.length > 0) printLine(clientAdvice(gone, hasOwnCa(after.members)));
     return true;
   }
 
   /** `before`: the members at the start. */
-  async #carryOut(wanted: Change, before: readonly Seat[], arrivals: Arrivals, waitMs: number): Promise<void> {
+  async #runSteps(wanted: Change, before: readonly Seat[], joinStrategy: JoinStrategy, waitMs: number): Promise<void> {
     const started = new Set<string>();
     let change = wanted;
     let haveClientsFollowed = false;
-    let doing = { text: "", sinceMs: performance.now(), limitMs: STEP_MS };
+    let doing = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
     for (let problem = ""; ; ) {
-      const report = await this.look().catch((error: Refusal) => error);
-      const step = report instanceof Error ? null : nextStep(seatsIn(report), change);
+      const report = await this.look().catch((error: CommandFailure) => error);
+      const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
       if (step?.kind === "done") return;
-      await arrivals.follow?.().catch((error: Error) => this.#goBack(change, error.message));
+      await joinStrategy.follow?.().catch((error: Error) => this.#rollBack(change, error.message));
       if (step === null) problem = (report as Error).message;
       else if (step.kind === "refused") problem = step.why;
-      else if (!haveClientsFollowed && removesLastKnownVoter(step, seatsIn(report as SurveyReport), before)) {
-        say(`... wait ${CLIENTS_FOLLOW_MS / 1000} s, so that running clients learn the new members' addresses`);
-        await pause(CLIENTS_FOLLOW_MS);
+      else if (!haveClientsFollowed && removesLastKnownVoter(step, memberStatesIn(report as StatusReport), before)) {
+        printLine(`... wait ${CLIENT_DISCOVERY_MS / 1000} s, so that running clients learn the new members' addresses`);
+        await sleep(CLIENT_DISCOVERY_MS);
         haveClientsFollowed = true;
         continue;
       } else {
-        const isAwaited = step.kind === "wait" || (arrivals.areInvited && isOfNewcomer(step, change));
+        const isAwaited = step.kind === "wait" || (joinStrategy.usesJoinTokens && isDoneByJoiningMember(step, change));
         const text = isAwaited && step.kind !== "wait" ? "wait for a new machine to join" : stepText(step);
         if (text !== doing.text) {
-          say(`... ${text}`);
-          doing = { text, sinceMs: performance.now(), limitMs: isAwaited ? waitMs : STEP_MS };
+          printLine(`... ${text}`);
+          doing = { text, sinceMs: performance.now(), limitMs: isAwaited ? waitMs : STEP_TIMEOUT_MS };
         }
         const [peerUrl] = step.kind === "wait" && step.seat.name === "" ? step.seat.peerUrls : [];
         if (peerUrl !== undefined && !started.has(peerUrl)) {
           started.add(peerUrl);
-          await (async () => arrivals.start?.(peerUrl, report as SurveyReport))().catch((error: Error) =>
-            this.#goBack(change, error.message),
+          await (async () => joinStrategy.start?.(peerUrl, report as StatusReport))().catch((error: Error) =>
+            this.#rollBack(change, error.message),
           );
         }
-        problem = isAwaited ? "it has not happened" : await this.#take(step, report as SurveyReport);
+        problem = isAwaited ? "it has not happened" : await this.#runStep(step, report as StatusReport);
         if (problem === "") {
           // The member that is asked next may apply the change a moment later.
-          await pause(LOOK_EVERY_MS / 5);
+          await sleep(POLL_INTERVAL_MS / 5);
           continue;
         }
-        const isStuck = step.kind === "add" && performance.now() - doing.sinceMs > SETTLING_MS;
+        const isStuck = step.kind === "add" && performance.now() - doing.sinceMs > RECONFIG_CHECK_DELAY_MS;
         if (isStuck && problem.includes("unhealthy cluster") && change.removesFirst !== true) {
-          say("This cluster takes no learner while a voter is down, so one that is down and goes is removed first.");
+          printLine(
+            "This cluster takes no learner while a voter is down, so one that is down and goes is removed first.",
+          );
           change = { ...change, removesFirst: true };
         }
       }
       if (performance.now() - doing.sinceMs > doing.limitMs) {
-        await this.#goBack(
+        await this.#rollBack(
           change,
           `"${doing.text}" did not finish in ${Math.round(doing.limitMs / 1000)} s: ${problem}`,
         );
       }
-      await pause(LOOK_EVERY_MS);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
-  /** Rejects with {@link Refusal}, which says `why`, and what was taken back. */
-  async #goBack({ comes, goes }: Change, why: string): Promise<never> {
+  /** Rejects with {@link CommandFailure}, which says `why`, and what was taken back. */
+  async #rollBack({ comes, goes }: Change, why: string): Promise<never> {
     const report = await this.look().catch(() => null);
-    const isBrought = ({ id, isLearner, peerUrls }: Seat): boolean =>
+    const wasAddedByChange = ({ id, isLearner, peerUrls }: Seat): boolean =>
       isLearner && !goes.includes(id) && comes.some((url) => peerUrls.includes(url));
     const lines = [why];
-    for (const seat of report === null ? [] : seatsIn(report).filter(isBrought)) {
-      const problem = await this.#take({ kind: "remove", seat }, report!);
-      const learner = `the learner at ${seat.peerUrls.join()}`;
+    for (const memberState of report === null ? [] : memberStatesIn(report).filter(wasAddedByChange)) {
+      const problem = await this.#runStep({ kind: "remove", seat: memberState }, report!);
+      const learner = `the learner at ${memberState.peerUrls.join()}`;
       lines.push(problem === "" ? `${learner} was removed again` : `${learner} could not be removed again: ${problem}`);
     }
-    throw new Refusal(lines.join("; "));
+    throw new CommandFailure(lines.join("; "));
   }
 
   /** Resolves with what went wrong, or with "". Everything is asked of the leader, which alone can hand over. */
-  async #take(step: Step, report: SurveyReport): Promise<string> {
+  async #runStep(step: Step, report: StatusReport): Promise<string> {
     const leader = report.members.find(({ id }) => id === leaderOf(report)?.id);
     const address = this.#addresses.get(leader?.endpoint ?? "") ?? this.#addresses.values().next().value!;
-    const endpoint = new Endpoint(address, this.#access.credentials, CALL_MS);
+    const endpoint = new Endpoint(address, this.#connection.credentials, RPC_TIMEOUT_MS);
     const call = <Request extends object>(
       path: string,
       type: MessageType<Request>,
@@ -238,7 +241,7 @@ export class Reshaping {
       const { message } = error as Error;
       // Waiting does not mend these.
       if (/permission denied|user name is empty/.test(message)) {
-        throw new Refusal(`${stepText(step)}: ${message}; it takes --user with the role root`, { cause: error });
+        throw new CommandFailure(`${stepText(step)}: ${message}; it takes --user with the role root`, { cause: error });
       }
       return message;
     } finally {
@@ -247,8 +250,8 @@ export class Reshaping {
   }
 }
 
-function movesAllVoters({ comes, goes }: Change, seats: readonly Seat[]): boolean {
-  const voters = seats.filter(({ isLearner }) => !isLearner);
+function movesAllVoters({ comes, goes }: Change, memberStates: readonly Seat[]): boolean {
+  const voters = memberStates.filter(({ isLearner }) => !isLearner);
   return voters.every(({ id, peerUrls }) => goes.includes(id) && !peerUrls.some((url) => comes.includes(url)));
 }
 
@@ -259,15 +262,15 @@ function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string 
   return `${advice}\nClient files contain addresses too. To update one, on the machine of a voter:  ${ownCommand()} cluster certificates --renew FILE`;
 }
 
-/** Throws {@link Refusal}, which names the cause, unless most voters have answered. */
-export function requireMajority(report: SurveyReport): void {
-  const seats = seatsIn(report);
-  if (hasMajority(seats)) return;
+/** Throws {@link CommandFailure}, which names the cause, unless most voters have answered. */
+export function requireMajority(report: StatusReport): void {
+  const memberStates = memberStatesIn(report);
+  if (hasMajority(memberStates)) return;
   const { members } = report;
   if (isQuorumKnownLost(members)) {
     const rescue = `if the others are gone for good, "${ownCommand()} cluster rescue" goes on without them`;
-    throw new Refusal(
-      `${arithmetic(seats)}, so no member can be added or removed: start those that are down; ${rescue}`,
+    throw new CommandFailure(
+      `${arithmetic(memberStates)}, so no member can be added or removed: start those that are down; ${rescue}`,
     );
   }
   const silent = members.filter(({ kind }) => kind === "silent");
@@ -283,27 +286,27 @@ export function requireMajority(report: SurveyReport): void {
   ) {
     lines.push("This command needs a member's certificates: run it as the member's user, with --data-dir DIR.");
   }
-  throw new Refusal(lines.join("\n"));
+  throw new CommandFailure(lines.join("\n"));
 }
 
 /** A sentence or two about each member that runs, and with which the TLS handshake or the log-in has failed. */
-function rejectionsIn({ members }: SurveyReport): string[] {
+function rejectionsIn({ members }: StatusReport): string[] {
   return members
     .filter(({ kind }) => kind === "refusing")
     .map((each) => `${nameOf(each)} runs, but cannot be asked: ${each.problem}. ${adviceFor(each.problem!)}.`);
 }
 
-export function seatsIn(report: SurveyReport): Seat[] {
+export function memberStatesIn(report: StatusReport): Seat[] {
   return seatsOf(report.later, report);
 }
 
 /** The members whose data differs from the others'. */
-export function corruptIdsIn(report: SurveyReport): string[] {
+export function corruptIdsIn(report: StatusReport): string[] {
   return report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
 }
 
 /** An invited machine takes these steps by itself, when it is there. Until then the command can be called again by the same names. */
-function isOfNewcomer(step: Step, { comes }: Change): boolean {
+function isDoneByJoiningMember(step: Step, { comes }: Change): boolean {
   if (step.kind === "add") return true;
   return step.kind === "remove" && !step.seat.answers && comes.some((url) => step.seat.peerUrls.includes(url));
 }

@@ -6,7 +6,12 @@ import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
 import { invite, inviteObservers } from "@quorate/server/authority";
 import { durationOf } from "../../time/time-arguments.ts";
-import { directoryHere, endpointHere, HERE_OPTIONS, membersHere } from "../connection/member-on-this-host.ts";
+import {
+  HOST_MEMBER_OPTIONS,
+  hostMemberEndpoint,
+  listMembersViaHostMember,
+  signingDirectory,
+} from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { ownReportAt } from "../status/status-via-observer.ts";
 import { ownCommand } from "../suggested-commands.ts";
@@ -14,7 +19,7 @@ import { ownCommand } from "../suggested-commands.ts";
 export const INVITE_OPTIONS: OptionTable = {
   for: { type: "string", value: "1h", help: "How long the invitation is good." },
   observer: { type: "boolean", help: "Invite observers, which only serve, instead of one member that votes." },
-  ...HERE_OPTIONS,
+  ...HOST_MEMBER_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -48,14 +53,14 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
   const isForObservers = values.observer === true;
   const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
   try {
-    const directory = directoryHere(values);
-    const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
+    const directory = signingDirectory(values);
+    const voters = (await listMembersViaHostMember(values)).filter(({ isLearner }) => !isLearner);
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
-    const code = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
+    const token = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
     const [where, flag] = isForObservers
       ? ["any number of machines", " --observer"]
-      : ["the new machine", await backupFlagsHere(values)];
-    process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}${flag}\n`);
+      : ["the new machine", await hostMemberBackupFlags(values)];
+    process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${token}${flag}\n`);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -65,8 +70,8 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
 }
 
 /** A new member makes backups as the one on this machine does. */
-async function backupFlagsHere(values: OptionValues): Promise<string> {
-  const endpoint = endpointHere(values);
+async function hostMemberBackupFlags(values: OptionValues): Promise<string> {
+  const endpoint = hostMemberEndpoint(values);
   const report = await ownReportAt(endpoint);
   endpoint.close();
   return backupFlags(backupSettingsOf([report]));

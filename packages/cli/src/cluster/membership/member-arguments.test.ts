@@ -1,49 +1,66 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replacing, resizing } from "./member-arguments.ts";
+import { replaceChange, resizeChange } from "./member-arguments.ts";
 
 const url = (n: number) => `https://10.0.0.${n}:2380`;
-const seat = (n: number, more = {}) => {
-  const well = { isLearner: false, isLeader: n === 1, answers: true, isCaughtUp: true };
-  return { id: `${n}f`, name: "_abcd"[n]!, peerUrls: [url(n)], ...well, ...more };
+const memberState = (n: number, more = {}) => {
+  const healthyPeerUrls = { isLearner: false, isLeader: n === 1, answers: true, isCaughtUp: true };
+  return { id: `${n}f`, name: "_abcd"[n]!, peerUrls: [url(n)], ...healthyPeerUrls, ...more };
 };
 const DOWN = { answers: false, isCaughtUp: false };
 const UNSTARTED = { ...DOWN, name: "", isLearner: true };
 
 test("a member is named by its name, id, address or URL, and a new machine gets the others' scheme", () => {
-  const seats = [seat(1), seat(2, DOWN), seat(3)];
+  const memberStates = [memberState(1), memberState(2, DOWN), memberState(3)];
   for (const word of ["b", "2f", "002F", "10.0.0.2", " 10.0.0.2:2380", url(2)]) {
-    assert.deepEqual(replacing(seats, word, "10.0.0.4", []), { comes: [url(4)], goes: ["2f"] }, word);
+    assert.deepEqual(replaceChange(memberStates, word, "10.0.0.4", []), { comes: [url(4)], goes: ["2f"] }, word);
   }
-  assert.deepEqual(replacing(seats, "b", "2001:db8::4", []).comes, ["https://[2001:db8::4]:2380"]);
+  assert.deepEqual(replaceChange(memberStates, "b", "2001:db8::4", []).comes, ["https://[2001:db8::4]:2380"]);
   for (const word of ["10.0.0", "10.0.0.4:2379", "a b:x"])
-    assert.throws(() => replacing(seats, "b", word, []), /neither a member/);
-  assert.throws(() => replacing(seats, "x", "10.0.0.4", []), /no member "x", but a, b, c/);
+    assert.throws(() => replaceChange(memberStates, "b", word, []), /neither a member/);
+  assert.throws(() => replaceChange(memberStates, "x", "10.0.0.4", []), /no member "x", but a, b, c/);
 });
 
 test("a member is not replaced by another voter", () => {
-  assert.throws(() => replacing([seat(1), seat(2, DOWN), seat(3)], "b", "c", []), /c votes already/);
+  assert.throws(
+    () => replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", "c", []),
+    /c votes already/,
+  );
 });
 
 test("called again, a replacement goes on with the successor, and never replaces that", () => {
   const again = { comes: [url(2)], goes: [] };
-  assert.deepEqual(replacing([seat(1), seat(2, DOWN), seat(3)], "b", undefined, []), { ...again, goes: ["2f"] });
-  assert.deepEqual(replacing([seat(1), seat(2, UNSTARTED), seat(3)], "b", undefined, []), again);
-  assert.deepEqual(replacing([seat(1), seat(2, UNSTARTED), seat(3)], "10.0.0.2", undefined, []), again);
-  assert.deepEqual(replacing([seat(1), seat(2), seat(3)], "b", undefined, []), again);
-  assert.deepEqual(replacing([seat(1), seat(3), seat(4)], "b", "10.0.0.4", []), { comes: [url(4)], goes: [] });
+  assert.deepEqual(replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", undefined, []), {
+    ...again,
+    goes: ["2f"],
+  });
+  assert.deepEqual(
+    replaceChange([memberState(1), memberState(2, UNSTARTED), memberState(3)], "b", undefined, []),
+    again,
+  );
+  assert.deepEqual(
+    replaceChange([memberState(1), memberState(2, UNSTARTED), memberState(3)], "10.0.0.2", undefined, []),
+    again,
+  );
+  assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, []), again);
+  assert.deepEqual(replaceChange([memberState(1), memberState(3), memberState(4)], "b", "10.0.0.4", []), {
+    comes: [url(4)],
+    goes: [],
+  });
 });
 
 test("a member that answers is replaced in its place only if its data is wrong", () => {
-  assert.deepEqual(replacing([seat(1), seat(2), seat(3)], "b", undefined, ["2f"]).goes, ["2f"]);
+  assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, ["2f"]).goes, [
+    "2f",
+  ]);
 });
 
 test("those that are not named go, however the list is written", () => {
-  const seats = [seat(1), seat(2), seat(3)];
+  const memberStates = [memberState(1), memberState(2), memberState(3)];
   const change = { comes: [url(1), url(3), url(5)], goes: ["2f"] };
-  assert.deepEqual(resizing(seats, ["a", "10.0.0.3", "10.0.0.5"]), change);
-  assert.deepEqual(resizing(seats, ["a,", "10.0.0.3, 10.0.0.5"]), change);
-  assert.throws(() => resizing(seats, ["a", "10.0.0.1"]), /10\.0\.0\.1 is named twice/);
-  const local = [1, 2].map((n) => seat(n, { peerUrls: [`http://127.0.0.1:${n}2380`] }));
-  assert.throws(() => resizing(local, ["127.0.0.1"]), /fits several members/);
+  assert.deepEqual(resizeChange(memberStates, ["a", "10.0.0.3", "10.0.0.5"]), change);
+  assert.deepEqual(resizeChange(memberStates, ["a,", "10.0.0.3, 10.0.0.5"]), change);
+  assert.throws(() => resizeChange(memberStates, ["a", "10.0.0.1"]), /10\.0\.0\.1 is named twice/);
+  const local = [1, 2].map((n) => memberState(n, { peerUrls: [`http://127.0.0.1:${n}2380`] }));
+  assert.throws(() => resizeChange(local, ["127.0.0.1"]), /fits several members/);
 });

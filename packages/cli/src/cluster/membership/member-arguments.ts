@@ -5,74 +5,79 @@
 import { isIP } from "node:net";
 import { type Change, nameOf, placeOf, type Seat } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
-import { Refusal } from "../confirmation-prompt.ts";
-import { MEMBERS_MOST } from "../local/cluster-config.ts";
+import { CommandFailure } from "../confirmation-prompt.ts";
+import { MEMBERS_MAX } from "../local/cluster-config.ts";
 import { UsageError } from "../option-parser.ts";
 
 /**
- * `successor`: where the new member will be; default: where the old one is. `corruptIds`: members whose data differs from the others'.
- * Throws {@link Refusal} or {@link UsageError}.
+ * `replacement`: where the new member will be; default: where the old one is. `corruptIds`: members whose data differs from the others'.
+ * Throws {@link CommandFailure} or {@link UsageError}.
  */
-export function replacing(
-  seats: readonly Seat[],
+export function replaceChange(
+  memberStates: readonly Seat[],
   word: string,
-  successor: string | undefined,
+  replacement: string | undefined,
   corruptIds: readonly string[],
 ): Change {
-  const seat = seatNamed(seats, word);
+  const memberState = findMember(memberStates, word);
   const peerUrl =
-    successor === undefined ? undefined : (seatNamed(seats, successor)?.peerUrls[0] ?? peerUrlOf(successor, seats));
-  const there = seats.find(({ peerUrls }) => peerUrl !== undefined && peerUrls.includes(peerUrl));
-  if (seat === undefined) {
+    replacement === undefined
+      ? undefined
+      : (findMember(memberStates, replacement)?.peerUrls[0] ?? peerUrlOf(replacement, memberStates));
+  const there = memberStates.find(({ peerUrls }) => peerUrl !== undefined && peerUrls.includes(peerUrl));
+  if (memberState === undefined) {
     // An earlier call has removed it. A successor has no name before it has started.
-    const learners = seats.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
+    const learners = memberStates.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
     if (coming !== undefined) return { comes: [coming.peerUrls[0]!], goes: [] };
-    const all = seats.map(nameOf).join(", ");
-    throw new Refusal(`the cluster has no member ${JSON.stringify(word)}, but ${all}; "cluster resize" adds members`);
-  }
-  if (there !== undefined && there !== seat && !there.isLearner) {
-    throw new Refusal(
-      `${nameOf(there)} votes already; "cluster resize" with all members that stay removes ${nameOf(seat)}`,
+    const all = memberStates.map(nameOf).join(", ");
+    throw new CommandFailure(
+      `the cluster has no member ${JSON.stringify(word)}, but ${all}; "cluster resize" adds members`,
     );
   }
-  if (peerUrl !== undefined && there !== seat) return { comes: [peerUrl], goes: [seat.id] };
+  if (there !== undefined && there !== memberState && !there.isLearner) {
+    throw new CommandFailure(
+      `${nameOf(there)} votes already; "cluster resize" with all members that stay removes ${nameOf(memberState)}`,
+    );
+  }
+  if (peerUrl !== undefined && there !== memberState) return { comes: [peerUrl], goes: [memberState.id] };
   // Under the same name and address there may be the successor already.
-  const isSuccessor = (seat.answers && !corruptIds.includes(seat.id)) || (seat.isLearner && seat.name === "");
-  return { comes: [seat.peerUrls[0]!], goes: isSuccessor ? [] : [seat.id] };
+  const isReplacement =
+    (memberState.answers && !corruptIds.includes(memberState.id)) || (memberState.isLearner && memberState.name === "");
+  return { comes: [memberState.peerUrls[0]!], goes: isReplacement ? [] : [memberState.id] };
 }
 
 /** `words`: all members that should be, each alone or with commas between. Observers stay. Throws {@link UsageError}. */
-export function resizing(seats: readonly Seat[], words: readonly string[]): Change {
+export function resizeChange(memberStates: readonly Seat[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");
-  const comes = named.map((word) => seatNamed(seats, word)?.peerUrls[0] ?? peerUrlOf(word, seats));
+  const comes = named.map((word) => findMember(memberStates, word)?.peerUrls[0] ?? peerUrlOf(word, memberStates));
   const twice = comes.find((url, i) => comes.indexOf(url) < i);
   if (twice !== undefined) throw new UsageError(`${placeOf(twice)} is named twice`);
-  if (comes.length === 0 || comes.length > MEMBERS_MOST) {
-    throw new UsageError(`name all members that the cluster should have, from 1 to ${MEMBERS_MOST}`);
+  if (comes.length === 0 || comes.length > MEMBERS_MAX) {
+    throw new UsageError(`name all members that the cluster should have, from 1 to ${MEMBERS_MAX}`);
   }
-  const goes = seats
+  const goes = memberStates
     .filter(({ peerUrls, isObserver }) => !isObserver && !comes.includes(peerUrls[0]!))
     .map(({ id }) => id);
   return { comes, goes };
 }
 
 /** Throws {@link UsageError} if the word fits several. */
-export function seatNamed(seats: readonly Seat[], given: string): Seat | undefined {
+export function findMember(memberStates: readonly Seat[], given: string): Seat | undefined {
   const word = given.trim();
   const isAt = (url: string): boolean =>
     [url, url.replace(/^[a-z]+:\/\//, ""), hostOf(url), `[${hostOf(url)}]`].includes(word.toLowerCase());
-  const byName = seats.filter(({ id, name }) => name === word || id === word.toLowerCase().replace(/^0+/, ""));
-  const fitting = byName.length > 0 ? byName : seats.filter(({ peerUrls }) => peerUrls.some(isAt));
+  const byName = memberStates.filter(({ id, name }) => name === word || id === word.toLowerCase().replace(/^0+/, ""));
+  const fitting = byName.length > 0 ? byName : memberStates.filter(({ peerUrls }) => peerUrls.some(isAt));
   if (fitting.length <= 1) return fitting[0];
   throw new UsageError(`${word} fits several members: name one by its id, ${fitting.map(({ id }) => id).join(" or ")}`);
 }
 
 /** The peer URL of a new machine, with the scheme that the members have. Throws {@link UsageError}. */
-function peerUrlOf(given: string, seats: readonly Seat[]): string {
+function peerUrlOf(given: string, memberStates: readonly Seat[]): string {
   const word = given.trim();
   const place = isIP(word) === 6 ? `[${word}]` : word;
-  const scheme = seats[0]!.peerUrls[0]!.startsWith("https:") ? "https" : "http";
+  const scheme = memberStates[0]!.peerUrls[0]!.startsWith("https:") ? "https" : "http";
   const text = place.includes("://") ? place : `${scheme}://${place}${/:\d+$/.test(place) ? "" : ":2380"}`;
   try {
     const url = parseUrl(text);

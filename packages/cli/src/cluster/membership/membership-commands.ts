@@ -14,17 +14,17 @@ import {
 } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
-import { CONSENT_OPTIONS, Refusal, say } from "../confirmation-prompt.ts";
-import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "../connection/connection-options.ts";
-import { directoryHere, HERE_OPTIONS } from "../connection/member-on-this-host.ts";
-import { controlOf } from "../local/control-api.ts";
-import { replacingLocally, resizingLocally } from "../local/member-arguments.ts";
+import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
+import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";
+import { connectToSupervisor } from "../local/control-api.ts";
+import { localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
+  changeLocalMembership,
+  type LocalChange,
   type LocalView,
-  type LocalWish,
   localDirectoryOf,
   notRunning,
-  reshapeLocally,
 } from "../local/membership-change.ts";
 import {
   type OptionTable,
@@ -34,20 +34,20 @@ import {
   textOf,
   UsageError,
 } from "../option-parser.ts";
-import type { SurveyReport } from "../status/status-report.ts";
+import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand, shellWord } from "../suggested-commands.ts";
-import { type Arrivals, corruptIdsIn, Reshaping, requireMajority, seatsIn } from "./change-executor.ts";
+import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn, requireMajority } from "./change-executor.ts";
 import { durationText, lifetimeOf } from "./join-token-command.ts";
-import { hostOf, replacing, resizing, seatNamed } from "./member-arguments.ts";
+import { findMember, hostOf, replaceChange, resizeChange } from "./member-arguments.ts";
 
 export const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
-  ...CONSENT_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
   "data-dir": {
-    ...HERE_OPTIONS["data-dir"]!,
+    ...HOST_MEMBER_OPTIONS["data-dir"]!,
     help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
-  ...ACCESS_OPTIONS,
+  ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -81,37 +81,39 @@ Flags:
 ${optionsText(RESIZE_OPTIONS)}
 ${EXIT_CODES}`;
 
-/** Both resolve with the exit code, and reject with {@link UsageError} or {@link Refusal}. */
+/** Both resolve with the exit code, and reject with {@link UsageError} or {@link CommandFailure}. */
 export async function replaceCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
   if (values.help === true) return help(REPLACE_HELP);
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
   if (values.with === "") throw new UsageError("--with has no value");
-  const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
+  const locally = (view: LocalView): LocalChange => localReplaceChange(view, name, textOf(values, "with"));
   let isUnknown = false;
-  const code = await run(values, locally, (report) => {
-    const change = replacing(seatsIn(report), name, textOf(values, "with"), corruptIdsIn(report));
-    const { steps, refusal } = planOf(seatsIn(report), change);
-    isUnknown = steps.length === 0 && seatNamed(seatsIn(report), name) === undefined;
+  const token = await run(values, locally, (report) => {
+    const change = replaceChange(memberStatesIn(report), name, textOf(values, "with"), corruptIdsIn(report));
+    const { steps, refusal } = planOf(memberStatesIn(report), change);
+    isUnknown = steps.length === 0 && findMember(memberStatesIn(report), name) === undefined;
     if (values.with === undefined && steps.length === 0 && refusal === null && change.goes.length === 0) {
-      say(
+      printLine(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
       );
     }
     return change;
   });
   if (isUnknown)
-    say(`The cluster has no member ${JSON.stringify(name)}: it has moved or was replaced, or its name is mistyped.`);
-  return code;
+    printLine(
+      `The cluster has no member ${JSON.stringify(name)}: it has moved or was replaced, or its name is mistyped.`,
+    );
+  return token;
 }
 
 export async function resizeCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, RESIZE_OPTIONS);
   if (values.help === true) return help(RESIZE_HELP);
   if (names.length === 0) throw new UsageError("name all members that the cluster should have");
-  const locally = (view: LocalView): LocalWish => resizingLocally(view, names);
-  return run(values, locally, (report) => resizing(seatsIn(report), names));
+  const locally = (view: LocalView): LocalChange => localResizeChange(view, names);
+  return run(values, locally, (report) => resizeChange(memberStatesIn(report), names));
 }
 
 function help(text: string): number {
@@ -121,22 +123,24 @@ function help(text: string): number {
 
 async function run(
   values: OptionValues,
-  localWishOf: (view: LocalView) => LocalWish,
-  wishOf: (report: SurveyReport) => Change,
+  localChangeOf: (view: LocalView) => LocalChange,
+  changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
   const local = localDirectoryOf(values);
   // A directory that nobody has named may be left from a trial, beside a real member.
-  if (local !== null && (textOf(values, "data-dir") !== undefined || (await controlOf(local)) !== null)) {
-    await reshapeLocally({ wait: "1h", ...values }, localWishOf);
+  if (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null)) {
+    await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
     return 0;
   }
   const waitMs = lifetimeOf(values, "wait");
-  const reshaping = new Reshaping(await accessOf(values));
-  const report = await reshaping.look().catch((error: Refusal) => {
-    throw local === null ? error : new Refusal(`${error.message} And ${notRunning(local).message}`, { cause: error });
+  const executor = new ChangeExecutor(await resolveConnection(values));
+  const report = await executor.look().catch((error: CommandFailure) => {
+    throw local === null
+      ? error
+      : new CommandFailure(`${error.message} And ${notRunning(local).message}`, { cause: error });
   });
   requireMajority(report);
-  const change = wishOf(report);
+  const change = changeOf(report);
   // A member that stays under a peer URL which it does not have would make a change look finished, or be added a second time.
   const [moved] = aboutAddresses(report.members).filter(({ memberId }) => {
     const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
@@ -144,26 +148,26 @@ async function run(
     return change.comes.some((url) => urls.includes(url));
   });
   if (moved !== undefined)
-    throw new Refusal(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
-  const authorityFile = authorityFileOf(values);
-  const isInvited =
-    (authorityFile === null ? hasOwnCa(report.members) : isOfAuthority(authorityFile)) &&
+    throw new CommandFailure(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
+  const trustedCa = trustedCaOf(values);
+  const usesJoinTokens =
+    (trustedCa === null ? hasOwnCa(report.members) : isOfAuthority(trustedCa)) &&
     report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
-  const arrivals = isInvited ? byInvitation(change, report, values, waitMs) : byFlags(report);
-  await reshaping.make(change, report, arrivals, values, waitMs);
+  const joinStrategy = usesJoinTokens ? joinByToken(change, report, values, waitMs) : joinByFlags(report);
+  await executor.make(change, report, joinStrategy, values, waitMs);
   return 0;
 }
 
-/** Throws {@link Refusal} if machines are to come, and this one cannot invite them. */
-function byInvitation(
+/** Throws {@link CommandFailure} if machines are to come, and this one cannot invite them. */
+function joinByToken(
   { comes, goes }: Change,
-  { members }: SurveyReport,
+  { members }: StatusReport,
   values: OptionValues,
   waitMs: number,
-): Arrivals {
+): JoinStrategy {
   const staying = members.filter(({ id }) => !goes.includes(id));
   const missing = comes.filter((url) => !staying.some(({ peerUrls }) => peerUrls.includes(url)));
-  const well = members
+  const healthyPeerUrls = members
     .filter(({ isLearner, kind }) => !isLearner && kind === "reported")
     .flatMap(({ peerUrls }) => peerUrls);
   // Each finishes its own replacement, also if this command is not there any more.
@@ -175,25 +179,30 @@ function byInvitation(
       throw new UsageError(`${placeOf(peerUrl)} is no member, and a new one is named by its IP address`);
     const ports = port === 2380 ? "" : ` --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
     try {
-      const code = invite(directoryHere(values), well, Date.now() + waitMs, BigInt(`0x${down[i]?.id ?? 0}`));
-      if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(code, members)}`;
-      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}${backupFlagsOf(members)}`;
+      const token = invite(
+        signingDirectory(values),
+        healthyPeerUrls,
+        Date.now() + waitMs,
+        BigInt(`0x${down[i]?.id ?? 0}`),
+      );
+      if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(token, members)}`;
+      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${token}${backupFlagsOf(members)}`;
     } catch (error) {
-      throw new Refusal(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
+      throw new CommandFailure(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
         cause: error,
       });
     }
   });
-  return { areInvited: true, expect: () => lines.forEach(say) };
+  return { usesJoinTokens: true, expect: () => lines.forEach(printLine) };
 }
 
 /** `before`: the members before the change, of which one may give its name and client URLs to its successor. */
-function byFlags(before: SurveyReport): Arrivals {
-  const start = (peerUrl: string, { members }: SurveyReport): void => {
+function joinByFlags(before: StatusReport): JoinStrategy {
+  const start = (peerUrl: string, { members }: StatusReport): void => {
     const { host, port } = parseUrl(peerUrl);
     if (runsLoneCluster(peerUrl, before.members)) {
       const voters = members.filter(({ kind, isLearner }) => kind === "reported" && !isLearner);
-      return say(`On ${host}:  ${rejoinLine(voters.flatMap(({ peerUrls }) => peerUrls).join(), before.members)}`);
+      return printLine(`On ${host}:  ${rejoinLine(voters.flatMap(({ peerUrls }) => peerUrls).join(), before.members)}`);
     }
     const predecessor = before.members.find(({ name, peerUrls }) => name !== "" && peerUrls.includes(peerUrl));
     const name = predecessor?.name ?? placeOf(peerUrl).replaceAll(":", "-").replace(/[[\]]/g, "");
@@ -215,27 +224,27 @@ function byFlags(before: SurveyReport): Arrivals {
       ["--advertise-client-urls", clientUrl],
     ];
     const more = isTls || peerUrl.startsWith("https:") ? ", with the flags for certificates that the others have" : "";
-    say(
+    printLine(
       `On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}${backupFlagsOf(before.members)}`,
     );
   };
-  return { areInvited: false, start };
+  return { usesJoinTokens: false, start };
 }
 
 /** Whether the machine of the member at `peerUrl` runs a cluster of its own, and so cannot start another member. */
-function runsLoneCluster(peerUrl: string, members: SurveyReport["members"]): boolean {
+function runsLoneCluster(peerUrl: string, members: StatusReport["members"]): boolean {
   const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   const other = member && clusterAt(member, members);
   return other !== undefined && canRejoin(other);
 }
 
-function rejoinLine(operand: string, members: SurveyReport["members"]): string {
+function rejoinLine(operand: string, members: StatusReport["members"]): string {
   const flags = backupFlagsOf(members);
   const backups = flags === "" ? "" : `\nThat member keeps its flags. The others make backups with${flags}`;
   return `${ownCommand()} cluster rejoin ${shellWord(operand)}${backups}`;
 }
 
 /** Without them, a cluster stops making backups once all of its members have been replaced. */
-function backupFlagsOf(members: SurveyReport["members"]): string {
+function backupFlagsOf(members: StatusReport["members"]): string {
   return backupFlags(backupSettingsOf(members.map(({ report }) => report)));
 }

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { SurveyReport } from "../status/status-report.ts";
+import type { StatusReport } from "../status/status-report.ts";
 import { commandFor, rollOrder } from "./rolling-restart-command.ts";
 
 test("members that are down come first, and the leader last", () => {
   const members = ["a", "b", "c"].map((id) => ({ id, kind: "reported", report: { id, leader: "b", term: 2 } }));
-  const order = (report: unknown) => rollOrder(members, report as SurveyReport).map(({ id }) => id);
+  const order = (report: unknown) => rollOrder(members, report as StatusReport).map(({ id }) => id);
   assert.deepEqual(order({ members }), ["a", "c", "b"]);
   assert.deepEqual(order({ members: [...members.slice(0, 2), { id: "c", kind: "silent", report: null }] }), [
     "c",

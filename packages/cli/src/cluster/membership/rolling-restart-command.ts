@@ -9,14 +9,26 @@
  */
 import { spawn } from "node:child_process";
 import { arithmetic, type FindingKind, hasMajority, isObserving, leaderOf, nameOf } from "@quorate/health";
-import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
-import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "../connection/connection-options.ts";
+import {
+  CONFIRMATION_OPTIONS,
+  CommandFailure,
+  confirmPlan,
+  printLine,
+  sleep,
+  stepsText,
+} from "../confirmation-prompt.ts";
+import {
+  CONNECTION_OPTIONS,
+  type ConnectionOptions,
+  resolveConnection,
+  STATUS_TIMEOUTS,
+} from "../connection/connection-options.ts";
 import { addressText, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
-import { diagnoseSurvey, type Survey, statusOf, survey } from "../status/status-collector.ts";
-import type { SurveyedMember, SurveyReport } from "../status/status-report.ts";
+import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../status/status-collector.ts";
+import type { MemberStatus, StatusReport } from "../status/status-report.ts";
 import { shellWord } from "../suggested-commands.ts";
-import { seatsIn } from "./change-executor.ts";
+import { memberStatesIn } from "./change-executor.ts";
 import { lifetimeOf } from "./join-token-command.ts";
 import { hostOf } from "./member-arguments.ts";
 
@@ -32,9 +44,9 @@ export const ROLL_OPTIONS: OptionTable = {
     help: "Takes back what --run has done to one member. Is run if a member does not come back.",
   },
   wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
-  ...CONSENT_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
   "no-snapshot": { type: "boolean", help: "Take no snapshot before." },
-  ...ACCESS_OPTIONS,
+  ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -49,11 +61,11 @@ Exit codes: 0 all were restarted and are well; 1 something is not well, and no f
 sense.
 `;
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /** A member may fail a moment after its start. */
-const LOOKS_IN_A_ROW = 3;
+const HEALTHY_POLLS_REQUIRED = 3;
 /** These make a restart less safe. Others, such as certificates, memory or backups, do not, and a restart may be what mends them. */
-const FORBIDDING: readonly FindingKind[] = [
+const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "alarm",
   "behind",
   "cut-off",
@@ -72,7 +84,7 @@ const FORBIDDING: readonly FindingKind[] = [
   "unreachable",
 ];
 
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
 export async function rollCommand(args: readonly string[]): Promise<number> {
   const values = readOptions(args, ROLL_OPTIONS);
   if (values.help === true) {
@@ -83,17 +95,17 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   if (template === undefined)
     throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
   const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
-  const given = await accessOf(values);
-  const seen = await look(given);
+  const given = await resolveConnection(values);
+  const seen = await fetchStatus(given);
   const { report } = seen;
   const problems = problemsOf(seen, report?.members ?? []);
   if (report === null || problems.length > 0)
     throw refusal("nothing was restarted, because not all is well before", problems);
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
-  say(planText(report, template, snapshot));
-  if (!(await isToBeDone(values))) return 0;
+  printLine(planText(report, template, snapshot));
+  if (!(await confirmPlan(values))) return 0;
   if (snapshot !== null && (await saveSnapshot(snapshot, given, seen, values)) !== 0) {
-    throw new Refusal("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
+    throw new CommandFailure("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
   }
 
   // The member at the given address is down in its turn, and perhaps for longer.
@@ -105,41 +117,41 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   );
   const observers = report.members.filter(isObserving);
   const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
-  const touched: SurveyedMember[] = [];
+  const touched: MemberStatus[] = [];
   const failure = await roll(rolledIn(report), template, rolling, touched);
   if (failure === null) return 0;
   const undo = textOf(values, "undo");
   if (undo === undefined || touched.length === 0) throw failure;
-  say(`\n${failure.message}\nGoing back.`);
+  printLine(`\n${failure.message}\nGoing back.`);
   throw (
     (await roll(touched.reverse(), undo, rolling, null)) ??
-    new Refusal("a member did not come back, so all is as before again")
+    new CommandFailure("a member did not come back, so all is as before again")
   );
 }
 
 interface Rolling {
-  readonly access: Access;
+  readonly connection: ConnectionOptions;
   readonly waitMs: number;
   /** The learners that have said at the beginning that they are observers. They may be down at any time. */
-  readonly observers: readonly SurveyedMember[];
+  readonly observers: readonly MemberStatus[];
 }
 
 /** Observers are not restarted, also if they are learners. */
-function rolledIn({ members }: SurveyReport): SurveyedMember[] {
+function rolledIn({ members }: StatusReport): MemberStatus[] {
   return members.filter((member) => !isObserving(member));
 }
 
 /** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
 async function roll(
-  members: readonly SurveyedMember[],
+  members: readonly MemberStatus[],
   template: string,
-  { access, waitMs, observers }: Rolling,
-  touched: SurveyedMember[] | null,
-): Promise<Refusal | null> {
+  { connection, waitMs, observers }: Rolling,
+  touched: MemberStatus[] | null,
+): Promise<CommandFailure | null> {
   let left = members;
   // Time has passed since the plan, and who leads or is down may have changed.
-  for (let seen = await look(access); left.length > 0; ) {
-    const [member, ...rest] = rollOrder(left, seen.report) as [SurveyedMember, ...SurveyedMember[]];
+  for (let seen = await fetchStatus(connection); left.length > 0; ) {
+    const [member, ...rest] = rollOrder(left, seen.report) as [MemberStatus, ...MemberStatus[]];
     // If nobody answers, only the member that has failed is touched again.
     const isDown =
       seen.report === null
@@ -150,49 +162,49 @@ async function roll(
     left = rest;
     touched?.push(member);
     const command = commandFor(template, member);
-    say(`\n${nameOf(member)}: ${command}`);
+    printLine(`\n${nameOf(member)}: ${command}`);
     const address = isDown
       ? undefined
-      : access.addresses.find((each) => addressText(each) === answeringAt(member, seen));
-    const witness = address === undefined ? null : new Endpoint(address, access.credentials, ASKING.limitMs);
-    const problem = await restart(command, witness, waitMs).finally(() => witness?.close());
+      : connection.addresses.find((each) => addressText(each) === answeringAt(member, seen));
+    const probe = address === undefined ? null : new Endpoint(address, connection.credentials, STATUS_TIMEOUTS.limitMs);
+    const problem = await restart(command, probe, waitMs).finally(() => probe?.close());
     if (problem !== null) {
       return refusal(
         `${problem} ${nameOf(member)}; no further member was touched`,
-        adviceOn(member, await look(access)),
+        adviceOn(member, await fetchStatus(connection)),
       );
     }
-    seen = await untilWell(access, [...left, ...observers], waitMs);
+    seen = await untilHealthy(connection, [...left, ...observers], waitMs);
     const after = problemsOf(seen, [...left, ...observers]);
     if (after.length > 0) {
       const reason = `not all is well after the restart of ${nameOf(member)}; no further member was touched`;
       return refusal(reason, [...after, ...adviceOn(member, seen)]);
     }
-    say(`${nameOf(member)} is back`);
+    printLine(`${nameOf(member)} is back`);
   }
   return null;
 }
 
 /**
- * Runs the command, and resolves with null when the member has gone down: then the connection of `witness` has broken. A command may be
+ * Runs the command, and resolves with null when the member has gone down: then the connection of `probe` has broken. A command may be
  * wrong, or return long before it has had its effect. Otherwise resolves with the beginning of a sentence.
  */
-async function restart(command: string, witness: Endpoint | null, waitMs: number): Promise<string | null> {
-  const isSameLife = async (): Promise<boolean> =>
-    witness !== null && (await statusOf(witness).catch(() => null)) !== null && witness.connectionCount === 1;
-  await isSameLife();
-  const code = await run("sh", ["-c", command], process.env);
-  if (code !== 0) return `the command ended with ${code} for`;
-  for (let waitedMs = 0; await isSameLife(); waitedMs += LOOK_EVERY_MS) {
+async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
+  const isSameProcess = async (): Promise<boolean> =>
+    probe !== null && (await statusOf(probe).catch(() => null)) !== null && probe.connectionCount === 1;
+  await isSameProcess();
+  const token = await run("sh", ["-c", command], process.env);
+  if (token !== 0) return `the command ended with ${token} for`;
+  for (let waitedMs = 0; await isSameProcess(); waitedMs += POLL_INTERVAL_MS) {
     if (waitedMs >= waitMs) return "the command has not restarted";
-    if (waitedMs === 0) say("... wait until it goes down");
-    await pause(LOOK_EVERY_MS);
+    if (waitedMs === 0) printLine("... wait until it goes down");
+    await sleep(POLL_INTERVAL_MS);
   }
   return null;
 }
 
 /** Lines for a member that is down after its command; none if it answers. */
-function adviceOn(member: SurveyedMember, { report }: Survey): string[] {
+function adviceOn(member: MemberStatus, { report }: CollectedStatus): string[] {
   if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
   return [
     `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
@@ -200,14 +212,14 @@ function adviceOn(member: SurveyedMember, { report }: Survey): string[] {
   ];
 }
 
-function answeringAt({ id }: SurveyedMember, { report }: Survey): string | undefined {
+function answeringAt({ id }: MemberStatus, { report }: CollectedStatus): string | undefined {
   return report?.members.find((each) => each.id === id)?.endpoint;
 }
 
 /** Those that are down first, and the leader last, because each change of leader stops writes for a moment. */
-export function rollOrder<Member extends Pick<SurveyedMember, "id">>(
+export function rollOrder<Member extends Pick<MemberStatus, "id">>(
   members: readonly Member[],
-  report: SurveyReport | null,
+  report: StatusReport | null,
 ): Member[] {
   const rankOf = ({ id }: Member): number => {
     if (report?.members.find((each) => each.id === id)?.kind === "silent") return 0;
@@ -217,7 +229,7 @@ export function rollOrder<Member extends Pick<SurveyedMember, "id">>(
 }
 
 /** The member's values are words of their own, whatever is in them. */
-export function commandFor(template: string, member: Pick<SurveyedMember, "id" | "name" | "peerUrls">): string {
+export function commandFor(template: string, member: Pick<MemberStatus, "id" | "name" | "peerUrls">): string {
   const values: Readonly<Record<string, string>> = {
     host: hostOf(member.peerUrls[0]!),
     name: member.name,
@@ -226,41 +238,46 @@ export function commandFor(template: string, member: Pick<SurveyedMember, "id" |
   return template.replaceAll(/\{(host|name|id)\}/g, (_, key: string) => shellWord(values[key]!));
 }
 
-function look({ addresses, credentials }: Access): Promise<Survey> {
-  return survey({ addresses, credentials, ...ASKING });
+function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<CollectedStatus> {
+  return collectStatus({ addresses, credentials, ...STATUS_TIMEOUTS });
 }
 
 /** The titles of the findings that forbid a restart. Members that are `excused` may be down, since their turn is yet to come. */
-function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] {
+function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): string[] {
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
-  return diagnoseSurvey(seen, Date.now())
+  return diagnoseStatus(seen, Date.now())
     .findings.filter(
-      ({ severity, kind, isAboutObserver }) => severity !== "note" && !isAboutObserver && FORBIDDING.includes(kind),
+      ({ severity, kind, isAboutObserver }) =>
+        severity !== "note" && !isAboutObserver && BLOCKING_FINDINGS.includes(kind),
     )
     .filter(({ kind }) => !(kind === "unreachable" && isExcused))
     .map(({ title }) => title);
 }
 
 /** Resolves as soon as all is well, or when the time is over, with the last look. */
-async function untilWell(access: Access, excused: readonly SurveyedMember[], waitMs: number): Promise<Survey> {
-  const endMs = performance.now() + waitMs;
-  for (let wellCount = 0; ; ) {
-    await pause(LOOK_EVERY_MS);
-    const seen = await look(access);
-    wellCount = problemsOf(seen, excused).length === 0 ? wellCount + 1 : 0;
-    if (wellCount === LOOKS_IN_A_ROW || (wellCount === 0 && performance.now() > endMs)) return seen;
+async function untilHealthy(
+  connection: ConnectionOptions,
+  excused: readonly MemberStatus[],
+  waitMs: number,
+): Promise<CollectedStatus> {
+  const deadlineMs = performance.now() + waitMs;
+  for (let healthyCount = 0; ; ) {
+    await sleep(POLL_INTERVAL_MS);
+    const seen = await fetchStatus(connection);
+    healthyCount = problemsOf(seen, excused).length === 0 ? healthyCount + 1 : 0;
+    if (healthyCount === HEALTHY_POLLS_REQUIRED || (healthyCount === 0 && performance.now() > deadlineMs)) return seen;
   }
 }
 
-function planText(report: SurveyReport, template: string, snapshot: string | null): string {
-  const seats = seatsIn(report);
+function planText(report: StatusReport, template: string, snapshot: string | null): string {
+  const memberStates = memberStatesIn(report);
   const order = rollOrder(rolledIn(report), report);
   const steps = order.map((member, i) => {
     // Those before it are back by then.
-    const during = seats.map((seat) => {
-      const at = order.findIndex(({ id }) => id === seat.id);
-      return { ...seat, answers: at < i || (at > i && seat.answers) };
+    const during = memberStates.map((memberState) => {
+      const at = order.findIndex(({ id }) => id === memberState.id);
+      return { ...memberState, answers: at < i || (at > i && memberState.answers) };
     });
     const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
     return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${arithmetic(during)}${stops}`;
@@ -275,8 +292,8 @@ function snapshotName(now: Date): string {
 
 function saveSnapshot(
   file: string,
-  { addresses }: Access,
-  { silent }: Survey,
+  { addresses }: ConnectionOptions,
+  { unreachable: silent }: CollectedStatus,
   values: OptionValues,
 ): Promise<number | string> {
   const address = addresses.find((each) => silent.every(({ endpoint }) => endpoint !== addressText(each)));
@@ -297,10 +314,10 @@ function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): 
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env });
     child.on("error", reject);
-    child.on("exit", (code, signal) => resolve(code ?? signal ?? 1));
+    child.on("exit", (token, signal) => resolve(token ?? signal ?? 1));
   });
 }
 
-function refusal(reason: string, problems: readonly string[]): Refusal {
-  return new Refusal([reason, ...problems].join("\n  "));
+function refusal(reason: string, problems: readonly string[]): CommandFailure {
+  return new CommandFailure([reason, ...problems].join("\n  "));
 }

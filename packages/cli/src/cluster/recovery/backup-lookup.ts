@@ -11,7 +11,7 @@ import {
   readSource,
 } from "@quorate/server/backups";
 import { seriesRemarks } from "../../backup/clone-detection.ts";
-import { Refusal, say } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { shellWord } from "../suggested-commands.ts";
 
 export interface BackupSearch {
@@ -41,76 +41,81 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   const given = source === resolve(typed) ? typed : source;
   const name = given.slice(given.lastIndexOf("/") + 1);
   if (from !== undefined) {
-    if (name !== given) throw new Refusal("with --from, name the backup without a folder");
+    if (name !== given) throw new CommandFailure("with --from, name the backup without a folder");
     return fetched(sourceOf("--from", from, environment), name, search);
   }
   if (/^\w+:\/\//.test(given)) {
     if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
       const { text } = await openPlace(given, environment);
-      throw new Refusal(`${text} is no single backup: ${choiceIn(text)}`);
+      throw new CommandFailure(`${text} is no single backup: ${choiceIn(text)}`);
     }
     return fetched(given.slice(0, -name.length), name, search);
   }
   if (existsSync(given) || backupOf(given) === null) {
-    await refusePlace(given);
+    await rejectBackupDirectory(given);
     return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
   }
   const problems: string[] = [];
-  const places = new Set<string>();
+  const destinations = new Set<string>();
   try {
-    if (environment.ETCD_BACKUP_TO) places.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
+    if (environment.ETCD_BACKUP_TO)
+      destinations.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
   } catch (error) {
     problems.push((error as Error).message);
   }
-  for (const place of dataDirectories.map(notedPlace)) if (place !== null) places.add(place);
-  for (const place of places) {
+  for (const destination of dataDirectories.map(notedPlace)) if (destination !== null) destinations.add(destination);
+  for (const destination of destinations) {
     try {
-      return await fetched(place, name, search);
+      return await fetched(destination, name, search);
     } catch (error) {
       problems.push((error as Error).message);
     }
   }
   const why =
     problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
-  throw new Refusal(`${why}. --from names another place; a backup in another machine's folder has to be copied here`);
+  throw new CommandFailure(
+    `${why}. --from names another place; a backup in another machine's folder has to be copied here`,
+  );
 }
 
 function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
   try {
     return readSource(typed, environment);
   } catch (error) {
-    throw new Refusal(`${what}: ${(error as Error).message}`, { cause: error });
+    throw new CommandFailure(`${what}: ${(error as Error).message}`, { cause: error });
   }
 }
 
 async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
-  const place = await openPlace(text, search.environment);
-  const origin = `${place.text}/${name}`;
+  const destination = await openPlace(text, search.environment);
+  const origin = `${destination.text}/${name}`;
   const timeMs = backupOf(name)?.timeMs ?? null;
   if (!origin.startsWith("s3://")) {
-    if (statSync(origin, { throwIfNoEntry: false }) === undefined) throw new Refusal(`${place.text} has no ${name}`);
+    if (statSync(origin, { throwIfNoEntry: false }) === undefined)
+      throw new CommandFailure(`${destination.text} has no ${name}`);
     return { path: origin, origin, timeMs };
   }
   const path = search.downloadPath();
-  say(`Fetching ${origin} ...`);
-  await place.fetch(name, path).catch((error: Error) => {
-    throw new Refusal(`cannot fetch ${origin}: ${error.message}`, { cause: error });
+  printLine(`Fetching ${origin} ...`);
+  await destination.fetch(name, path).catch((error: Error) => {
+    throw new CommandFailure(`cannot fetch ${origin}: ${error.message}`, { cause: error });
   });
   return { path, origin, timeMs };
 }
 
 /** A folder of backups would otherwise be refused as a data directory that lacks its member. */
-async function refusePlace(path: string): Promise<void> {
+async function rejectBackupDirectory(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;
   const backups = await (await openPlace(resolve(path))).list().catch(() => []);
-  if (backups.length > 0) throw new Refusal(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
+  if (backups.length > 0)
+    throw new CommandFailure(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
 }
 
 /**
  * Sentences that warn of a backup which another cluster with the same id may have written; none if a member here has a record of it.
  * `origin`: as in {@link FoundBackup}. Never rejects.
  */
-export async function doubtsAbout(
+export async function provenanceWarnings(
   origin: string,
   { dataDirectories, environment }: Pick<BackupSearch, "dataDirectories" | "environment">,
 ): Promise<string[]> {
@@ -131,6 +136,6 @@ export async function doubtsAbout(
   ];
 }
 
-function choiceIn(place: string): string {
-  return `"quorate backup list ${shellWord(place)}" shows them`;
+function choiceIn(destination: string): string {
+  return `"quorate backup list ${shellWord(destination)}" shows them`;
 }

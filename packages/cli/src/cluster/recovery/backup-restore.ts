@@ -2,41 +2,41 @@
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Copy } from "@quorate/server/recovery";
-import { Refusal, say } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { textOf } from "../option-parser.ts";
-import { carryOut, foundingOf, refuseSecondSuccessor } from "./cluster-recreation.ts";
-import { type Here, readOrTell } from "./recovery-context.ts";
+import { planRecreation, recreateCluster, rejectSecondRecovery } from "./cluster-recreation.ts";
+import { type RecoveryContext, readCopyOrWarn } from "./recovery-context.ts";
 import { copyText } from "./source-selection.ts";
 
-/** Rejects with {@link Refusal}. */
-export async function restore(here: Here, [given]: readonly string[]): Promise<void> {
-  const { site } = here;
-  const copy = await readBackup(here, given!);
-  const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
-  const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
-  const old = own?.roster ?? here.roster;
-  await refuseSecondSuccessor(site, old);
+/** Rejects with {@link CommandFailure}. */
+export async function restore(context: RecoveryContext, [given]: readonly string[]): Promise<void> {
+  const { site } = context;
+  const copy = await readBackup(context, given!);
+  const own = site.hasMember && !context.isRunning ? await readCopyOrWarn(site) : null;
+  const known = own ?? (context.isRunning ? null : await otherLocalCopy(context));
+  const old = own?.roster ?? context.roster;
+  await rejectSecondRecovery(site, old);
   const running = old === null ? [] : await site.look(old);
-  const founding = foundingOf(here, { by: "restore", copy, old }, running, known === null ? [] : [known]);
+  const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
   // Without data this machine cannot tell the others that they are replaced.
-  const caller = old === null && here.local === null ? await site.callerAt(founding.own.peerUrls[0]!) : null;
+  const caller = old === null && context.local === null ? await site.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
-    throw new Refusal(
+    throw new CommandFailure(
       `a member at ${caller} calls this machine as one of its cluster, which would go on beside the new one: run this command ` +
         'there, or "cluster replace" if only this disk was lost',
     );
   }
-  say(`The backup is ${copyText(copy)}.`);
+  printLine(`The backup is ${copyText(copy)}.`);
   const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
-    say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
+    printLine(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
   // Another restore may have finished while the operator was reading the plan.
-  await carryOut(here, founding, () => refuseSecondSuccessor(site, old));
+  await recreateCluster(context, recreation, () => rejectSecondRecovery(site, old));
 }
 
-async function readBackup({ site, values, local }: Here, given: string): Promise<Copy> {
+async function readBackup({ site, values, local }: RecoveryContext, given: string): Promise<Copy> {
   // Only here: completing a command in a shell loads this file.
-  const { doubtsAbout, findBackup } = await import("./backup-lookup.ts");
+  const { provenanceWarnings, findBackup } = await import("./backup-lookup.ts");
   const search = {
     from: textOf(values, "from"),
     dataDirectories: [site.config, ...(local?.members.values() ?? [])].map(({ dataDirectory }) => dataDirectory),
@@ -45,20 +45,20 @@ async function readBackup({ site, values, local }: Here, given: string): Promise
   };
   const { path, origin, timeMs } = await findBackup(given, search);
   const copy = await site.read(path).catch((error: Error) => {
-    throw new Refusal(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
+    throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
-  for (const doubt of await doubtsAbout(origin, search)) say(doubt);
+  for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
   // A backup of an earlier release has no settings, but its name shows that members made it, most likely where it is now.
-  const folder = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
-  const backups = copy.backups ?? (timeMs === null ? undefined : { to: folder });
+  const directoryPath = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: directoryPath });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
 /** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
-async function otherLocalCopy({ site, local }: Here): Promise<Copy | null> {
+async function otherLocalCopy({ site, local }: RecoveryContext): Promise<Copy | null> {
   for (const { dataDirectory } of local?.members.values() ?? []) {
     if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
-    const copy = await readOrTell(site, dataDirectory);
+    const copy = await readCopyOrWarn(site, dataDirectory);
     if (copy !== null) return copy;
   }
   return null;

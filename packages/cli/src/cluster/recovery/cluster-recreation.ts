@@ -5,30 +5,30 @@ import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/hea
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
 import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
-import { isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
+import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
 import { textOf } from "../option-parser.ts";
 import { directoryFlag, ownCommand, shellWord } from "../suggested-commands.ts";
-import type { Here } from "./recovery-context.ts";
-import { MUTE, memberName } from "./source-selection.ts";
+import type { RecoveryContext } from "./recovery-context.ts";
+import { memberName, NO_REPORT_ADVICE } from "./source-selection.ts";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
-const LOOK_EVERY_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
-/** Two successors of one cluster would know nothing of each other. Rejects with {@link Refusal} if one runs. */
-export async function refuseSecondSuccessor(site: Site, old: Roster | null): Promise<void> {
+/** Two successors of one cluster would know nothing of each other. Rejects with {@link CommandFailure} if one runs. */
+export async function rejectSecondRecovery(site: Site, old: Roster | null): Promise<void> {
   const url = old === null ? null : await site.successorOf(old);
   if (url === null) return;
-  throw new Refusal(
+  throw new CommandFailure(
     `the cluster goes on without this member already, at ${url}: "cluster resize" there lets this machine in, and ` +
       '"cluster restore" there takes a copy of this data',
   );
 }
 
-/** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link Refusal}. */
-export function foundingOf(
-  { site, local, isRunning, roster }: Here,
+/** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link CommandFailure}. */
+export function planRecreation(
+  { site, local, isRunning, roster: cachedMembers }: RecoveryContext,
   given: Pick<Founding, "by" | "copy" | "old">,
   running: readonly Sighting[],
   read: readonly Copy[],
@@ -40,15 +40,17 @@ export function foundingOf(
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
   // A newer copy may know that the member here was removed.
-  const known = [...(old?.members ?? []), ...(roster?.members ?? [])].find(({ id }) => id === old?.memberId);
+  const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && site.config.authority === null && existsSync(join(dataDirectory, "authority"))) {
-    throw new Refusal(`${dataDirectory} does not tell the address of its member any more: give it with --address`);
+    throw new CommandFailure(
+      `${dataDirectory} does not tell the address of its member any more: give it with --address`,
+    );
   }
   const own = known ?? { id: 0n, name, peerUrls };
   // Only a member that tells the end of its log knows what a successor is.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
-    throw new Refusal(`the member of ${dataDirectory} runs, and does not tell how it is: ${MUTE}`);
+    throw new CommandFailure(`the member of ${dataDirectory} runs, and does not tell how it is: ${NO_REPORT_ADVICE}`);
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
@@ -66,10 +68,14 @@ export function foundingOf(
   return { ...given, backups, old, own, others: read, along, revision };
 }
 
-/** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */
-export async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<void>): Promise<void> {
-  const { site, values, isRunning, local } = here;
-  const { by, copy, old, own, along, revision } = founding;
+/** Shows the plan and asks. `finalCheck` may call it off by rejecting, when everything is ready. */
+export async function recreateCluster(
+  context: RecoveryContext,
+  recreation: Founding,
+  finalCheck: () => Promise<void>,
+): Promise<void> {
+  const { site, values, isRunning, local } = context;
+  const { by, copy, old, own, along, revision } = recreation;
   const taken = [own, ...along];
   const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
@@ -86,51 +92,54 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
-  if (site.makesAuthority(founding))
+  if (site.makesAuthority(recreation))
     steps.push(
       'make a new authority: programs need new files from "cluster client", and this member is started without --join',
     );
-  say(stepsText(steps));
+  printLine(stepsText(steps));
   const askedMs = Date.now();
-  if (isClockBehind([copy, ...founding.others], askedMs)) {
-    say(
+  if (isClockBehind([copy, ...recreation.others], askedMs)) {
+    printLine(
       `Warning: this machine's clock shows ${new Date(askedMs).toISOString()}, which is before 2026 or before a copy was written. ` +
         "If the clock is wrong, set it first: the new revision depends on it, and may be below those that clients have seen.",
     );
   }
-  if (!(await isToBeDone(values))) return;
+  if (!(await confirmPlan(values))) return;
 
   // The old cluster may have gone on writing while the operator was reading the plan.
   const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
-  if (raised > revision) say(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
-  const putInPlace = await site.build({ ...founding, revision: raised });
-  const obstacle = await site.lockMembers(founding, isRunning);
+  if (raised > revision)
+    printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
+  const putInPlace = await site.build({ ...recreation, revision: raised });
+  const obstacle = await site.lockMembers(recreation, isRunning);
   if (obstacle !== null)
-    throw new Refusal(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
-  await lastLook();
+    throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
+  await finalCheck();
   const founded = await putInPlace(isRunning);
   if (!isRunning && left.length > 0) {
-    say(
+    printLine(
       `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
     );
   }
-  if (!isRunning && local === null) sayOwner(here);
+  if (!isRunning && local === null) printOwner(context);
   if (local?.control) await startAll(local.control);
-  else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here, founding)}`);
+  else if (!isRunning) return printLine(`The data is ready. Start it:  ${startCommand(context, recreation)}`);
   else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
-    return say(`The data is ready. End the members that run, and start all:  ${startCommand(here, founding)}`);
+    return printLine(
+      `The data is ready. End the members that run, and start all:  ${startCommand(context, recreation)}`,
+    );
   }
-  for (const endMs = performance.now() + SERVING_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
+  for (const deadlineMs = performance.now() + SERVING_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const members = await site.membersOf(founded);
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
-      say(
+      printLine(
         `Done: ${arithmetic(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
       );
       break;
     }
-    if (performance.now() > endMs) {
-      throw new Refusal(
+    if (performance.now() > deadlineMs) {
+      throw new CommandFailure(
         `the new cluster was begun, but waits for ${names(late)}: see their logs, or call "cluster rescue" to go on without`,
       );
     }
@@ -138,25 +147,27 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
   if (left.length === 0) return;
   const all = [...taken, ...left].map(({ peerUrls }) => shellWord(placeOf(peerUrls[0]!))).join(" ");
   const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
-  say(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
+  printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
 }
 
-/** Has `cluster up` start the members that do not run. Rejects with {@link Refusal}. */
+/** Has `cluster up` start the members that do not run. Rejects with {@link CommandFailure}. */
 async function startAll(control: ControlClient): Promise<void> {
-  const failed = (await control.startAgain(await control.endedMembers())).find(({ isDone }) => !isDone);
-  if (failed !== undefined) throw new Refusal(`the new cluster was begun, but ${failed.name} ${failed.text}`);
+  const failed = (await control.restartMembers(await control.exitedMembers())).find(({ isDone }) => !isDone);
+  if (failed !== undefined) throw new CommandFailure(`the new cluster was begun, but ${failed.name} ${failed.text}`);
 }
 
 /** Under sudo the files may belong to another user than the one who will start the member. */
-function sayOwner({ site: { owner }, roster }: Here): void {
-  if (owner === null || roster !== null) return;
+function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext): void {
+  if (owner === null || cachedMembers !== null) return;
   const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;
-  say(`The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellWord(owner.directory)}`);
+  printLine(
+    `The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellWord(owner.directory)}`,
+  );
 }
 
-function startCommand({ site, values, local, roster }: Here, { backups }: Founding): string {
+function startCommand({ site, values, local, roster: cachedMembers }: RecoveryContext, { backups }: Founding): string {
   if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
-  if (site.hasMember || roster !== null) return "the command by which the member here is always started";
+  if (site.hasMember || cachedMembers !== null) return "the command by which the member here is always started";
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),

@@ -11,8 +11,20 @@ import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/authority";
 import type { Copy } from "@quorate/server/recovery";
 import { counted } from "../../history/output-format.ts";
-import { asRefusal, CONSENT_OPTIONS, isToBeDone, Refusal, say } from "../confirmation-prompt.ts";
-import { ACCESS_OPTIONS, type Access, ASKING, accessOf, givenDirectory } from "../connection/connection-options.ts";
+import {
+  CONFIRMATION_OPTIONS,
+  CommandFailure,
+  confirmPlan,
+  printLine,
+  throwAsFailure,
+} from "../confirmation-prompt.ts";
+import {
+  CONNECTION_OPTIONS,
+  type ConnectionOptions,
+  givenDirectory,
+  resolveConnection,
+  STATUS_TIMEOUTS,
+} from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import {
   type OptionTable,
@@ -22,9 +34,9 @@ import {
   textOf,
   UsageError,
 } from "../option-parser.ts";
-import { survey } from "../status/status-collector.ts";
-import type { SurveyedMember, SurveyReport } from "../status/status-report.ts";
-import { type Here, openHere } from "./recovery-context.ts";
+import { collectStatus } from "../status/status-collector.ts";
+import type { MemberStatus, StatusReport } from "../status/status-report.ts";
+import { openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
 
 export const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Take the copy's side in conflicts, and also put keys that have a lease." },
@@ -38,14 +50,14 @@ export const MERGE_OPTIONS: OptionTable = {
     help: "The last revision that the copy and the cluster have in common, if the command cannot find it.",
   },
   dismiss: { type: "boolean", help: "Apply nothing, give up what is not merged, and end the finding." },
-  ...CONSENT_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
   "data-dir": {
     type: "string",
     value: "DIR",
     help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
   "wal-dir": { type: "string", value: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
-  ...ACCESS_OPTIONS,
+  ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
 
@@ -62,18 +74,18 @@ ${optionsText(MERGE_OPTIONS)}
 Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 arguments that make no sense.
 `;
 
-const CALL_MS = 10_000;
+const RPC_TIMEOUT_MS = 10_000;
 const RELEASE = "its member moves its files to aside/, and rejoins as a new member";
 
 /** The cluster that gets the writes. */
 interface Target {
-  readonly access: Access;
-  readonly report: SurveyReport;
+  readonly connection: ConnectionOptions;
+  readonly report: StatusReport;
   /** The superseded members that hold unmerged writes, the one with the most up-to-date WAL first. */
   readonly records: readonly UnmergedWrites[];
 }
 
-/** Resolves with the exit code, and rejects with {@link UsageError} or {@link Refusal}. */
+/** Resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}. */
 export async function mergeCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, MERGE_OPTIONS);
   if (values.help === true) {
@@ -88,41 +100,42 @@ export async function mergeCommand(args: readonly string[]): Promise<number> {
     const given = choice === undefined ? "COPY; --data-dir names the directory of a diverged member" : `--${choice}`;
     throw new UsageError(`--dismiss gives up all unmerged writes, so it takes no ${given}`);
   }
-  const target = await targetOf(await accessOf(values));
-  await (values.dismiss === true ? giveUp(target, values) : merge(target, values, names[0])).catch(asRefusal);
+  const target = await targetOf(await resolveConnection(values));
+  await (values.dismiss === true ? dismissAll(target, values) : merge(target, values, names[0])).catch(throwAsFailure);
   return 0;
 }
 
-async function targetOf(access: Access): Promise<Target> {
-  const { report, silent } = await survey({ ...access, ...ASKING });
+async function targetOf(connection: ConnectionOptions): Promise<Target> {
+  const { report, unreachable: silent } = await collectStatus({ ...connection, ...STATUS_TIMEOUTS });
   if (report === null) {
     const { endpoint, problem } = silent[0]!;
     const advice = adviceFor(problem) ?? "--endpoints names the cluster that gets the writes";
-    throw new Refusal(`${endpoint}: ${problem}. ${advice}`);
+    throw new CommandFailure(`${endpoint}: ${problem}. ${advice}`);
   }
   const records = report.members.flatMap((member) => member.report?.unmerged ?? []);
-  return { access, report, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
+  return { connection, report, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
 }
 
 /** Where the cluster knows of unmerged writes, as advice; null if it knows of none. */
-function elsewhere({ records, report }: Target): string | null {
+function locationAdvice({ records, report }: Target): string | null {
   const holder = records[0]?.peerUrl ?? divergedIn(report).map(nameOf)[0];
   if (holder === undefined) return null;
   return `run this on the machine of ${holder}, or name that member's data directory, which is in aside/ if it has rejoined`;
 }
 
-/** Ends a run that has found nothing to work on. Throws {@link Refusal} unless all members report that nothing is unmerged. */
-function nothingHere(target: Target, why: string): void {
-  const advice = elsewhere(target);
-  if (advice !== null) throw new Refusal(`${why}: ${advice}`);
-  const unheard = target.report.members.filter(({ report }) => report === null).map(({ endpoint }) => endpoint);
-  if (unheard.length > 0) throw new Refusal(`${unheard.join(", ")} may know of unmerged writes, and gives no report`);
-  say("No member knows of unmerged writes.");
+/** Ends a run that has found nothing to work on. Throws {@link CommandFailure} unless all members report that nothing is unmerged. */
+function finishWithoutWork(target: Target, why: string): void {
+  const advice = locationAdvice(target);
+  if (advice !== null) throw new CommandFailure(`${why}: ${advice}`);
+  const unreported = target.report.members.filter(({ report }) => report === null).map(({ endpoint }) => endpoint);
+  if (unreported.length > 0)
+    throw new CommandFailure(`${unreported.join(", ")} may know of unmerged writes, and gives no report`);
+  printLine("No member knows of unmerged writes.");
 }
 
-async function giveUp(target: Target, values: OptionValues): Promise<void> {
+async function dismissAll(target: Target, values: OptionValues): Promise<void> {
   const diverged = divergedDirectory(givenDirectory(values), process.cwd());
-  if (diverged === null && target.records.length === 0) return nothingHere(target, "no diverged member is here");
+  if (diverged === null && target.records.length === 0) return finishWithoutWork(target, "no diverged member is here");
   for (const { peerUrl, rescue, revision, cause } of target.records) {
     const what =
       cause === "secondRecovery"
@@ -130,39 +143,39 @@ async function giveUp(target: Target, values: OptionValues): Promise<void> {
         : revision > rescue.shared
           ? `revisions ${rescue.shared + 1} to ${revision}`
           : `writes after revision ${rescue.shared}`;
-    say(`Give up the old cluster's ${what}, which ${peerUrl} holds.`);
+    printLine(`Give up the old cluster's ${what}, which ${peerUrl} holds.`);
   }
-  if (diverged !== null) say(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
-  if (!(await isToBeDone(values))) return;
+  if (diverged !== null) printLine(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
+  if (!(await confirmPlan(values))) return;
   for (const record of target.records) await dismiss(target, record, record.revision);
   if (diverged !== null) (await import("@quorate/server/recovery")).markMerged(diverged);
-  say("Done.");
+  printLine("Done.");
 }
 
 async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
   // These flags are for the client port here, and nothing is asked at a peer port.
-  const here = await openHere({ ...values, cacert: undefined, cert: undefined, key: undefined });
+  const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined });
   try {
-    const { site, roster, isRunning } = here;
+    const { site, roster: cachedMembers, isRunning } = context;
     const source = path ?? site.config.dataDirectory;
     if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
-      throw new Refusal(`${source} does not exist`);
+      throw new CommandFailure(`${source} does not exist`);
     if (path === undefined) {
-      if (!existsSync(`${source}/member`)) return nothingHere(target, "no member's data directory is here");
-      const isOwn = roster !== null && idText(roster.clusterId) === target.report.clusterId;
+      if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
+      const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
       if (isOwn && isRunning && !site.isDiverged && !site.isSuperseded)
-        return nothingHere(target, `the member in ${source} takes part in the cluster`);
+        return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
     const copy = await site.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
-      throw new Refusal(`cannot read ${source}: ${error.message}`, { cause: error });
+      throw new CommandFailure(`cannot read ${source}: ${error.message}`, { cause: error });
     });
-    await mergeFrom(copy, here, target, values);
+    await mergeFrom(copy, context, target, values);
   } finally {
-    here.site.close();
+    context.site.close();
   }
 }
 
-async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: OptionValues): Promise<void> {
+async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, values: OptionValues): Promise<void> {
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
   const candidates = target.records.filter((each) => mayBeOfCopy(each, { ...copy, path: realpathSync(copy.path) }));
@@ -172,8 +185,8 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
   if (point !== undefined && compareEnds(copy.lastEntry, point.upTo) <= 0) {
     const text = `${copy.path} has nothing beyond the data that was rescued`;
-    if (record !== undefined) throw new Refusal(`${text}: ${elsewhere(target)}`);
-    return say(`${text}.`);
+    if (record !== undefined) throw new CommandFailure(`${text}: ${locationAdvice(target)}`);
+    return printLine(`${text}.`);
   }
   const isPart = record !== undefined && coverageOf(copy.lastEntry, record) === "part";
   const lead = `${record?.peerUrl} has later WAL entries than ${copy.path}`;
@@ -191,37 +204,38 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
     afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),
     overwrites: values.overwrite === true,
     createsMissing: values["create-missing"] === true,
-    isToBeDone() {
-      if (isPart) say(`${lead}. Merge that member's data directory instead, if it can be read.`);
-      if (releases) say(`When nothing is left to merge, ${RELEASE}.`);
-      return isToBeDone(values);
+    confirmPlan() {
+      if (isPart) printLine(`${lead}. Merge that member's data directory instead, if it can be read.`);
+      if (releases) printLine(`When nothing is left to merge, ${RELEASE}.`);
+      return confirmPlan(values);
     },
   }).finally(() => cluster.close());
   if (result === null) return;
   const applied = `${counted(result.appliedCount, "change")} applied`;
   if (result.left.length > 0) {
     const ending = record !== undefined || releases ? ". --dismiss gives the rest up, and ends the finding" : "";
-    throw new Refusal(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
+    throw new CommandFailure(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
   }
-  if (isPart) throw new Refusal(`${applied}, but ${lead}`);
+  if (isPart) throw new CommandFailure(`${applied}, but ${lead}`);
   for (const each of records) await dismiss(target, each, copy.revision);
   if (releases) (await import("@quorate/server/recovery")).markMerged(copy.path);
   const rest = target.records.filter((each) => !records.includes(each));
-  const other = rest.length > 0 || (record === undefined && !releases) ? elsewhere({ ...target, records: rest }) : null;
-  if (other !== null) throw new Refusal(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
-  say(`Done: ${applied}.`);
+  const other =
+    rest.length > 0 || (record === undefined && !releases) ? locationAdvice({ ...target, records: rest }) : null;
+  if (other !== null) throw new CommandFailure(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
+  printLine(`Done: ${applied}.`);
 }
 
 /** At each member, because any may have copied the record since the report. One that had none may be of an earlier release. */
 async function dismiss(
-  { report, access }: Target,
+  { report, connection }: Target,
   { clusterId, peerUrl, leftAtMs = 0 }: UnmergedWrites,
   revision: number,
 ): Promise<void> {
   for (const member of report.members.filter(
     (each) => (each.report !== null && each.relayedFor === undefined) || each.report?.unmerged !== undefined,
   )) {
-    const endpoint = new Endpoint(addressOf(member, access), access.credentials, CALL_MS);
+    const endpoint = new Endpoint(addressOf(member, connection), connection.credentials, RPC_TIMEOUT_MS);
     await endpoint
       .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {
         clusterId,
@@ -237,22 +251,22 @@ async function dismiss(
 }
 
 /** A client of one voter, so that the snapshot is as new as the read before it. The caller closes it. */
-async function clusterOf({ report, access }: Target): Promise<Cluster> {
+async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const [{ Cluster, readEndpoints }, { machineWorld }] = await Promise.all([
     import("@quorate/client/cluster"),
     import("@quorate/client/machine"),
   ]);
   const voters = report.members.filter(({ isLearner, relayedFor }) => !isLearner && relayedFor === undefined);
   const voter = voters.find((each) => each.report?.leader != null) ?? voters[0] ?? report.members[0]!;
-  const address = addressOf(voter, access);
-  const { tls, user = null } = access.credentials;
+  const address = addressOf(voter, connection);
+  const { tls, user = null } = connection.credentials;
   const machine = machineWorld(undefined, "quorate cluster merge");
   const world = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
   const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
-  return new Cluster(world, { endpoints, user, discovers: false, timeoutMs: CALL_MS });
+  return new Cluster(world, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });
 }
 
-function addressOf({ endpoint, clientUrls }: SurveyedMember, { addresses }: Access): Address {
+function addressOf({ endpoint, clientUrls }: MemberStatus, { addresses }: ConnectionOptions): Address {
   const given = addresses.find((address) => addressText(address) === endpoint);
   const advertised = clientUrls.map((url) => parseAddress(url, false)).find((each) => addressText(each) === endpoint);
   return given ?? advertised ?? addresses[0]!;

@@ -17,7 +17,7 @@ import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
 import { changesOf } from "../../history/change-stream.ts";
 import { isTooMuch, Past, rangeOfPrefix, refusalOf } from "../../history/history-reader.ts";
 import { counted, glimpse, word } from "../../history/output-format.ts";
-import { Refusal, say } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
 
 export interface MergeOptions extends Choices {
@@ -32,7 +32,7 @@ export interface MergeOptions extends Choices {
   /** The last common revision, as the operator says. */
   readonly afterRevision: number | undefined;
   /** Is called when the plan has been shown. False: nothing is applied. */
-  readonly isToBeDone: () => Promise<boolean>;
+  readonly confirmPlan: () => Promise<boolean>;
 }
 
 /** Why a change was not applied. */
@@ -56,9 +56,9 @@ export interface MergeResult {
 /** Resolves with null if it is not to be done. Rejects with an Error for people. */
 export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
   const { copy, cluster, scratchPath, rescue } = options;
-  const past = new Past(cluster, rangeOfPrefix(NO_BYTES));
+  const history = new Past(cluster, rangeOfPrefix(NO_BYTES));
   // A linearizable read, so that the member's snapshot has every acknowledged write.
-  await past.header();
+  await history.header();
   await saveSnapshot(cluster, scratchPath, Number.POSITIVE_INFINITY);
   const open = async (path: string): Promise<Snapshot> => ({ path, ...(await outlineOfSnapshot(path)) });
   const snapshots = { copy: await open(copy.snapshotPath), cluster: await open(scratchPath) };
@@ -68,8 +68,8 @@ export async function mergeCopy(options: MergeOptions): Promise<MergeResult | nu
     await changes.find(snapshots, fork);
     const auth = authDifferences(snapshots.copy.auth, snapshots.cluster.auth, rescue?.sharedAuthVersion);
     show(changes, auth, fork, options);
-    if (!(await options.isToBeDone())) return null;
-    const { appliedCount, reasons } = await apply(changes, past, snapshots.cluster.revision, options);
+    if (!(await options.confirmPlan())) return null;
+    const { appliedCount, reasons } = await apply(changes, history, snapshots.cluster.revision, options);
     return { appliedCount, left: leftOf(reasons, auth) };
   } finally {
     changes.close();
@@ -81,15 +81,17 @@ async function forkOf(snapshots: Sides<Snapshot>, options: MergeOptions): Promis
   const common = rescue === undefined && isSameCluster ? await findCommonRevision(snapshots) : null;
   const known = rescue ?? (common === null ? null : forkAt(common));
   if (afterRevision === undefined) return known;
-  if (known !== null) throw new Refusal(`the last common revision is ${known.shared}: leave --after-revision out`);
+  if (known !== null)
+    throw new CommandFailure(`the last common revision is ${known.shared}: leave --after-revision out`);
   const reached = Math.min(snapshots.copy.revision, snapshots.cluster.revision);
-  if (afterRevision > reached) throw new Refusal(`--after-revision: the last common revision is ${reached} at most`);
+  if (afterRevision > reached)
+    throw new CommandFailure(`--after-revision: the last common revision is ${reached} at most`);
   return { ...forkAt(afterRevision), isAssumed: true };
 }
 
 function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | null, options: MergeOptions): void {
   const { path, revision } = options.copy;
-  say(
+  printLine(
     fork === null
       ? `${word(path)} is at revision ${revision}. No revision is known that it has in common with the cluster, so every difference ` +
           "is a conflict. If you know one, such as that of a restored backup, give it with --after-revision."
@@ -98,13 +100,13 @@ function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | nu
   let [count, chosenCount] = [0, 0];
   for (const change of changes) {
     const isApplied = isChosen(change, options);
-    say(lineOf(change, change.obstacle, isApplied));
+    printLine(lineOf(change, change.obstacle, isApplied));
     count++;
     if (isApplied) chosenCount++;
   }
-  if (auth.length > 0) say("Users and roles are not merged. These differ, by changes of either side:");
-  for (const difference of auth) say(`  ${authText(difference)}`);
-  say(`Of ${counted(count, "change")} of keys, ${chosenCount} will be applied.`);
+  if (auth.length > 0) printLine("Users and roles are not merged. These differ, by changes of either side:");
+  for (const difference of auth) printLine(`  ${authText(difference)}`);
+  printLine(`Of ${counted(count, "change")} of keys, ${chosenCount} will be applied.`);
 }
 
 /** A value that is not applied is shown whole, so that the operator can put it by hand. */
@@ -126,7 +128,7 @@ const DELETIONS_EVERY_MS = 1000;
 
 async function apply(
   changes: Changes,
-  past: Past,
+  history: Past,
   snapshotRevision: number,
   choices: Choices,
 ): Promise<{ appliedCount: number; reasons: Reason[] }> {
@@ -139,18 +141,18 @@ async function apply(
       continue;
     }
     if (change.clusterRevision === 0 && performance.now() - deletions.readMs > DELETIONS_EVERY_MS) {
-      const stretch = { firstRevision: deletions.revision + 1, lastRevision: (await past.header()).revision };
-      for await (const deleted of changesOf(past, { ...stretch, isDeletionsOnly: true })) {
+      const stretch = { firstRevision: deletions.revision + 1, lastRevision: (await history.header()).revision };
+      for await (const deleted of changesOf(history, { ...stretch, isDeletionsOnly: true })) {
         for (const { key } of deleted) changes.noteDeletion(key);
       }
       deletions.revision = stretch.lastRevision;
       deletions.readMs = performance.now();
     }
-    const reason = changes.isDeletedSince(change.key) ? "conflict" : await applyChange(change, past.cluster);
+    const reason = changes.isDeletedSince(change.key) ? "conflict" : await applyChange(change, history.cluster);
     if (reason === null) appliedCount++;
     else {
       reasons.push(reason);
-      say(lineOf(change, reason, false));
+      printLine(lineOf(change, reason, false));
     }
   }
   return { appliedCount, reasons };

@@ -9,29 +9,36 @@ import { resolve } from "node:path";
 import { arithmetic, compareEnds, hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Copy, CorruptDirectory, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
-import { pause, Refusal, say } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
-import { carryOut, foundingOf, refuseSecondSuccessor } from "./cluster-recreation.ts";
-import { type Here, readOrTell } from "./recovery-context.ts";
-import { copyText, memberName, missingText, newerObserverText, ranked, refuseBetter } from "./source-selection.ts";
+import { planRecreation, recreateCluster, rejectSecondRecovery } from "./cluster-recreation.ts";
+import { type RecoveryContext, readCopyOrWarn } from "./recovery-context.ts";
+import {
+  copyText,
+  memberName,
+  missingText,
+  newerObserverText,
+  ranked,
+  rejectIfNewerMemberRuns,
+} from "./source-selection.ts";
 
 /** Members that have lost their majority know it after an election timeout. */
 const LEADERLESS_WITHIN_MS = 10_000;
-const LOOK_EVERY_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
-/** `paths`: copies beside the data here. Rejects with {@link Refusal}. */
-export async function rescue(here: Here, paths: readonly string[]): Promise<void> {
-  const { site } = here;
-  if (here.roster !== null && (await hasLeaderStill(here, here.roster))) return;
+/** `paths`: copies beside the data here. Rejects with {@link CommandFailure}. */
+export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
+  const { site } = context;
+  if (context.roster !== null && (await hasLeaderStill(context, context.roster))) return;
   const ownPath = resolve(site.config.dataDirectory);
-  const localPaths = [...(here.local?.members.values() ?? [])]
+  const localPaths = [...(context.local?.members.values() ?? [])]
     .map(({ dataDirectory }) => dataDirectory)
     .filter(existsSync);
   const otherPaths = [...new Set([...localPaths, ...paths])].filter((path) => resolve(path) !== ownPath);
-  const { own, copies, salvaged, leftOut } = await readCopies(here, otherPaths);
-  const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
+  const { own, copies, salvaged, leftOut } = await readCopies(context, otherPaths);
+  const reference = copies.find(({ roster: cachedMembers }) => cachedMembers !== null) ?? copies[0];
   if (reference === undefined) {
-    throw new Refusal(
+    throw new CommandFailure(
       `there is no data to go on with: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
@@ -39,11 +46,11 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest list of members, with the id of the one here.
-  const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
-  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? here.roster)?.memberId ?? 0n };
-  await refuseSecondSuccessor(site, old);
+  const listed = order.find(({ roster: cachedMembers }) => cachedMembers !== null)?.roster ?? context.roster;
+  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? context.roster)?.memberId ?? 0n };
+  await rejectSecondRecovery(site, old);
   if (site.isSuperseded) {
-    throw new Refusal(
+    throw new CommandFailure(
       `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
     );
   }
@@ -51,38 +58,38 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
   // A member with an intact log gets a database from any other that has a whole one.
   const canStart = (running: readonly Sighting[]): boolean =>
     own !== null &&
-    here.local === null &&
+    context.local === null &&
     !site.isForgetful &&
     !site.isDiverged &&
-    (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasWholeDatabase)));
-  if (old !== null && (await hasLeaderStill(here, old, canStart))) return;
+    (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasIntactDatabase)));
+  if (old !== null && (await hasLeaderStill(context, old, canStart))) return;
   const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));
-  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, intact);
+  if (old !== null && context.local !== null) rejectIfStartable(context.local, old, intact);
   const running = old === null ? [] : await site.look(old);
-  refuseBetter(running, best);
+  rejectIfNewerMemberRuns(running, best);
   const chosen = salvaged.find((copy) => copy === best);
-  const whole = chosen?.loss ? running.find(hasWholeDatabase) : undefined;
-  if (whole !== undefined) {
+  const intactMember = chosen?.loss ? running.find(hasIntactDatabase) : undefined;
+  if (intactMember !== undefined) {
     const advice =
-      compareEnds(whole.report!.lastEntry!, best.lastEntry) < 0
+      compareEnds(intactMember.report!.lastEntry!, best.lastEntry) < 0
         ? "an intact but older copy: stop it, and name a copy of its data directory behind this command"
         : "an intact copy: run this command on its machine";
-    throw new Refusal(`${memberName(whole.member)} at ${whole.url} runs, and has ${advice}`);
+    throw new CommandFailure(`${memberName(intactMember.member)} at ${intactMember.url} runs, and has ${advice}`);
   }
-  const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
-  if (!here.isRunning && running.length === 0) {
-    const caller = await site.callerAt(founding.own.peerUrls[0]!);
+  const recreation = planRecreation(context, { by: "rescue", copy: best, old }, running, copies);
+  if (!context.isRunning && running.length === 0) {
+    const caller = await site.callerAt(recreation.own.peerUrls[0]!);
     if (caller !== null) {
-      throw new Refusal(
+      throw new CommandFailure(
         `a member at ${caller} runs, which the copies do not know, so it has newer data: start the member here instead`,
       );
     }
   }
 
-  if (old !== null) say(`Now ${arithmetic(seatsOf(old, running))}.`);
-  say(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
+  if (old !== null) printLine(`Now ${arithmetic(seatsOf(old, running))}.`);
+  printLine(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
   const seenIds = [
-    ...copies.flatMap(({ roster }) => roster?.memberId ?? []),
+    ...copies.flatMap(({ roster: cachedMembers }) => cachedMembers?.memberId ?? []),
     ...running.map(({ member }) => member.id),
   ];
   const missing =
@@ -94,19 +101,19 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
           best,
           salvaged.every(({ loss }) => loss === null),
         );
-  if (missing !== null) say(missing);
+  if (missing !== null) printLine(missing);
   const newer = newerObserverText(running, best);
-  if (newer !== null) say(newer);
-  await carryOut(here, founding, async () => {
+  if (newer !== null) printLine(newer);
+  await recreateCluster(context, recreation, async () => {
     // The operator may have thought about it for long.
     const now = old === null ? [] : await site.look(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
-      throw new Refusal("most members run again, so nothing was changed");
-    refuseBetter(now, best);
+      throw new CommandFailure("most members run again, so nothing was changed");
+    rejectIfNewerMemberRuns(now, best);
     // Before the new cluster is in place, so that no crash leaves one whose password nobody has seen.
     if (chosen?.rootPassword) {
-      say(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
-      say(
+      printLine(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
+      printLine(
         `If the cluster had no authentication, turn it off once it serves:  ${ownCommand()} ctl --user root auth disable`,
       );
     }
@@ -123,83 +130,100 @@ interface Copies {
   readonly leftOut: readonly Copy[];
 }
 
-/** Rejects with {@link Refusal}. */
-async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
-  const { site } = here;
+/** Rejects with {@link CommandFailure}. */
+async function readCopies(context: RecoveryContext, otherPaths: readonly string[]): Promise<Copies> {
+  const { site } = context;
   // Only here: completing a command in a shell loads this file.
-  const { corruptDirectoryAt, salvageAndTell } = await import("./corruption-salvage.ts");
+  const { corruptDirectoryAt, salvageAndReport } = await import("./corruption-salvage.ts");
   const intact: Copy[] = [];
   const corrupt: CorruptDirectory[] = [];
   const unreadPaths: string[] = [];
   for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
-    if (path !== undefined && !existsSync(path)) throw new Refusal(`there is no ${path}`);
-    const directory = await corruptDirectoryAt(here, path);
-    const copy = directory === null ? await readOrTell(site, path) : null;
+    if (path !== undefined && !existsSync(path)) throw new CommandFailure(`there is no ${path}`);
+    const directory = await corruptDirectoryAt(context, path);
+    const copy = directory === null ? await readCopyOrWarn(site, path) : null;
     if (directory !== null) corrupt.push(directory);
     else if (copy !== null) intact.push(copy);
     else if (path !== undefined) unreadPaths.push(path);
-    else if (here.isRunning) say("To salvage it, stop its member and run this command again.");
+    else if (context.isRunning) printLine("To salvage it, stop its member and run this command again.");
   }
-  const { salvaged, leftOut } = await salvageAndTell(here, corrupt, intact, unreadPaths);
+  const { salvaged, leftOut } = await salvageAndReport(context, corrupt, intact, unreadPaths);
   const copies = [...intact, ...salvaged];
   const own = copies.find(({ path }) => path === site.config.dataDirectory) ?? null;
   return { own, copies, salvaged, leftOut };
 }
 
-function hasWholeDatabase({ report }: Sighting): boolean {
+function hasIntactDatabase({ report }: Sighting): boolean {
   return report?.lastEntry !== undefined && report.damage === undefined && report.isObserver !== true;
 }
 
 /**
- * Says so if the cluster works. Rejects with {@link Refusal} if it could: enough members run, or would with the one here, if that
+ * Says so if the cluster works. Rejects with {@link CommandFailure} if it could: enough members run, or would with the one here, if that
  * `canStart`.
  */
 async function hasLeaderStill(
-  { site }: Here,
-  roster: Roster,
+  { site }: RecoveryContext,
+  cachedMembers: Roster,
   canStart: (running: readonly Sighting[]) => boolean = () => false,
 ): Promise<boolean> {
-  for (const endMs = performance.now() + LEADERLESS_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
-    const running = await site.look(roster);
-    const seats = seatsOf(roster, running);
+  for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
+    const running = await site.look(cachedMembers);
+    const memberStates = seatsOf(cachedMembers, running);
     const isLed = running.some(({ report }) => report !== null && report.leader !== null);
-    if (isLed && hasMajority(seats) && running.some(({ report }) => report !== null && report.leader === report.id)) {
+    if (
+      isLed &&
+      hasMajority(memberStates) &&
+      running.some(({ report }) => report !== null && report.leader === report.id)
+    ) {
       if (running.every(({ report }) => report?.damage !== undefined)) {
         const stop = running.length === 1 ? "stop the member" : "stop the members";
-        throw new Refusal(
+        throw new CommandFailure(
           `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
         );
       }
-      say(`There is nothing to rescue: ${arithmetic(seats)}. "${ownCommand()} cluster replace" is for single members.`);
+      printLine(
+        `There is nothing to rescue: ${arithmetic(memberStates)}. "${ownCommand()} cluster replace" is for single members.`,
+      );
       return true;
     }
-    if ((isLed || hasMajority(seats)) && performance.now() < endMs) continue;
-    if (hasMajority(seats))
-      throw new Refusal(`${arithmetic(seats)}: "${ownCommand()} cluster status" tells what else is wrong`);
-    const withOwn = seats.map((seat) => ({ ...seat, answers: seat.answers || seat.id === roster.memberId }));
+    if ((isLed || hasMajority(memberStates)) && performance.now() < deadlineMs) continue;
+    if (hasMajority(memberStates))
+      throw new CommandFailure(
+        `${arithmetic(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong`,
+      );
+    const withOwn = memberStates.map((memberState) => ({
+      ...memberState,
+      answers: memberState.answers || memberState.id === cachedMembers.memberId,
+    }));
     if (canStart(running) && hasMajority(withOwn))
-      throw new Refusal(`start the member here instead: with it ${arithmetic(withOwn)}`);
+      throw new CommandFailure(`start the member here instead: with it ${arithmetic(withOwn)}`);
     return false;
   }
 }
 
-/** Throws {@link Refusal} if most members of a local cluster have whole data in their own directories: they are only stopped. */
-function refuseIfStartable(local: NonNullable<Here["local"]>, { members }: Roster, copies: readonly Copy[]): void {
-  const seats = members.map((each) => {
+/** Throws {@link CommandFailure} if most members of a local cluster have whole data in their own directories: they are only stopped. */
+function rejectIfStartable(
+  local: NonNullable<RecoveryContext["local"]>,
+  { members }: Roster,
+  copies: readonly Copy[],
+): void {
+  const memberStates = members.map((each) => {
     const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
     return {
       ...each,
-      answers: copies.some(({ path, roster }) => resolve(path) === own && roster?.memberId === each.id),
+      answers: copies.some(
+        ({ path, roster: cachedMembers }) => resolve(path) === own && cachedMembers?.memberId === each.id,
+      ),
     };
   });
-  if (!hasMajority(seats)) return;
+  if (!hasMajority(memberStates)) return;
   const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
-  const whole = seats
+  const intactMember = memberStates
     .filter(({ answers }) => answers)
     .map(memberName)
     .sort();
-  throw new Refusal(
-    `the data of ${whole.join(", ")} is whole, and with that ${arithmetic(seats)}. Start the cluster instead: ${start}`,
+  throw new CommandFailure(
+    `the data of ${intactMember.join(", ")} is whole, and with that ${arithmetic(memberStates)}. Start the cluster instead: ${start}`,
   );
 }
 

@@ -1,12 +1,12 @@
 import { lacksSpace } from "@quorate/platform";
-import { asRefusal, CONSENT_OPTIONS, Refusal } from "../confirmation-prompt.ts";
+import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
 import { restore } from "./backup-restore.ts";
 import { rescue } from "./quorum-loss-recovery.ts";
-import { type Here, openHere } from "./recovery-context.ts";
+import { openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
 
 export const RECOVERY_OPTIONS: OptionTable = {
-  ...CONSENT_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
   "data-dir": {
     type: "string",
     value: "DIR",
@@ -76,7 +76,7 @@ export function restoreCommand(args: readonly string[]): Promise<number> {
   });
 }
 
-type Work = (here: Here, names: readonly string[]) => Promise<void>;
+type Work = (context: RecoveryContext, names: readonly string[]) => Promise<void>;
 
 async function run(
   args: readonly string[],
@@ -90,25 +90,25 @@ async function run(
     return 0;
   }
   const work = workFor(names);
-  const here = await openHere(values).catch(refuse);
+  const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
   // What was offered to a running member is taken back, so that it does not happen later, when nobody expects it.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
-      here.site.close();
+      context.site.close();
       process.exit(1);
     });
   }
   try {
-    await work(here, names).catch(refuse);
+    await work(context, names).catch(throwRecoveryFailure);
     return 0;
   } finally {
-    here.site.close();
+    context.site.close();
   }
 }
 
-function refuse(error: Error): never {
-  if (!lacksSpace(error)) return asRefusal(error);
-  throw new Refusal(
+function throwRecoveryFailure(error: Error): never {
+  if (!lacksSpace(error)) return throwAsFailure(error);
+  throw new CommandFailure(
     "the volume of the data directory is full. This command needs free space for up to five copies of the database and one of the WAL, " +
       `and more if other copies are named: make room, and run it again (${error.message})`,
     { cause: error },

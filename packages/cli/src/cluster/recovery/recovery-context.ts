@@ -4,15 +4,15 @@ import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/authority";
 import type { Copy, Roster, Site } from "@quorate/server/recovery";
-import { Refusal, say } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
-import { peerUrl as peerUrlOf, readPlan } from "../local/cluster-config.ts";
-import { type ControlClient, controlOf } from "../local/control-api.ts";
+import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
+import { type ControlClient, connectToSupervisor } from "../local/control-api.ts";
 import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 
 /** Where a command works. */
-export interface Here {
+export interface RecoveryContext {
   readonly site: Site;
   readonly values: OptionValues;
   readonly isRunning: boolean;
@@ -33,7 +33,7 @@ interface LocalMember {
 }
 
 /** Close its site after use. Rejects with an Error for people. */
-export async function openHere(values: OptionValues): Promise<Here> {
+export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
   // Only here: it loads the database, and completing a command in a shell loads this file.
   const { isRunningIn, readRoster, Site } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
@@ -46,8 +46,8 @@ export async function openHere(values: OptionValues): Promise<Here> {
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
   // The directory of a local cluster that does not run may be left from a trial.
-  if (given === undefined && found !== undefined && (await controlOf(resolve(DIRECTORY_DEFAULT))) !== null) {
-    throw new Refusal(
+  if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
+    throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
     );
   }
@@ -76,32 +76,32 @@ export async function openHere(values: OptionValues): Promise<Here> {
 }
 
 /** Throws PlanRefused. */
-async function localCluster(given: string | undefined): Promise<Here["local"]> {
+async function localCluster(given: string | undefined): Promise<RecoveryContext["local"]> {
   if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
-  const members = readPlan(directory)!.members.map(
+  const members = readClusterConfig(directory)!.members.map(
     (each) => [peerUrlOf(each), { name: each.name, dataDirectory: join(directory, each.name) }] as const,
   );
-  return { directory, members: new Map(members), control: await controlOf(directory) };
+  return { directory, members: new Map(members), control: await connectToSupervisor(directory) };
 }
 
 /**
  * Null, and a line that says why, if it cannot be read.
- * Rejects with {@link Refusal} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
+ * Rejects with {@link CommandFailure} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
  */
-export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
+export function readCopyOrWarn(site: Site, path?: string): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
     throwUnlessAboutCopy(error);
     const { dataDirectory, walDirectory } = site.config;
     if (path === undefined && !existsSync(walDirectory)) {
-      throw new Refusal(
+      throw new CommandFailure(
         `${dataDirectory} has no log: if its member was started with --wal-dir, give that. If the log is lost for good, create the empty directory ${walDirectory}, and run this command again`,
         {
           cause: error,
         },
       );
     }
-    say(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
+    printLine(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
     return null;
   });
 }

@@ -3,19 +3,27 @@ import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-
 import { idText } from "@quorate/membership";
 import { directoryWithAuthority, directoryWithData } from "@quorate/server/authority";
 import type { Roster } from "@quorate/server/recovery";
-import { asRefusal, CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
-import { ACCESS_OPTIONS, accessOf, givenDirectory } from "../connection/connection-options.ts";
-import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
-import { Reshaping, seatsIn } from "../membership/change-executor.ts";
-import { replacing } from "../membership/member-arguments.ts";
+import {
+  CONFIRMATION_OPTIONS,
+  CommandFailure,
+  confirmPlan,
+  printLine,
+  sleep,
+  stepsText,
+  throwAsFailure,
+} from "../confirmation-prompt.ts";
+import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../connection/connection-options.ts";
+import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
+import { ChangeExecutor, memberStatesIn } from "../membership/change-executor.ts";
+import { replaceChange } from "../membership/member-arguments.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
-import type { SurveyReport } from "../status/status-report.ts";
+import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
 export const REJOIN_OPTIONS: OptionTable = {
-  ...CONSENT_OPTIONS,
-  "data-dir": HERE_OPTIONS["data-dir"]!,
-  ...ACCESS_OPTIONS,
+  ...CONFIRMATION_OPTIONS,
+  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+  ...CONNECTION_OPTIONS,
   endpoints: {
     type: "string",
     value: "URLS",
@@ -39,13 +47,13 @@ ${optionsText(REJOIN_OPTIONS)}
 Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 arguments that make no sense.
 `;
 
-const LOOK_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** A member looks for a request twice a second. */
 const TAKEN_WITHIN_MS = 30_000;
 const DONE_WITHIN_MS = 300_000;
 const CAUGHT_UP_WITHIN_MS = 3_600_000;
 
-/** Resolves with the exit code, and rejects with {@link UsageError} or {@link Refusal}. */
+/** Resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}. */
 export async function rejoinCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, REJOIN_OPTIONS);
   if (values.help === true) {
@@ -56,7 +64,7 @@ export async function rejoinCommand(args: readonly string[]): Promise<number> {
     throw new UsageError(
       'give a join token, peer URLs or --endpoints, as "cluster status" or "cluster replace" has printed',
     );
-  await rejoin(names.length === 0 ? null : names.join(), values).catch(asRefusal);
+  await rejoin(names.length === 0 ? null : names.join(), values).catch(throwAsFailure);
   return 0;
 }
 
@@ -66,28 +74,28 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
   const { readRoster, switchOutcomeIn } = await import("@quorate/server/recovery");
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
-  const roster = directory === undefined ? null : readRoster(directory);
-  if (directory === undefined || roster === null) {
-    const place = directory === undefined ? "here" : `in ${directory}`;
-    throw new Refusal(
-      `no member was found ${place}: run this as the member's user, and name its directory with --data-dir`,
+  const cachedMembers = directory === undefined ? null : readRoster(directory);
+  if (directory === undefined || cachedMembers === null) {
+    const destination = directory === undefined ? "here" : `in ${directory}`;
+    throw new CommandFailure(
+      `no member was found ${destination}: run this as the member's user, and name its directory with --data-dir`,
     );
   }
-  if (roster.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
-    throw new Refusal(
+  if (cachedMembers.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
+    throw new CommandFailure(
       `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
   // Only the member's process knows whether it has a join secret, and it checks the request again.
-  const problem = switchProblem(roster, request, directoryWithAuthority(directory, "") !== null, text !== null);
-  if (problem !== null) throw new Refusal(`the member of ${directory} stays, because ${problem}`);
+  const problem = switchProblem(cachedMembers, request, directoryWithAuthority(directory, "") !== null, text !== null);
+  if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
     `End the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,
     "Join the other cluster, and get its data.",
   ];
-  if (text === null) return replaceAndSwitch(directory, roster, steps, values);
-  say(stepsText(steps));
-  if (await isToBeDone(values)) await switchMember(directory, text);
+  if (text === null) return replaceAndSwitch(directory, cachedMembers, steps, values);
+  printLine(stepsText(steps));
+  if (await confirmPlan(values)) await switchMember(directory, text);
 }
 
 /** Does the work of `cluster replace` on the other cluster, and switches the member when that cluster awaits it. */
@@ -97,26 +105,35 @@ async function replaceAndSwitch(
   steps: readonly string[],
   values: OptionValues,
 ): Promise<void> {
-  const reshaping = new Reshaping(await accessOf(values));
-  const report = await reshaping.look();
-  if (report.clusterId === idText(own.clusterId)) throw new Refusal("--endpoints names this member's own cluster");
+  const executor = new ChangeExecutor(await resolveConnection(values));
+  const report = await executor.look();
+  if (report.clusterId === idText(own.clusterId))
+    throw new CommandFailure("--endpoints names this member's own cluster");
   const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
-  const seats = seatsIn(report);
-  const seat = seats.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
+  const memberStates = memberStatesIn(report);
+  const memberState = memberStates.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
   // Otherwise this may be an unrelated cluster, or one whose members have the same URLs on other machines.
-  if (seat === undefined) throw new Refusal(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
-  if (seat.answers) throw new Refusal(`nothing was changed: that cluster's member at ${seat.peerUrls[0]} runs`);
-  const start = async (peerUrl: string, { members }: SurveyReport): Promise<void> => {
+  if (memberState === undefined)
+    throw new CommandFailure(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
+  if (memberState.answers)
+    throw new CommandFailure(`nothing was changed: that cluster's member at ${memberState.peerUrls[0]} runs`);
+  const start = async (peerUrl: string, { members }: StatusReport): Promise<void> => {
     if (!ownUrls.includes(peerUrl)) return;
-    const voters = members.filter(({ id, isLearner }) => !isLearner && id !== seat.id);
+    const voters = members.filter(({ id, isLearner }) => !isLearner && id !== memberState.id);
     await switchMember(directory, voters.flatMap(({ peerUrls }) => peerUrls).join());
   };
-  const arrivals = {
+  const joinStrategy = {
     areInvited: false,
     remarks: ["Before the learner starts:", ...steps.map((each) => `  ${each}`)],
     start,
   };
-  await reshaping.make(replacing(seats, seat.id, undefined, []), report, arrivals, values, CAUGHT_UP_WITHIN_MS);
+  await executor.make(
+    replaceChange(memberStates, memberState.id, undefined, []),
+    report,
+    joinStrategy,
+    values,
+    CAUGHT_UP_WITHIN_MS,
+  );
 }
 
 async function switchMember(directory: string, text: string): Promise<void> {
@@ -124,25 +141,25 @@ async function switchMember(directory: string, text: string): Promise<void> {
   const isRunning = await isRunningIn(directory);
   requestSwitch(directory, text);
   if (!isRunning) {
-    return say(
+    return printLine(
       "The member does not run. Start it as usual: it joins the other cluster then, and logs where its data is quarantined.",
     );
   }
-  for (const sinceMs = performance.now(); ; await pause(LOOK_EVERY_MS)) {
+  for (const sinceMs = performance.now(); ; await sleep(POLL_INTERVAL_MS)) {
     const outcome = switchOutcomeIn(directory);
-    if (outcome?.isDone === false) throw new Refusal(`nothing was changed here: ${outcome.text}`);
+    if (outcome?.isDone === false) throw new CommandFailure(`nothing was changed here: ${outcome.text}`);
     if (outcome !== null) {
-      say(outcome.text.replace(": quorate cluster ", `: ${ownCommand()} cluster `));
-      return say("Done: the split has ended, and this member catches up with the other cluster.");
+      printLine(outcome.text.replace(": quorate cluster ", `: ${ownCommand()} cluster `));
+      return printLine("Done: the split has ended, and this member catches up with the other cluster.");
     }
     const waitedMs = performance.now() - sinceMs;
     if (waitedMs > TAKEN_WITHIN_MS && withdrawSwitch(directory)) {
-      throw new Refusal(
+      throw new CommandFailure(
         "nothing was changed here: the member has not taken the request. If it runs an earlier release, upgrade it",
       );
     }
     if (waitedMs > DONE_WITHIN_MS)
-      throw new Refusal("the member has taken the request and has not finished: see its log");
+      throw new CommandFailure("the member has taken the request and has not finished: see its log");
   }
 }
 

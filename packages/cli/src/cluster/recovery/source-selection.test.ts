@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Copy, Sighting } from "@quorate/server/recovery";
-import { missingText, newerObserverText, ranked, refuseBetter } from "./source-selection.ts";
+import { missingText, newerObserverText, ranked, rejectIfNewerMemberRuns } from "./source-selection.ts";
 
 const member = (n: number) => ({ id: BigInt(n), name: "_abcde"[n]!, peerUrls: [], clientUrls: [], isLearner: false });
-const roster = (count: number, clusterId = 7n) => ({
+const cachedMembers = (count: number, clusterId = 7n) => ({
   clusterId,
   memberId: 1n,
   replaces: [],
@@ -17,7 +17,7 @@ const copy = (path: string, term: number, index: number, more: Partial<Copy> = {
     foundedAs: null,
     committedAuthVersion: 2,
     isAuthEnabled: false,
-    roster: roster(3),
+    roster: cachedMembers(3),
     memberIds: [1n, 2n, 3n],
     lastEntry: { term, index },
     revision: index,
@@ -37,7 +37,7 @@ test("a later term goes before a longer log, whose last writes nobody may have a
 test("a copy of another cluster is not compared", () => {
   const own = copy("own", 1, 1);
   assert.throws(
-    () => ranked([own, copy("x", 9, 9, { roster: roster(3, 8n) })], own),
+    () => ranked([own, copy("x", 9, 9, { roster: cachedMembers(3, 8n) })], own),
     /x is of another cluster than own/,
   );
   assert.throws(
@@ -59,30 +59,30 @@ test("a backup from before a restore is not taken for newer, although its log wa
 test("no copy is taken while a member runs that has more, may have more, or follows a leader", () => {
   const best = copy("own", 3, 60);
   const running = (report: object | null) => [{ member: member(2), url: "http://b:2380", report } as Sighting];
-  refuseBetter(running({ leader: null, lastEntry: { term: 3, index: 60 } }), best);
+  rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 60 } }), best);
   assert.throws(
-    () => refuseBetter(running({ leader: null, lastEntry: { term: 3, index: 61 } }), best),
+    () => rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 61 } }), best),
     /b at .* has newer data/,
   );
-  assert.throws(() => refuseBetter(running(null), best), /does not tell how far/);
-  assert.throws(() => refuseBetter(running({ leader: null }), best), /does not tell how far/);
+  assert.throws(() => rejectIfNewerMemberRuns(running(null), best), /does not tell how far/);
+  assert.throws(() => rejectIfNewerMemberRuns(running({ leader: null }), best), /does not tell how far/);
   assert.throws(
-    () => refuseBetter(running({ leader: "3", lastEntry: { term: 1, index: 1 } }), best),
+    () => rejectIfNewerMemberRuns(running({ leader: "3", lastEntry: { term: 1, index: 1 } }), best),
     /follows a leader/,
   );
 });
 
 test("something could be missing exactly if those that were not read are a majority", () => {
   const best = copy("own", 3, 60);
-  assert.match(missingText(roster(3), [1n], best)!, /^What b and c acknowledged .* after revision 60/);
-  assert.match(missingText(roster(5), [1n, 2n], best)!, /could be missing/);
+  assert.match(missingText(cachedMembers(3), [1n], best)!, /^What b and c acknowledged .* after revision 60/);
+  assert.match(missingText(cachedMembers(5), [1n, 2n], best)!, /could be missing/);
   for (const [count, seen] of [
     [3, [1n, 2n]],
     [2, [1n]],
     [4, [1n, 2n]],
     [5, [1n, 2n, 3n]],
   ] as const) {
-    assert.match(missingText(roster(count), seen, best)!, /no acknowledged write is missing/);
+    assert.match(missingText(cachedMembers(count), seen, best)!, /no acknowledged write is missing/);
   }
 });
 

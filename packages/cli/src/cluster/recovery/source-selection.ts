@@ -4,35 +4,38 @@ import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disast
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { forScreen } from "../../ctl/terminal.ts";
-import { Refusal } from "../confirmation-prompt.ts";
+import { CommandFailure } from "../confirmation-prompt.ts";
 
-/** The best first. Throws {@link Refusal} for a copy of another cluster than `own`. */
+/** The best first. Throws {@link CommandFailure} for a copy of another cluster than `own`. */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   const { order, foreign } = rankCopies(copies, own);
   if (foreign === undefined) return order;
-  throw new Refusal(
+  throw new CommandFailure(
     `${foreign.path} is of another cluster than ${own.path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
   );
 }
 
-/** Throws {@link Refusal} if a member that runs has, or may have, more than `best`. */
-export function refuseBetter(running: readonly Sighting[], best: Copy): void {
+/** Throws {@link CommandFailure} if a member that runs has, or may have, more than `best`. */
+export function rejectIfNewerMemberRuns(running: readonly Sighting[], best: Copy): void {
   for (const { member, url, report } of running) {
     const name = `${memberName(member)} at ${url}`;
     const objection = objectionOf(report, best);
-    if (objection === "unknownLog") throw new Refusal(`${name} runs, and does not tell how far its data goes: ${MUTE}`);
+    if (objection === "unknownLog")
+      throw new CommandFailure(`${name} runs, and does not tell how far its data goes: ${NO_REPORT_ADVICE}`);
     if (objection === "hasLeader") {
-      throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
+      throw new CommandFailure(
+        `${name} still follows a leader: if the others have failed just now, try again in a moment`,
+      );
     }
     if (objection === "newerLog") {
       const advice =
         report?.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
-      throw new Refusal(`${name} runs, and has newer data than ${best.path}: ${advice}`);
+      throw new CommandFailure(`${name} runs, and has newer data than ${best.path}: ${advice}`);
     }
   }
 }
 
-export const MUTE: string =
+export const NO_REPORT_ADVICE: string =
   "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
   "--cacert, --cert and --key with those of a member let it tell";
 
@@ -72,10 +75,10 @@ export function newerObserverText(running: readonly Sighting[], best: Copy): str
   );
 }
 
-export function copyText({ path, roster, revision, writtenMs, lastEntry, isObservers }: Copy): string {
-  const member = roster?.members.find(({ id }) => id === roster.memberId);
-  const stranger = isObservers === true ? "an observer" : "a member that was removed";
-  const what = roster === null ? "a snapshot" : member === undefined ? stranger : memberName(member);
+export function copyText({ path, roster: cachedMembers, revision, writtenMs, lastEntry, isObservers }: Copy): string {
+  const member = cachedMembers?.members.find(({ id }) => id === cachedMembers.memberId);
+  const unrelated = isObservers === true ? "an observer" : "a member that was removed";
+  const what = cachedMembers === null ? "a snapshot" : member === undefined ? unrelated : memberName(member);
   const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
   return `${path} (${what}): up to revision ${revision}, files dated ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
 }

@@ -7,7 +7,7 @@ import { type Finding, timeText } from "@quorate/health";
 import { isOfAuthority } from "@quorate/server/authority";
 
 /** `caFile`: a path, or PEM; null if the command trusts the machine's CAs. */
-export function aboutTrustedCa(caFile: string | null, nowMs: number): Finding[] {
+export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
   if (caFile === null || !isOfAuthority(caFile)) return [];
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   const isPem = caFile.includes("-----BEGIN");

@@ -11,8 +11,8 @@ import {
 import { entriesBehind } from "@quorate/health";
 import { type Method, RpcServer, StatusCode } from "@quorate/rpc";
 import { ClientTls } from "@quorate/server/client-tls";
-import { LOG_IN_UNANSWERED, parseAddress } from "../connection/endpoint-client.ts";
-import { diagnoseSurvey, type Survey, type SurveyOptions, survey } from "./status-collector.ts";
+import { LOGIN_TIMED_OUT, parseAddress } from "../connection/endpoint-client.ts";
+import { type CollectedStatus, type CollectOptions, collectStatus, diagnoseStatus } from "./status-collector.ts";
 
 const NO_FILES = { certFile: null, keyFile: null, caFile: null };
 const CREDENTIALS = { tls: new ClientTls({ ...NO_FILES, checksServer: true, wallMs: Date.now }), user: undefined };
@@ -80,9 +80,9 @@ async function play(t: TestContext, member: Played): Promise<number> {
   return (listener.address() as AddressInfo).port;
 }
 
-function ask(ports: readonly number[], options: Partial<SurveyOptions> = {}): Promise<Survey> {
+function ask(ports: readonly number[], options: Partial<CollectOptions> = {}): Promise<CollectedStatus> {
   const addresses = ports.map((port) => parseAddress(`127.0.0.1:${port}`, false));
-  return survey({ addresses, credentials: CREDENTIALS, limitMs: 5000, secondLookMs: 1, ...options });
+  return collectStatus({ addresses, credentials: CREDENTIALS, timeoutMs: 5000, recheckDelayMs: 1, ...options });
 }
 
 function listed(ID: bigint, port: number, rest: Init<Member> = {}): Init<Member> {
@@ -122,9 +122,9 @@ test("the next survey keeps the log-in, and makes a new one when that has ended"
   members.push(listed(1n, port));
   const credentials = { ...CREDENTIALS, user: { name: "u", password: "p" } };
   const { session } = await ask([port], { credentials });
-  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens], [[], ["t0"]]);
+  assert.deepEqual([(await ask([port], { credentials, session })).unreachable, tokens], [[], ["t0"]]);
   tokens.push("another");
-  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens.length], [[], 3]);
+  assert.deepEqual([(await ask([port], { credentials, session })).unreachable, tokens.length], [[], 3]);
 });
 
 test("an endpoint of another cluster is left out and named", async (t) => {
@@ -155,7 +155,7 @@ test("a member that is behind twice is left behind; one that has moved on is not
     report.members.map((each) => entriesBehind(each, report)),
     [0, 4000, 4000],
   );
-  const titles = diagnoseSurvey(seen, Date.now()).findings.map(({ title }) => title);
+  const titles = diagnoseStatus(seen, Date.now()).findings.map(({ title }) => title);
   assert.match(titles.join(" "), /^m2 was 4,000 entries behind [^.]*\. The cluster has no safety margin: without m2,/);
 });
 
@@ -171,10 +171,10 @@ test("a member that does not answer in time is asked only once, and named with t
   const members = [listed(2n, silent)];
   const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
   members.push(listed(1n, first));
-  const seen = await ask([first, silent], { limitMs: 1000 });
+  const seen = await ask([first, silent], { timeoutMs: 1000 });
   const [, member] = seen.report!.members;
   assert.deepEqual([member!.kind, member!.problem], ["silent", "no answer within 1 s"]);
-  assert.deepEqual(seen.silent, [{ endpoint: `127.0.0.1:${silent}`, problem: "no answer within 1 s" }]);
+  assert.deepEqual(seen.unreachable, [{ endpoint: `127.0.0.1:${silent}`, problem: "no answer within 1 s" }]);
   assert.equal(calls, 1);
 });
 
@@ -195,20 +195,20 @@ test("a member that never started is not asked, and a lone learner cannot say wh
   assert.deepEqual([added!.kind, added!.endpoint], ["silent", "127.0.0.1:1"]);
   const learner = await play(t, { id: 3n, status: () => ({ isLearner: true }) });
   const seen = await ask([learner]);
-  assert.deepEqual([seen.report, seen.silent], [null, []]);
-  assert.match(diagnoseSurvey(seen, Date.now()).findings[0]!.advice!, /learner/);
+  assert.deepEqual([seen.report, seen.unreachable], [null, []]);
+  assert.match(diagnoseStatus(seen, Date.now()).findings[0]!.advice!, /learner/);
 });
 
 test("an alarm that every member tells counts once, and names its member", async (t) => {
   // Go's protobuf prints one or two spaces, by chance, and leaves out an id that is 0.
-  const told = (errors: readonly string[]) => () => ({ leader: 1n, errors });
+  const reported = (errors: readonly string[]) => () => ({ leader: 1n, errors });
   const members: Init<Member>[] = [];
   const first = await play(t, {
     id: 1n,
-    status: told(["memberID:2  alarm:NOSPACE ", "alarm:CORRUPT", "etcdserver: no leader"]),
+    status: reported(["memberID:2  alarm:NOSPACE ", "alarm:CORRUPT", "etcdserver: no leader"]),
     members: () => members,
   });
-  const second = await play(t, { id: 2n, status: told(["memberID:2 alarm:NOSPACE"]) });
+  const second = await play(t, { id: 2n, status: reported(["memberID:2 alarm:NOSPACE"]) });
   members.push(listed(1n, first), listed(2n, second));
   assert.deepEqual((await ask([first])).report!.alarms, [
     { memberId: "2", type: "NOSPACE" },
@@ -221,11 +221,11 @@ test("endpoints that are silent, or of another cluster, or know other members, a
   const first = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members });
   members.push(listed(1n, first), listed(2n, 2));
   const seen = await ask([first]);
-  const { findings } = diagnoseSurvey(
+  const { findings } = diagnoseStatus(
     {
       ...seen,
       // The second is m2's own address: told as m2's silence.
-      silent: [
+      unreachable: [
         { endpoint: "other:1", problem: "x" },
         { endpoint: "127.0.0.1:2", problem: "x" },
       ],
@@ -243,7 +243,7 @@ test("endpoints that are silent, or of another cluster, or know other members, a
 test("if no endpoint lists the members, the finding says whether they are down or refuse us, and what to do", () => {
   const cases: readonly (readonly [problem: string, health: string, advice: RegExp])[] = [
     ["connect ECONNREFUSED", "down", /^$/],
-    [LOG_IN_UNANSWERED, "down", /takes a majority/],
+    [LOGIN_TIMED_OUT, "down", /takes a majority/],
     ["etcdserver: user name is empty", "unknown", /--user NAME:PASSWORD/],
     ["etcdserver: authentication failed, invalid user ID or password", "unknown", /not known/],
     ["connection closed", "unknown", /https:/],
@@ -258,7 +258,10 @@ test("if no endpoint lists the members, the finding says whether they are down o
   ];
   for (const [problem, expected, expectedAdvice] of cases) {
     const silent = [{ endpoint: "a:1", problem }];
-    const { health, findings } = diagnoseSurvey({ report: null, silent, foreign: [], differing: [] }, Date.now());
+    const { health, findings } = diagnoseStatus(
+      { report: null, unreachable: silent, foreign: [], differing: [] },
+      Date.now(),
+    );
     const { title, advice = "" } = findings[0]!;
     assert.equal(health, expected, problem);
     assert.match(title, /^No endpoint .*: a:1 \(/);

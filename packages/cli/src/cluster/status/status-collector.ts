@@ -35,17 +35,17 @@ import {
   adviceFor,
   type Credentials,
   Endpoint,
-  LOG_IN_UNANSWERED,
+  LOGIN_TIMED_OUT,
   parseAddress,
 } from "../connection/endpoint-client.ts";
-import type { SurveyedMember, SurveyReport } from "./status-report.ts";
-import { aboutRelayed, ownReportAt, withObservers } from "./status-via-observer.ts";
+import type { MemberStatus, StatusReport } from "./status-report.ts";
+import { ownReportAt, relayFindings, withObservers } from "./status-via-observer.ts";
 
-export interface Survey {
+export interface CollectedStatus {
   /** Null if no endpoint could list the members. */
-  readonly report: SurveyReport | null;
+  readonly report: StatusReport | null;
   /** Given endpoints that did not answer, and why. */
-  readonly silent: readonly { readonly endpoint: string; readonly problem: string }[];
+  readonly unreachable: readonly { readonly endpoint: string; readonly problem: string }[];
   /** Given endpoints that belong to another cluster. */
   readonly foreign: readonly string[];
   /** Given endpoints whose list of members differs from the report's. */
@@ -54,14 +54,14 @@ export interface Survey {
   readonly session?: Metadata | undefined;
 }
 
-export interface SurveyOptions {
+export interface CollectOptions {
   /** At least one. */
   readonly addresses: readonly Address[];
   readonly credentials: Credentials;
   /** Time limit of each call. */
-  readonly limitMs: number;
+  readonly timeoutMs: number;
   /** The pause before a member that seems far behind is asked again. */
-  readonly secondLookMs: number;
+  readonly recheckDelayMs: number;
   /** That of an earlier survey. A log-in is an entry of the log and a password's hash, which a watch should not cost at each look. */
   readonly session?: Metadata | undefined;
   /** An observer among the endpoints may ask for us. That is of no use to commands that go on to call the members. Default false. */
@@ -69,59 +69,63 @@ export interface SurveyOptions {
 }
 
 /** A given endpoint and its answers. */
-interface Voice {
+interface EndpointResult {
   readonly endpoint: Endpoint;
   readonly status: StatusResponse | null;
   readonly members: MemberListResponse | null;
   readonly problem: string | null;
 }
 
-export async function survey(options: SurveyOptions): Promise<Survey> {
-  const seen = await surveyOnce(options);
-  const problems = [...seen.silent, ...(seen.report?.members ?? [])].map(({ problem }) => problem ?? "");
-  const hasEnded = options.session !== undefined && problems.some((problem) => SESSION_ENDED.test(problem));
-  return hasEnded ? surveyOnce({ ...options, session: undefined }) : seen;
+export async function collectStatus(options: CollectOptions): Promise<CollectedStatus> {
+  const seen = await collectOnce(options);
+  const problems = [...seen.unreachable, ...(seen.report?.members ?? [])].map(({ problem }) => problem ?? "");
+  const hasTokenExpired = options.session !== undefined && problems.some((problem) => TOKEN_EXPIRED.test(problem));
+  return hasTokenExpired ? collectOnce({ ...options, session: undefined }) : seen;
 }
 
-const SESSION_ENDED = /invalid auth token|revision of auth store is old/;
+const TOKEN_EXPIRED = /invalid auth token|revision of auth store is old/;
 
-async function surveyOnce(options: SurveyOptions): Promise<Survey> {
+async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
   const session = options.session === undefined ? null : Promise.resolve(options.session);
   const open: Endpoint[] = [];
-  const reach = (address: Address, like?: Endpoint): Endpoint => {
-    const endpoint = new Endpoint(address, options.credentials, options.limitMs, like?.session() ?? session);
+  const connect = (address: Address, like?: Endpoint): Endpoint => {
+    const endpoint = new Endpoint(address, options.credentials, options.timeoutMs, like?.session() ?? session);
     open.push(endpoint);
     return endpoint;
   };
   try {
-    const voices = await Promise.all(options.addresses.map((address) => listen(reach(address))));
-    const silent = voices
-      .filter((voice) => voice.problem !== null)
+    const results = await Promise.all(options.addresses.map((address) => queryEndpoint(connect(address))));
+    const silent = results
+      .filter((result) => result.problem !== null)
       .map(({ endpoint, problem }) => ({ endpoint: endpoint.text, problem: problem! }));
-    const best = bestInformed(voices);
-    if (best === undefined) return { report: null, silent, foreign: [], differing: [] };
-    const own = voices.filter((voice) => clusterIdOf(voice) === clusterIdOf(best));
-    const [looks, observers] = await Promise.all([
+    const best = mostUpToDate(results);
+    if (best === undefined) return { report: null, unreachable: silent, foreign: [], differing: [] };
+    const own = results.filter((result) => clusterIdOf(result) === clusterIdOf(best));
+    const [memberResults, observers] = await Promise.all([
       Promise.all(
         best.members!.members.map((member) =>
-          look(member, clusterIdOf(best), voices, (address) => reach(address, best.endpoint)).then(withReport),
+          queryMember(member, clusterIdOf(best), results, (address) => connect(address, best.endpoint)).then(
+            withReport,
+          ),
         ),
       ),
       observersAmong(own, best.members!.members),
     ]);
-    const direct = await reportOf(best, looks, options.secondLookMs);
-    const observing = looks.flatMap(({ answer, own }) => (own?.isObserver && "at" in answer ? answer.at : []));
+    const direct = await reportOf(best, memberResults, options.recheckDelayMs);
+    const observing = memberResults.flatMap(({ response, own }) =>
+      own?.isObserver && "at" in response ? response.at : [],
+    );
     const relay = options.relays ? (observers[0]?.endpoint ?? observing[0]) : undefined;
     const askedObservers = observers.map(({ report }) => report);
-    const differs = (voice: Voice): boolean =>
-      voice.members !== null &&
-      idsOf(voice) !== idsOf(best) &&
-      !observers.some(({ endpoint }) => endpoint === voice.endpoint);
+    const differs = (result: EndpointResult): boolean =>
+      result.members !== null &&
+      idsOf(result) !== idsOf(best) &&
+      !observers.some(({ endpoint }) => endpoint === result.endpoint);
     return {
       report: await withObservers(direct, askedObservers, relay),
       session: await best.endpoint.session().catch(() => undefined),
-      silent,
-      foreign: voices.filter((voice) => clusterIdOf(voice) !== null && !own.includes(voice)).map(textOf),
+      unreachable: silent,
+      foreign: results.filter((result) => clusterIdOf(result) !== null && !own.includes(result)).map(textOf),
       differing: own.filter(differs).map(textOf),
     };
   } finally {
@@ -129,7 +133,7 @@ async function surveyOnce(options: SurveyOptions): Promise<Survey> {
   }
 }
 
-async function listen(endpoint: Endpoint): Promise<Voice> {
+async function queryEndpoint(endpoint: Endpoint): Promise<EndpointResult> {
   const [status, members] = await Promise.allSettled([statusOf(endpoint), membersOf(endpoint)]);
   return {
     endpoint,
@@ -141,34 +145,34 @@ async function listen(endpoint: Endpoint): Promise<Voice> {
 }
 
 /** The answer of the member that has applied the most entries: others may not know the latest change of members. */
-function bestInformed(voices: readonly Voice[]): Voice | undefined {
-  return voices
-    .filter((voice) => voice.members !== null)
+function mostUpToDate(results: readonly EndpointResult[]): EndpointResult | undefined {
+  return results
+    .filter((result) => result.members !== null)
     .sort((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
 }
 
 /** A listed member, and where it answered with what, or why it did not. */
-interface Look {
+interface MemberResult {
   readonly member: Member;
-  readonly answer: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
+  readonly response: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
   /** What it has told beyond its status. */
   readonly own?: SelfReport;
 }
 
 /** A member that does not know the method, or fails at it, is judged by its status. */
-async function withReport(look: Look): Promise<Look> {
-  if (!("at" in look.answer)) return look;
-  const own = await ownReportAt(look.answer.at);
+async function withReport(queryMember: MemberResult): Promise<MemberResult> {
+  if (!("at" in queryMember.response)) return queryMember;
+  const own = await ownReportAt(queryMember.response.at);
   // Behind a load balancer another member may have answered.
-  return own?.id === idText(look.member.ID) ? { ...look, own } : look;
+  return own?.id === idText(queryMember.member.ID) ? { ...queryMember, own } : queryMember;
 }
 
 /** An endpoint that answers and is not in the list of members is an observer, or a member that was removed. */
 async function observersAmong(
-  voices: readonly Voice[],
+  results: readonly EndpointResult[],
   members: readonly Member[],
 ): Promise<{ readonly endpoint: Endpoint; readonly report: SelfReport }[]> {
-  const unlisted = voices.filter(
+  const unlisted = results.filter(
     ({ status }) => status !== null && members.every(({ ID }) => ID !== status.header?.memberId),
   );
   const reports = await Promise.all(unlisted.map(({ endpoint }) => ownReportAt(endpoint)));
@@ -178,31 +182,31 @@ async function observersAmong(
 }
 
 /** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
-async function look(
+async function queryMember(
   member: Member,
   clusterId: bigint | null,
-  voices: readonly Voice[],
-  reach: (address: Address) => Endpoint,
-): Promise<Look> {
+  results: readonly EndpointResult[],
+  connect: (address: Address) => Endpoint,
+): Promise<MemberResult> {
   // With etcd's flags a member's ID follows from its peer URL, so a member of another cluster at the same address may have it too.
-  const known = voices.find(
-    (voice) => voice.status?.header?.memberId === member.ID && clusterIdOf(voice) === clusterId,
+  const known = results.find(
+    (result) => result.status?.header?.memberId === member.ID && clusterIdOf(result) === clusterId,
   );
-  if (known !== undefined) return { member, answer: { at: known.endpoint, status: known.status! } };
-  if (member.clientURLs.length === 0) return { member, answer: { problem: "it has never started" } };
+  if (known !== undefined) return { member, response: { at: known.endpoint, status: known.status! } };
+  if (member.clientURLs.length === 0) return { member, response: { problem: "it has never started" } };
   const problems: string[] = [];
-  const tries = member.clientURLs.map(async (url): Promise<Look> => {
+  const tries = member.clientURLs.map(async (url): Promise<MemberResult> => {
     try {
       const address = parseAddress(url, false);
       // This address was among the given ones and did not answer. The user should not wait for it twice.
-      const silent = voices.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
+      const silent = results.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
       if (silent !== undefined) throw new Error(silent.problem!);
-      const at = reach(address);
+      const at = connect(address);
       const status = await statusOf(at);
       const answered = status.header?.memberId ?? 0n;
       if (answered !== member.ID) throw new Error(`${url} is answered by member ${idText(answered)}`);
       if (status.header?.clusterId !== clusterId) throw new Error(`${url} is answered by a member of another cluster`);
-      return { member, answer: { at, status } };
+      return { member, response: { at, status } };
     } catch (error) {
       problems.push((error as Error).message);
       throw error;
@@ -212,41 +216,45 @@ async function look(
 }
 
 /** A member that seems far behind is asked once more: in a busy cluster the indexes of any two answers differ. */
-async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: number): Promise<SurveyReport> {
+async function reportOf(
+  best: EndpointResult,
+  memberResults: readonly MemberResult[],
+  recheckDelayMs: number,
+): Promise<StatusReport> {
   const { clusterId = 0n, memberId = 0n } = best.members!.header ?? {};
-  const statuses = looks.flatMap(({ answer }) => ("status" in answer ? [answer.status] : []));
+  const statuses = memberResults.flatMap(({ response }) => ("status" in response ? [response.status] : []));
   const report = {
     clusterId: idText(clusterId),
     askedId: idText(memberId),
     revision: Math.max(0, ...statuses.map(({ header }) => header?.revision ?? 0)),
-    members: membersIn(looks).sort(byName),
+    members: membersIn(memberResults).sort(byName),
     alarms: alarmsOf(statuses),
   };
-  const isLate = ({ member }: Look): boolean => {
+  const isLagging = ({ member }: MemberResult): boolean => {
     const reported = report.members.find(({ id }) => id === idText(member.ID))!;
     return (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
   };
-  if (!looks.some(isLate)) return { ...report, later: report };
-  await new Promise((resolve) => setTimeout(resolve, secondLookMs));
-  const again = looks.map(async (each) => {
-    if (!("at" in each.answer) || !isLate(each)) return each;
-    const { at, status } = each.answer;
-    return { ...each, answer: { at, status: await statusOf(at).catch(() => status) } };
+  if (!memberResults.some(isLagging)) return { ...report, later: report };
+  await new Promise((resolve) => setTimeout(resolve, recheckDelayMs));
+  const again = memberResults.map(async (each) => {
+    if (!("at" in each.response) || !isLagging(each)) return each;
+    const { at, status } = each.response;
+    return { ...each, response: { at, status: await statusOf(at).catch(() => status) } };
   });
   return { ...report, later: { ...report, members: membersIn(await Promise.all(again)) } };
 }
 
 /** What members report of each other corrects what a failed call seems to show. */
-function membersIn(looks: readonly Look[]): SurveyedMember[] {
-  return [...withDisplaced(withClosedClientPorts(looks.map(memberOf)))];
+function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
+  return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
 }
 
-function memberOf({ member, answer, own }: Look): SurveyedMember {
+function memberOf({ member, response, own }: MemberResult): MemberStatus {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
   const unknown = { etcdVersion: null, roundTripMs: null };
-  if ("problem" in answer) {
-    const { problem } = answer;
+  if ("problem" in response) {
+    const { problem } = response;
     const kind = adviceFor(problem) === undefined ? "silent" : "refusing";
     const endpoint = (clientURLs[0] ?? peerURLs[0] ?? "").replace(/^https?:\/\//, "");
     return {
@@ -258,19 +266,19 @@ function memberOf({ member, answer, own }: Look): SurveyedMember {
       endpoint,
       errors: [],
       apiVersion: null,
-      isBrief: false,
+      isStatusOnly: false,
     };
   }
-  const { at, status } = answer;
-  const report = { id: listed.id, ...(own ?? briefReportOf(status, at)), ...figuresOf(status) };
-  const told = { endpoint: at.text, errors: status.errors, apiVersion: status.version, isBrief: own === undefined };
-  return { ...listed, ...unknown, ...told, kind: "reported", report, problem: null };
+  const { at, status } = response;
+  const report = { id: listed.id, ...(own ?? fallbackReportOf(status, at)), ...statusFieldsOf(status) };
+  const reported = { endpoint: at.text, errors: status.errors, apiVersion: status.version, isBrief: own === undefined };
+  return { ...listed, ...unknown, ...reported, kind: "reported", report, problem: null };
 }
 
-type Brief = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
+type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
 
 /** What stands in for the report of a member that gives none. Its certificate is the one that it has shown to us. */
-function briefReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): Brief {
+function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
   return {
     version: `etcd ${version}${version === VERSIONS.etcd ? " or an earlier Quorate" : ""}`,
     isDefragmenting: false,
@@ -280,7 +288,7 @@ function briefReportOf({ version }: StatusResponse, { certificateUntilMs: untilM
 }
 
 /** These are taken from the status of every member, so that those of Quorate and of etcd mean the same. */
-function figuresOf(status: StatusResponse): Omit<SelfReport, keyof Brief | "id"> {
+function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof FallbackFields | "id"> {
   const damage = damageIn(status.errors.join("\n"));
   return {
     leader: status.leader === 0n ? null : idText(status.leader),
@@ -307,10 +315,10 @@ function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
 }
 
 /** The findings about the cluster, and those about the endpoints that were given. `local`: those about files on this machine. */
-export function diagnoseSurvey(seen: Survey, nowMs: number, local: readonly Finding[] = []): Diagnosis {
+export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
   if (report === null) {
-    const finding = nobodyAnswered(seen);
+    const finding = noResponseFinding(seen);
     const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
     return { health: finding.severity, findings: [finding, ...local], quorum, leadership: "" };
   }
@@ -318,32 +326,37 @@ export function diagnoseSurvey(seen: Survey, nowMs: number, local: readonly Find
     const advice = adviceFor(member.problem ?? "");
     return advice === undefined ? member : { ...member, problem: `${member.problem}. ${advice}` };
   });
-  const others = [...endpointFindings(seen, report), ...aboutRelayed(report), ...local];
-  const hasLookedTwice = report.later.members !== report.members;
-  return diagnose({ ...report.later, members }, nowMs, hasLookedTwice ? { earlier: report, others } : { others });
+  const others = [...endpointFindings(seen, report), ...relayFindings(report), ...local];
+  const hasRechecked = report.later.members !== report.members;
+  return diagnose({ ...report.later, members }, nowMs, hasRechecked ? { earlier: report, others } : { others });
 }
 
-function nobodyAnswered({ silent }: Survey): Finding & { readonly severity: "unknown" | "down" } {
+function noResponseFinding({
+  unreachable: silent,
+}: CollectedStatus): Finding & { readonly severity: "unknown" | "down" } {
   if (silent.length === 0) {
     const advice = "Only a learner answers like this: ask a voting member with --endpoints.";
     return { kind: "no-answer", severity: "down", title: "No endpoint could say who is in the cluster.", advice };
   }
-  const places = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
-  if (silent.some(({ problem }) => problem === LOG_IN_UNANSWERED)) {
+  const locations = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
+  if (silent.some(({ problem }) => problem === LOGIN_TIMED_OUT)) {
     const advice = "That takes a majority of the members: start those that are down.";
-    return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${places}.`, advice };
+    return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${locations}.`, advice };
   }
   // A single member may have closed the connection because it is ending.
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
-  if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${places}.` };
-  const title = `No endpoint tells us anything: ${places}.`;
+  if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
+  const title = `No endpoint tells us anything: ${locations}.`;
   return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
 }
 
 const PLAIN_ADVICE = "If it speaks TLS, begin the endpoint with https:// or give --cacert FILE";
 
-function endpointFindings({ silent, foreign, differing }: Survey, { members }: SurveyReport): readonly Finding[] {
+function endpointFindings(
+  { unreachable: silent, foreign, differing }: CollectedStatus,
+  { members }: StatusReport,
+): readonly Finding[] {
   const degraded = (kind: Finding["kind"], title: string, advice = ""): Finding => {
     return { kind, severity: "degraded", title, advice };
   };
@@ -374,21 +387,21 @@ function membersOf(endpoint: Endpoint): Promise<MemberListResponse> {
   return endpoint.call("/etcdserverpb.Cluster/MemberList", MemberListRequest, MemberListResponse, request);
 }
 
-function clusterIdOf({ members, status }: Voice): bigint | null {
+function clusterIdOf({ members, status }: EndpointResult): bigint | null {
   return members?.header?.clusterId ?? status?.header?.clusterId ?? null;
 }
 
-function idsOf({ members }: Voice): string {
+function idsOf({ members }: EndpointResult): string {
   return members!.members
     .map(({ ID }) => ID.toString(16))
     .sort()
     .join();
 }
 
-function textOf({ endpoint }: Voice): string {
+function textOf({ endpoint }: EndpointResult): string {
   return endpoint.text;
 }
 
-function byName(a: SurveyedMember, b: SurveyedMember): number {
+function byName(a: MemberStatus, b: MemberStatus): number {
   return a.name.localeCompare(b.name, "en", { numeric: true }) || (a.id < b.id ? -1 : 1);
 }

@@ -12,20 +12,25 @@ import {
   sentencesOf,
 } from "@quorate/health";
 import { forScreen } from "../../ctl/terminal.ts";
-import { ACCESS_OPTIONS, ASKING, accessOf, authorityFileOf } from "../connection/connection-options.ts";
+import {
+  CONNECTION_OPTIONS,
+  resolveConnection,
+  STATUS_TIMEOUTS,
+  trustedCaOf,
+} from "../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
-import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
-import { accessFlags, followUp, ownCommand, shellWord } from "../suggested-commands.ts";
-import { aboutTrustedCa } from "./ca-validity-check.ts";
-import { diagnoseSurvey, type Survey, survey } from "./status-collector.ts";
-import type { SurveyReport } from "./status-report.ts";
+import { connectionFlags, ownCommand, shellWord, suggestedCtlCommand } from "../suggested-commands.ts";
+import { trustedCaFindings } from "./ca-validity-check.ts";
+import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
+import type { StatusReport } from "./status-report.ts";
 import { printable, roleOf, tablesOf } from "./status-tables.ts";
-import { keepShown, type Shown } from "./watch-mode.ts";
+import { type RenderedStatus, watchStatus } from "./watch-mode.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
-  ...ACCESS_OPTIONS,
-  "data-dir": HERE_OPTIONS["data-dir"]!,
+  ...CONNECTION_OPTIONS,
+  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
   watch: {
     type: "boolean",
@@ -62,20 +67,26 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   if (format !== "table" && format !== "json") {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
-  const { addresses, credentials, local } = await accessOf(values);
+  const { addresses, credentials, local } = await resolveConnection(values);
   const isWatching = values.watch === true;
   let others: readonly Address[] = [];
-  let session: Survey["session"];
-  const look = async (): Promise<Shown & { readonly health: Health }> => {
-    const seen = await survey({ addresses: [...addresses, ...others], credentials, session, relays: true, ...ASKING });
+  let session: CollectedStatus["session"];
+  const render = async (): Promise<RenderedStatus & { readonly health: Health }> => {
+    const seen = await collectStatus({
+      addresses: [...addresses, ...others],
+      credentials,
+      session,
+      relays: true,
+      ...STATUS_TIMEOUTS,
+    });
     const { report } = seen;
     session = seen.session;
     // A watch goes on through the others when the members that were given are down, and so must the commands that it advises.
     if (report !== null) others = othersOf(report, addresses);
-    const areDown = addresses.every((each) => seen.silent.some(({ endpoint }) => endpoint === addressText(each)));
+    const areDown = addresses.every((each) => seen.unreachable.some(({ endpoint }) => endpoint === addressText(each)));
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
-    const typed = typedWith(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
-    const diagnosis = diagnoseSurvey(seen, Date.now(), aboutTrustedCa(authorityFileOf(values), Date.now()));
+    const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
+    const diagnosis = diagnoseStatus(seen, Date.now(), trustedCaFindings(trustedCaOf(values), Date.now()));
     const { health, findings } = diagnosis;
     const observerIds =
       report === null
@@ -83,25 +94,25 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
         : observersOf(report)
             .map(({ id }) => id)
             .sort();
-    const gist = [
+    const fingerprint = [
       report && leaderOf(report)?.id,
       observerIds,
       ...findings.map((each) => [each.kind, each.severity, each.memberId]),
     ];
     const shown =
       format === "json"
-        ? `${JSON.stringify(jsonOf(report, diagnosis, typed), null, isWatching ? 0 : 2)}\n`
-        : text(report, diagnosis, typed);
-    return { health, text: shown, gist: JSON.stringify(gist) };
+        ? `${JSON.stringify(jsonOf(report, diagnosis, formatter), null, isWatching ? 0 : 2)}\n`
+        : text(report, diagnosis, formatter);
+    return { health, text: shown, fingerprint: JSON.stringify(fingerprint) };
   };
-  if (isWatching) return EXIT_CODES[(await keepShown(look, format === "json")).health];
-  const shown = await look();
+  if (isWatching) return EXIT_CODES[(await watchStatus(render, format === "json")).health];
+  const shown = await render();
   process.stdout.write(shown.text);
   return EXIT_CODES[shown.health];
 }
 
 /** Where the voters have answered that are not at one of the `given` addresses. */
-function othersOf({ members }: SurveyReport, given: readonly Address[]): Address[] {
+function othersOf({ members }: StatusReport, given: readonly Address[]): Address[] {
   return members.flatMap(({ kind, isLearner, endpoint, clientUrls, relayedFor }) => {
     if (
       kind !== "reported" ||
@@ -115,27 +126,31 @@ function othersOf({ members }: SurveyReport, given: readonly Address[]): Address
 }
 
 /** What has to be typed for a command of `quorate` itself, of `quorate ctl`, and of `quorate cluster`. */
-type Typed = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
+type CommandFormatter = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
 
-function typedWith(values: OptionValues, local: string | null): Typed {
+function commandFormatterFor(values: OptionValues, local: string | null): CommandFormatter {
   // Not every command takes --data-dir, but each finds a member's certificates by the variable.
   const directory = textOf(values, "data-dir");
   const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellWord(directory)} `;
   return {
-    own: (words) => prefix + [ownCommand(), words, ...accessFlags(values, null)].join(" "),
-    ctl: (words) => prefix + followUp(words, values, local),
-    cluster: (words) => prefix + clusterFollowUp(words, values),
+    own: (words) => prefix + [ownCommand(), words, ...connectionFlags(values, null)].join(" "),
+    ctl: (words) => prefix + suggestedCtlCommand(words, values, local),
+    cluster: (words) => prefix + suggestedClusterCommand(words, values),
   };
 }
 
 /** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
-function clusterFollowUp(words: string, values: OptionValues): string {
-  const flags = words === "rescue" ? [] : accessFlags(values, null);
+function suggestedClusterCommand(words: string, values: OptionValues): string {
+  const flags = words === "rescue" ? [] : connectionFlags(values, null);
   const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
   return [ownCommand(), "cluster", words, ...flags, ...(lacksPassword ? ["--password=PASSWORD"] : [])].join(" ");
 }
 
-function text(report: SurveyReport | null, { health, findings, leadership }: Diagnosis, typed: Typed): string {
+function text(
+  report: StatusReport | null,
+  { health, findings, leadership }: Diagnosis,
+  formatter: CommandFormatter,
+): string {
   const lines = report === null ? [] : tablesOf(report);
   for (const [i, finding] of findings.entries()) {
     const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
@@ -143,25 +158,29 @@ function text(report: SurveyReport | null, { health, findings, leadership }: Dia
     lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
     // What helps several members is said once, after the last of them.
     if (String(ownCommands) !== String(next?.ownCommands))
-      lines.push(...ownCommands.map((words) => `  ${typed.own(words)}`));
-    if (clusterCommand !== undefined) lines.push(`  ${typed.cluster(clusterCommand)}`);
+      lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
+    if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);
     if (String(commands) === String(next?.commands)) continue;
     if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
-    lines.push(...commands.map((command) => `  ${typed.ctl(command)}`));
+    lines.push(...commands.map((command) => `  ${formatter.ctl(command)}`));
   }
-  const brief = report?.members.filter(({ isBrief }) => isBrief).map(nameOf) ?? [];
-  if (brief.length > 0) lines.push(`${UNSEEN} ${printable(brief.join(", "))}.`);
+  const statusOnly = report?.members.filter(({ isStatusOnly: isBrief }) => isBrief).map(nameOf) ?? [];
+  if (statusOnly.length > 0) lines.push(`${STATUS_ONLY_NOTE} ${printable(statusOnly.join(", "))}.`);
   const backups = backupsText(report?.members ?? []);
   if (backups !== "") lines.push(printable(backups));
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
   return `${forScreen(Buffer.from(lines.join("\n")))}\n`;
 }
 
-const UNSEEN = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
+const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
 
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
 
-function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagnosis, typed: Typed): object {
+function jsonOf(
+  report: StatusReport | null,
+  { health, quorum, findings }: Diagnosis,
+  formatter: CommandFormatter,
+): object {
   const members = report?.members.map((member) => ({
     name: member.name,
     id: member.id,
@@ -211,8 +230,8 @@ function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagn
       kind: finding.kind,
       severity: finding.severity,
       text: sentencesOf(finding),
-      commands: [...(finding.ownCommands ?? []).map(typed.own), ...(finding.commands ?? []).map(typed.ctl)],
-      clusterCommand: finding.clusterCommand === undefined ? null : typed.cluster(finding.clusterCommand),
+      commands: [...(finding.ownCommands ?? []).map(formatter.own), ...(finding.commands ?? []).map(formatter.ctl)],
+      clusterCommand: finding.clusterCommand === undefined ? null : formatter.cluster(finding.clusterCommand),
     })),
   };
 }

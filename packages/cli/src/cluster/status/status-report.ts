@@ -1,15 +1,15 @@
 /** What a survey (status-collector.ts) knows of a cluster beyond what the diagnosis needs. */
 import type { ClusterReport, ReportedMember } from "@quorate/health";
 
-export interface SurveyReport extends ClusterReport {
+export interface StatusReport extends ClusterReport {
   readonly clusterId: string;
   /** Sorted by name. */
-  readonly members: readonly SurveyedMember[];
+  readonly members: readonly MemberStatus[];
   /** The report after a second look at those who seemed far behind; this report itself if nobody did. */
   readonly later: ClusterReport;
 }
 
-export interface SurveyedMember extends ReportedMember {
+export interface MemberStatus extends ReportedMember {
   /** The address at which the member answered, or else the first that it advertises, or else its first peer address. */
   readonly endpoint: string;
   /** What the member complains of, in its own words. */
@@ -17,7 +17,7 @@ export interface SurveyedMember extends ReportedMember {
   /** The version of etcd that its status names; null without an answer. */
   readonly apiVersion: string | null;
   /** It has told no more than its status, as members of etcd and of earlier releases do. */
-  readonly isBrief: boolean;
+  readonly isStatusOnly: boolean;
   /** Why it does not answer us, if its report has come through an observer. */
   readonly relayedFor?: string;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SeenObserver } from "@quorate/health";
-import type { SurveyedMember } from "./status-report.ts";
+import type { MemberStatus } from "./status-report.ts";
 import { tablesOf } from "./status-tables.ts";
 
 /** The lines below the table of the members, for a leader whose observers have been silent for these times. */
@@ -12,7 +12,7 @@ function linesFor(silencesMs: readonly number[]): string[] {
   });
   const observers = { connectedCount: listed.length, listed };
   const report = { id: "a", leader: "a", committedIndex: 100, databaseBytes: 0, followers: [], observers };
-  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as SurveyedMember;
+  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as MemberStatus;
   const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
   return tablesOf({ ...cluster, later: cluster })
     .slice(2)

@@ -12,7 +12,7 @@ import {
 } from "@quorate/health";
 import { sizeText } from "../../command-line/result-printer.ts";
 import { forScreen } from "../../ctl/terminal.ts";
-import type { SurveyedMember, SurveyReport } from "./status-report.ts";
+import type { MemberStatus, StatusReport } from "./status-report.ts";
 
 const COLUMNS = [
   "NAME",
@@ -33,7 +33,7 @@ const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "A
 const OBSERVER_ROWS_MAX = 10;
 
 /** Lines, with an empty one at the end. */
-export function tablesOf(report: SurveyReport): string[] {
+export function tablesOf(report: StatusReport): string[] {
   const members = tableText(
     COLUMNS,
     report.members.map((member) => rowOf(member, report)),
@@ -41,7 +41,7 @@ export function tablesOf(report: SurveyReport): string[] {
   return [members, "", ...observerLines(report)];
 }
 
-function observerLines(report: SurveyReport): string[] {
+function observerLines(report: StatusReport): string[] {
   const all = observersOf(report);
   const isMany = all.length > OBSERVER_ROWS_MAX;
   const shown = isMany ? all.filter(({ condition }) => condition !== "well").slice(0, OBSERVER_ROWS_MAX) : all;
@@ -61,7 +61,7 @@ function observerLines(report: SurveyReport): string[] {
   return lines.length === 0 ? [] : [...lines, ""];
 }
 
-function observerRowOf(observer: Observer, { members }: SurveyReport): string[] {
+function observerRowOf(observer: Observer, { members }: StatusReport): string[] {
   const { name, id, clientUrls, version, source, appliedIndex, entriesBehind: lag } = observer;
   const followed =
     source === null ? "" : nameOf(members.find((each) => each.id === source) ?? { id: source, name: "" });
@@ -85,7 +85,7 @@ function tableText(columns: readonly string[], rows: readonly (readonly string[]
   return [rule, line(columns), rule, ...rows.map(line), rule].join("\n");
 }
 
-function rowOf(member: SurveyedMember, survey: SurveyReport): string[] {
+function rowOf(member: MemberStatus, collectStatus: StatusReport): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
   if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", member.problem ?? ""];
@@ -97,14 +97,14 @@ function rowOf(member: SurveyedMember, survey: SurveyReport): string[] {
     String(report.term),
     String(report.committedIndex),
     String(report.appliedIndex),
-    String(entriesBehind(member, survey)),
+    String(entriesBehind(member, collectStatus)),
     sizeText(databaseBytes),
     databaseBytes === 0 ? "" : `${Math.round((100 * databaseBytesInUse) / databaseBytes)} %`,
     member.errors.join("; "),
   ];
 }
 
-export function roleOf(member: SurveyedMember): string {
+export function roleOf(member: MemberStatus): string {
   const { id, clientUrls, kind, isLearner, report } = member;
   if (kind === "foreign") return isLearner ? "learner" : "voter";
   const trouble = clientUrls.length === 0 ? "never started" : kind === "refusing" ? "refuses us" : "unreachable";

@@ -12,7 +12,7 @@ import {
   type SelfReport,
 } from "@quorate/health";
 import type { Endpoint } from "../connection/endpoint-client.ts";
-import type { SurveyedMember, SurveyReport } from "./status-report.ts";
+import type { MemberStatus, StatusReport } from "./status-report.ts";
 
 /** Null if it does not know the method, or fails at it. */
 export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
@@ -30,17 +30,17 @@ async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise
 
 /** `relay`: the observer that is asked about the members that have told us nothing; undefined: none is. */
 export async function withObservers(
-  direct: SurveyReport,
+  direct: StatusReport,
   askedObservers: readonly SelfReport[],
   relay: Endpoint | undefined,
-): Promise<SurveyReport> {
+): Promise<StatusReport> {
   if (askedObservers.length === 0 && relay === undefined) return direct;
   const isMissing = ({ report }: ReportedMember): boolean => report === null;
   const relayed =
     relay !== undefined && direct.members.some(isMissing) ? await reportAt<ClusterReport>(relay, true) : null;
   const members = direct.members.map((member) => {
-    const told = isMissing(member) ? relayed?.members.find(({ id }) => id === member.id) : undefined;
-    return told === undefined || told.kind === "silent" ? member : withRelayed(member, told);
+    const reported = isMissing(member) ? relayed?.members.find(({ id }) => id === member.id) : undefined;
+    return reported === undefined || reported.kind === "silent" ? member : withRelayed(member, reported);
   });
   const more = {
     askedObservers,
@@ -54,7 +54,7 @@ export async function withObservers(
   return { ...direct, ...more, members, later };
 }
 
-function withRelayed(member: SurveyedMember, { kind, report, etcdVersion }: ReportedMember): SurveyedMember {
+function withRelayed(member: MemberStatus, { kind, report, etcdVersion }: ReportedMember): MemberStatus {
   return {
     ...member,
     kind,
@@ -66,11 +66,11 @@ function withRelayed(member: SurveyedMember, { kind, report, etcdVersion }: Repo
   };
 }
 
-export function aboutRelayed({ members }: SurveyReport): Finding[] {
+export function relayFindings({ members }: StatusReport): Finding[] {
   const relayed = members.filter(({ relayedFor }) => relayedFor !== undefined);
   if (relayed.length === 0) return [];
-  const places = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
-  const title = `An observer has told how these members are, which do not answer from here: ${places}.`;
+  const locations = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
+  const title = `An observer has told how these members are, which do not answer from here: ${locations}.`;
   const advice = "Run commands that change members where their client ports can be reached.";
   return [{ kind: "relayed", severity: "note", title, advice }];
 }

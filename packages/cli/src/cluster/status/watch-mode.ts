@@ -1,14 +1,14 @@
 /** `quorate cluster status --watch`: looks again and again. A terminal shows the latest look; anything else gets each change appended. */
-import { setTimeout as pause } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 
-export interface Shown {
+export interface RenderedStatus {
   /** Whole lines. */
   readonly text: string;
   /** Differs when the leader, the observers or the findings do, but not when only figures have moved. */
-  readonly gist: string;
+  readonly fingerprint: string;
 }
 
-const EVERY_MS = 2000;
+const REFRESH_INTERVAL_MS = 2000;
 const HOME = "\x1b[H";
 const CLEAR_SCREEN = "\x1b[2J";
 const CLEAR_BELOW = "\x1b[J";
@@ -17,7 +17,10 @@ const CLEAR_BELOW = "\x1b[J";
  * Resolves with the last look at SIGINT or SIGTERM, or when nobody reads any more. `isForPrograms`: the texts are appended as they are,
  * also on a terminal.
  */
-export async function keepShown<Look extends Shown>(look: () => Promise<Look>, isForPrograms: boolean): Promise<Look> {
+export async function watchStatus<MemberResult extends RenderedStatus>(
+  render: () => Promise<MemberResult>,
+  isForPrograms: boolean,
+): Promise<MemberResult> {
   const { stdout } = process;
   const isScreen = stdout.isTTY && !isForPrograms && process.env.TERM !== "dumb";
   const ending = new AbortController();
@@ -25,14 +28,15 @@ export async function keepShown<Look extends Shown>(look: () => Promise<Look>, i
   process.once("SIGINT", end).once("SIGTERM", end);
   stdout.on("error", end);
   if (isScreen) stdout.write(CLEAR_SCREEN);
-  for (let gist: string | null = null; ; ) {
-    const shown = await look();
+  for (let fingerprint: string | null = null; ; ) {
+    const shown = await render();
     const now = new Date();
     if (isScreen)
       stdout.write(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C ends this.\n${shown.text}`);
-    else if (shown.gist !== gist) stdout.write(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
-    gist = shown.gist;
-    await pause(EVERY_MS, null, { signal: ending.signal }).catch(() => {});
+    else if (shown.fingerprint !== fingerprint)
+      stdout.write(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
+    fingerprint = shown.fingerprint;
+    await sleep(REFRESH_INTERVAL_MS, null, { signal: ending.signal }).catch(() => {});
     if (ending.signal.aborted) return shown;
   }
 }
