@@ -28,7 +28,7 @@ import {
   StatusResponse,
 } from "@quorate/api/messages";
 import { RevisionStorage, removeDirectory } from "@quorate/mvcc";
-import { close, readingOf, writeSnapshot } from "@quorate/mvcc/testing";
+import { close, startSnapshotRead, writeSnapshot } from "@quorate/mvcc/testing";
 import { storageMachine } from "../packages/server/src/storage/storage-threads.ts";
 import { Cluster, type ClusterMember } from "./harness/cluster.ts";
 import { until as untilTrue } from "./harness/processes.ts";
@@ -173,7 +173,7 @@ async function alterDatabase(directory: string, from: string, to: string): Promi
   assert.equal(from.length, to.length);
   const machine = storageMachine();
   const path = join(directory, "data/member/db");
-  const storage = new RevisionStorage({ machine, directory: path });
+  const storage = new RevisionStorage({ platform: machine, directory: path });
   const snapshot = join(directory, "altered.db");
   await writeSnapshot(storage, snapshot);
   await close(storage);
@@ -182,7 +182,9 @@ async function alterDatabase(directory: string, from: string, to: string): Promi
   writeFileSync(snapshot, text.replaceAll(from, to), "latin1");
   removeDirectory(machine.disk, path);
   await close(
-    await readingOf((done) => RevisionStorage.readSnapshot({ machine, path: snapshot, directory: path }, done)).read,
+    await startSnapshotRead((done) =>
+      RevisionStorage.readSnapshot({ platform: machine, path: snapshot, directory: path }, done),
+    ).read,
   );
 }
 

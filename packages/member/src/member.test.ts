@@ -473,7 +473,7 @@ test("without writes storage rests first, and the member once, some seconds late
   putNow(simulated, "k", "v");
   simulated.advance(1500);
   let storageRests = 0;
-  simulated.storage.rest = () => void storageRests++;
+  simulated.storage.releaseIdleResources = () => void storageRests++;
   const { state, options } = simulated.member;
   const restsAfter = (ms: number): [boolean, number] => {
     const rests = state.rest(options.clock.monotonicMs() + ms);

@@ -22,7 +22,7 @@
  */
 import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
-import { StorageDamagedError } from "@quorate/mvcc";
+import { StorageCorruptError } from "@quorate/mvcc";
 import { assert, Intervals, Slices } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { Consensus, type ConsensusOwner } from "./consensus/consensus.ts";
@@ -69,7 +69,7 @@ export interface MemberOwner {
    */
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state-machine/corruption-tracker.ts). Must not call the member. Default: nothing. */
-  damaged?(error: StorageDamagedError): void;
+  damaged?(error: StorageCorruptError): void;
   /** The leader's snapshot has replaced the damaged database, or a compaction has repaired it. Must not call the member. Default: nothing. */
   damageGone?(): void;
   /** The member knows a leader and has published its name: let clients in. */
@@ -436,7 +436,7 @@ export class Member implements MemberView {
     try {
       return this.state.apply(entries, first);
     } catch (error) {
-      if (!(error instanceof StorageDamagedError)) throw error;
+      if (!(error instanceof StorageCorruptError)) throw error;
       this.#isHalted = true;
       this.state.abandon();
       this.#stopWork();

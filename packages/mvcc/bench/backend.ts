@@ -22,7 +22,7 @@ const RECORD_BYTES = 300;
 
 const directory = process.argv[2] ?? mkdtempSync(join(tmpdir(), "quorate-bench-"));
 const started = performance.now();
-let storage = new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") });
+let storage = new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") });
 report("create and open", performance.now() - started, "ms");
 let backend = new Backend({ storage });
 
@@ -43,11 +43,11 @@ for (let batch = 0; batch < BATCHES; batch++) {
   }
   backend.applied(main, 1);
   appendMs += performance.now() - before;
-  const asked = performance.now();
+  const requestedMs = performance.now();
   const committed = flush();
-  flushCallMs.push(performance.now() - asked);
+  flushCallMs.push(performance.now() - requestedMs);
   stallMs.push(await longestTurnUntil(committed));
-  commitMs.push(performance.now() - asked);
+  commitMs.push(performance.now() - requestedMs);
 }
 const warm = commitMs.slice(1);
 report("append", (appendMs / (BATCH * BATCHES)) * 1000, "µs a record");
@@ -110,7 +110,7 @@ report(`defragment ${Math.round(storage.sizeBytes() / 1e6)} MB`, performance.now
 
 await new Promise<void>((resolve) => storage.close(() => resolve()));
 const reopening = performance.now();
-storage = new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") });
+storage = new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") });
 backend = new Backend({ storage });
 report("open again", performance.now() - reopening, "ms");
 report("resident set", process.memoryUsage.rss() / 1e6, "MB");

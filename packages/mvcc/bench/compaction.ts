@@ -16,17 +16,17 @@ const PUTS = 400_000;
 const ROUNDS = 5;
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
-const storage = new RevisionStorage({ machine: storageMachine(), directory });
+const storage = new RevisionStorage({ platform: storageMachine(), directory });
 const backend = new Backend({ storage });
 const store = Store.open({ backend, leases: noLeases, log: silentLog });
 const value = Buffer.alloc(256, "v");
 const key = Buffer.alloc(34, "k");
 let entry = 0;
-let chance = 1;
+let randomState = 1;
 
 function put(): void {
-  chance = (Math.imul(chance, 1664525) + 1013904223) >>> 0;
-  key.write(String(chance % KEY_COUNT).padStart(11, "0"), 23, "latin1");
+  randomState = (Math.imul(randomState, 1664525) + 1013904223) >>> 0;
+  key.write(String(randomState % KEY_COUNT).padStart(11, "0"), 23, "latin1");
   const write = store.begin();
   write.put(key, 0, key.length, value, 0, value.length, 0n);
   write.commit();
@@ -51,7 +51,7 @@ async function compaction(): Promise<number> {
     const startMs = performance.now();
     more = store.compactionStep(1000);
     longestMs = Math.max(longestMs, performance.now() - startMs);
-    if (backend.gatheredDrops > 24_000) await flush();
+    if (backend.pendingDrops > 24_000) await flush();
   }
   await flush();
   return longestMs;

@@ -7,7 +7,7 @@ import { LEASES } from "../../../bench/load/lease-resource.ts";
 import { Objects } from "../../../bench/load/objects.ts";
 import { PODS } from "../../../bench/load/pod-resource.ts";
 import { measure, report } from "../../../bench/timing.ts";
-import { Compressor, Expander } from "../src/storage/compression.ts";
+import { Compressor, Decompressor } from "../src/storage/compression.ts";
 
 for (const [name, resource, count] of [
   ["pods", PODS, 10_000],
@@ -23,7 +23,7 @@ for (const [name, resource, count] of [
     const length = compressor.compress(record, 0, record.length);
     return length < 0 ? null : Buffer.from(compressor.output.subarray(0, length));
   });
-  const expander = new Expander(compressor.dictionary);
+  const expander = new Decompressor(compressor.dictionary);
   report(
     `${name}, each by itself`,
     percentOf([compressor.dictionary, ...compressed.map((each, i) => each ?? records[i]!)]),
@@ -33,7 +33,7 @@ for (const [name, resource, count] of [
   measure(
     "  expand one",
     count,
-    (i) => compressed[i] && expander.expand(compressed[i], 0, compressed[i].length, records[i]!.length),
+    (i) => compressed[i] && expander.decompress(compressed[i], 0, compressed[i].length, records[i]!.length),
   );
 
   for (const blockBytes of [4096, 16_384, 65_536]) {

@@ -93,15 +93,15 @@ report(
   "ns",
 );
 
-const crowded = new WatchHub({ source, turnWork: Number.POSITIVE_INFINITY });
-const stream = crowded.openStream(new CountingSink());
+const busyHub = new WatchHub({ source, turnWork: Number.POSITIVE_INFINITY });
+const stream = busyHub.openStream(new CountingSink());
 for (let i = 0; i < 10_000; i++) {
   const prefix = { startRevision: 0, filters: 0, prevKv: false, id: 0n };
-  crowded.create(stream, {
+  busyHub.create(stream, {
     ...prefix,
     key: Buffer.from(`/registry/pods/ns-${i}/`),
     rangeEnd: Buffer.from(`/registry/pods/ns-${i}0`),
   });
-  crowded.create(stream, { ...prefix, key: Buffer.from(`/registry/leases/node-${i}`), rangeEnd: null });
+  busyHub.create(stream, { ...prefix, key: Buffer.from(`/registry/leases/node-${i}`), rangeEnd: null });
 }
-report("per commit: one of 10,000 ranges, beside 10,000 keys", commitNs(crowded, 20_000), "ns");
+report("per commit: one of 10,000 ranges, beside 10,000 keys", commitNs(busyHub, 20_000), "ns");

@@ -1,10 +1,10 @@
 /** Single steps on the database of a member that does not run, as promises. Each rejects with the storage's error. */
-import { RevisionStorage, type Storage, type StorageMachine, type TableChange } from "@quorate/mvcc";
+import { RevisionStorage, type Storage, type StoragePlatform, type TableChange } from "@quorate/mvcc";
 
 /** Makes a database in `directory`, which must not exist, from the snapshot file at `path`. */
-export function databaseFromSnapshot(path: string, directory: string, machine: StorageMachine): Promise<Storage> {
+export function databaseFromSnapshot(path: string, directory: string, machine: StoragePlatform): Promise<Storage> {
   return new Promise((resolve, reject) => {
-    RevisionStorage.readSnapshot({ machine, path, directory }, (error, storage) => {
+    RevisionStorage.readSnapshot({ platform: machine, path, directory }, (error, storage) => {
       if (storage === null) reject(error);
       else resolve(storage);
     });

@@ -12,7 +12,7 @@ import {
   type Platform,
 } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
-import { Backend, type Storage, type StorageMachine, type Table, type TableChange } from "@quorate/mvcc";
+import { Backend, type Storage, type StoragePlatform, type Table, type TableChange } from "@quorate/mvcc";
 import { type Log, NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
@@ -43,7 +43,7 @@ export async function buildMember(
   walDirectory: string,
   { snapshotPath, bumpRevision, removedIds = [], rows = [], origin }: Contents,
   bootstrap: Bootstrap,
-  world: Platform & { readonly storage: StorageMachine },
+  world: Platform & { readonly storage: StoragePlatform },
 ): Promise<void> {
   const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, world.storage);
   try {

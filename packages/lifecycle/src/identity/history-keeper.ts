@@ -103,7 +103,7 @@ export class HistoryKeeper {
     const first = Math.max(unusedAtRevision, this.#checkedRevision) + 1;
     const count = Math.max(0, store.revision + 1 - first);
     if (count > EXPIRIES_MAX) return true;
-    const stamps = backend.stamps.of(Array.from({ length: count }, (_, at) => first + at));
+    const stamps = backend.revisionMetadata.of(Array.from({ length: count }, (_, at) => first + at));
     if (stamps.length < count || stamps.some(({ request }) => request !== "lease-expiry")) return true;
     this.#checkedRevision = first + count - 1;
     return false;

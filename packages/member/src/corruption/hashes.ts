@@ -8,7 +8,7 @@
  */
 
 import type { Member as ClusterMember } from "@quorate/membership";
-import { StorageDamagedError } from "@quorate/mvcc";
+import { StorageCorruptError } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { Histogram } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
@@ -81,7 +81,7 @@ function hashInSlices(
       try {
         if (!isReplaced && task.step(SLICE_RECORDS)) return true;
       } catch (error) {
-        if (!(error instanceof StorageDamagedError)) throw error;
+        if (!(error instanceof StorageCorruptError)) throw error;
         if (caller !== null) failDamaged(caller, error);
         ended(false);
         return false;

@@ -10,7 +10,7 @@
  */
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
-import { HistoryByAge } from "@quorate/mvcc";
+import { CompactionEstimator } from "@quorate/mvcc";
 import { Intervals } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
@@ -75,7 +75,7 @@ export class RecentHistory {
     if (store.index.historyBytes < SHORT_SHARE * space.historyLimitBytes || this.#isBusy || !consensus.isLeader) return;
     if (store.pendingCompactions > 0 || store.isWriting || this.#options.clock.monotonicMs() < this.#retryAtMs) return;
     this.#isBusy = true;
-    const walk = new HistoryByAge(store);
+    const walk = new CompactionEstimator(store);
     runWalk(this.#parts, walk, null, (obstacle) => {
       const { historyBytes } = store.index;
       // The figures are of no use if somebody else has compacted meanwhile.
@@ -90,14 +90,14 @@ export class RecentHistory {
     const { state, consensus } = this.#parts;
     this.#note();
     if (--this.#looksToSkip > 0 || this.#isBusy || !consensus.isLeader) return;
-    const revision = this.#ages.expiredRevision(state.backend.stamps);
+    const revision = this.#ages.expiredRevision(state.backend.revisionMetadata);
     if (revision <= Math.max(1, state.store.compactRevision)) return;
     this.#compact(revision, "compacting old history", { "compact-period-ms": this.#options.retentionMs });
   }
 
   #note(): void {
     const { store, backend } = this.#parts.state;
-    this.#ages.note(store.revision, backend.stamps);
+    this.#ages.note(store.revision, backend.revisionMetadata);
   }
 
   #compact(revision: number, message: string, figures: Record<string, number>): void {

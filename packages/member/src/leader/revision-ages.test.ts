@@ -13,7 +13,7 @@ class Bench {
   ahead = 0;
   /** The same for whoever stamps the writes; null: they have no time. */
   writerAhead: number | null = 0;
-  readonly #stamps = new Backend({ storage: new MemoryStorage() }).stamps;
+  readonly #stamps = new Backend({ storage: new MemoryStorage() }).revisionMetadata;
   #revision = 1;
   #ages!: RevisionAges;
 

@@ -9,7 +9,7 @@
  * Until then the stamps answer, so that restarts do not begin the retention anew, but only for what was there at the start. They are held
  * against the slowest clock that was seen since: this member's at any note, or that of whoever took a write.
  */
-import type { Stamps } from "@quorate/mvcc";
+import type { RevisionMetadataTable } from "@quorate/mvcc";
 import type { Clock } from "@quorate/platform";
 
 interface Note {
@@ -21,7 +21,7 @@ interface Note {
 /** A clock that is more retentions ahead of the last write at a start may have jumped while the member was down. */
 const CREDIBLE_PAUSE_RETENTIONS = 7;
 
-type KnownStamps = Pick<Stamps, "momentOf" | "of">;
+type KnownStamps = Pick<RevisionMetadataTable, "revisionsAtTime" | "of">;
 
 export class RevisionAges {
   readonly #clock: Clock;
@@ -60,7 +60,10 @@ export class RevisionAges {
     if (atMs - oldest.atMs >= this.#retentionMs) return oldest.revision;
     const nowMs = atMs + this.#offsetMs;
     // One stamp from the far future must not keep everything behind it for ever.
-    const { firstRevisionSince } = stamps.momentOf(Math.max(1, nowMs - this.#retentionMs), nowMs + this.#retentionMs);
+    const { firstRevisionSince } = stamps.revisionsAtTime(
+      Math.max(1, nowMs - this.#retentionMs),
+      nowMs + this.#retentionMs,
+    );
     return Math.min(oldest.revision, firstRevisionSince - 1);
   }
 }

@@ -54,5 +54,5 @@ function headOf({ logStorage }: History, at: EntryId["index"], term: number): Ui
 }
 
 function timeOf({ state }: History, revision: number): number {
-  return state.backend.stamps.of([revision])[0]?.timeMs ?? 0;
+  return state.backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
 }

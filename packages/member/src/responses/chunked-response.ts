@@ -5,7 +5,7 @@
  *
  * gRPC and protobuf put lengths first. That works because the size of all records is known before the first is copied.
  */
-import { type RecordList, StorageDamagedError, type Store } from "@quorate/mvcc";
+import { type RecordList, StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { BodySource, ServerCall } from "@quorate/rpc";
@@ -135,7 +135,7 @@ class PartedBody implements BodySource {
     this.#call = call;
     this.#written = written;
     this.#beganMs = member.options.clock.monotonicMs();
-    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
+    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.memoryBytes, 0);
     // The answer's length has been announced, so an error can't take the place of the rest.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
   }
@@ -161,7 +161,7 @@ class PartedBody implements BodySource {
       try {
         this.#fill(Math.min(maxBytes, PIECE_BYTES));
       } catch (error) {
-        if (!(error instanceof StorageDamagedError)) throw error;
+        if (!(error instanceof StorageCorruptError)) throw error;
         // The client asks again, and is told the reason then (large-response.ts).
         this.#call.cutOff();
         return null;

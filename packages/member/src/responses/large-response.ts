@@ -177,7 +177,7 @@ class Measuring extends AnswerStep {
   constructor(member: ServedMember, call: ServerCall, answer: FoundAnswer) {
     super(member, call, answer.revision);
     this.#answer = answer;
-    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.heldBytes, 0);
+    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
   }
 
   protected override work(): boolean {
@@ -214,7 +214,7 @@ class Checking extends AnswerStep {
   constructor(member: ServedMember, call: ServerCall, answer: FoundAnswer) {
     super(member, call, answer.revision);
     this.#answer = answer;
-    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.heldBytes, 0);
+    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
   }
 
   protected override work(): boolean {

@@ -1,6 +1,6 @@
 /** Lets services answer a call or end it with an error. They share one writer for small answers and one table of errors. */
 import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api";
-import { StorageDamagedError } from "@quorate/mvcc";
+import { StorageCorruptError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
 import { damageText } from "../state-machine/corruption-tracker.ts";
@@ -32,7 +32,7 @@ export function failTooLarge(call: ServerCall, sizeBytes: number): void {
 }
 
 /** Ends a call whose answer needs records that are damaged. */
-export function failDamaged(call: ServerCall, error: StorageDamagedError): void {
+export function failDamaged(call: ServerCall, error: StorageCorruptError): void {
   if (!call.isOpen) return;
   const done = call.isCarriedOut ? "the request was carried out, but its answer cannot be read: " : "";
   call.fail(StatusCode.DataLoss, `etcdserver: ${done}${damageText(error)}`);
@@ -57,7 +57,7 @@ function failWithThrown(call: ServerCall, error: unknown, malformed: string): vo
     return;
   }
   if (error instanceof TooManyValues) return failWith(call, "RequestTooLarge");
-  if (error instanceof StorageDamagedError) return failDamaged(call, error);
+  if (error instanceof StorageCorruptError) return failDamaged(call, error);
   if (!(error instanceof RequestRefusal)) throw error;
   failWith(call, error.kind);
 }

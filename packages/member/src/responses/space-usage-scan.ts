@@ -1,5 +1,5 @@
 /** Runs a walk over the sizes of records (mvcc/src/space) as a long read, and holds compactions back meanwhile. */
-import type { RecordWalk } from "@quorate/mvcc";
+import type { RecordSizeScan } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { type LongReads, SLICE_KEYS } from "./long-reads.ts";
@@ -15,7 +15,7 @@ export type WalkObstacle = "gone" | "tooMuch" | "stopped" | "replaced";
 /** `walk` was made in this turn, from bytes that stay as they are. `done` is called once, in a later turn unless the walk is refused. */
 export function runWalk(
   { longReads, state }: WalkParts,
-  walk: RecordWalk,
+  walk: RecordSizeScan,
   caller: ServerCall | null,
   done: (obstacle: WalkObstacle | null) => void,
 ): void {

@@ -1,6 +1,6 @@
 /** A state in a scratch directory, to which a salvage applies entries with the applier of a running member, synchronously. */
 import type { ErrorKind } from "@quorate/api";
-import { inOneThread, RevisionStorage } from "@quorate/mvcc";
+import { RevisionStorage, singleThreadPlatform } from "@quorate/mvcc";
 import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writeRecords } from "@quorate/mvcc/salvage";
 import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/platform";
 import type { Entry } from "@quorate/raft";
@@ -34,8 +34,8 @@ export class ScratchState {
     writeRecords(disk, directory, records, tables);
     this.#disk = disk;
     this.#directory = directory;
-    const machine = inOneThread({ disk, schedule: (run) => this.#steps.push(run) });
-    this.#storage = new RevisionStorage({ machine, directory });
+    const machine = singleThreadPlatform({ disk, schedule: (run) => this.#steps.push(run) });
+    this.#storage = new RevisionStorage({ platform: machine, directory });
     const state = AppliedState.open(this.#storage, { ...TIMES, clusterId: 0n, clock, log: silentLog });
     state.auth.begin();
     this.state = state;

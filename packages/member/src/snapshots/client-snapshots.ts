@@ -13,7 +13,7 @@
  */
 
 import { RequestRefusal } from "@quorate/api";
-import type { DatabaseCut, SnapshotTask } from "@quorate/mvcc";
+import type { SnapshotInfo, SnapshotTask } from "@quorate/mvcc";
 import { assert, type Clock, throwIfBroken } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import type { AppliedState } from "../state-machine/applied-state.ts";
@@ -49,7 +49,7 @@ export interface ClientSnapshotsOwner {
 /** A client that waits for a snapshot and reads it. Nothing is called synchronously, nor after {@link ClientSnapshot.release}. */
 export interface SnapshotReader {
   /** The file can be read from here on. */
-  made(cut: DatabaseCut): void;
+  made(cut: SnapshotInfo): void;
   /**
    * The file won't be made, or can't be read any further: release it. `error` is storage's own, one with the code "ECANCELED" if
    * the member stops or its database is replaced, or {@link SnapshotGivenUp}.
@@ -161,7 +161,7 @@ export class ClientSnapshots {
     });
   }
 
-  #written(copy: Copy, path: string | null, error: Error | null, cut: DatabaseCut | null): void {
+  #written(copy: Copy, path: string | null, error: Error | null, cut: SnapshotInfo | null): void {
     copy.writing = null;
     this.#making = null;
     let failure = error;
@@ -216,7 +216,7 @@ class Copy {
   appliedIndex: number | null = null;
   writing: SnapshotTask | null = null;
   file: OutgoingFile | null = null;
-  cut: DatabaseCut | null = null;
+  cut: SnapshotInfo | null = null;
 
   /** Monotonic time at which one of its clients has last read. */
   get lastReadMs(): number {

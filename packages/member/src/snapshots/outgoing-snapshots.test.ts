@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DatabaseCut } from "@quorate/mvcc";
+import type { SnapshotInfo } from "@quorate/mvcc";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
@@ -12,7 +12,7 @@ import { behind, install } from "./testing/lagging-follower.ts";
 class Bench {
   readonly world = new ManualPlatform();
   readonly removed: string[] = [];
-  readonly writes: ((error: Error | null, cut: DatabaseCut | null) => void)[] = [];
+  readonly writes: ((error: Error | null, cut: SnapshotInfo | null) => void)[] = [];
   readonly given: { readonly index: number; readonly snapshot: OutgoingSnapshot }[] = [];
   readonly failures: string[] = [];
   flushedIndex = 0;
@@ -22,7 +22,7 @@ class Bench {
 
   constructor() {
     const storage = {
-      writeSnapshot: (_path: string, done: (error: Error | null, cut: DatabaseCut | null) => void) => {
+      writeSnapshot: (_path: string, done: (error: Error | null, cut: SnapshotInfo | null) => void) => {
         this.writes.push(done);
         return { cancel: () => {} };
       },

@@ -12,7 +12,7 @@
  * How a follower installs what it gets: snapshot-installation.ts. Snapshots for clients: client-snapshots.ts.
  */
 import { encodeV2Store } from "@quorate/membership";
-import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
+import type { SnapshotForm, SnapshotInfo } from "@quorate/mvcc";
 import { Backoff, type Clock, type Timer, type Timers } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
@@ -65,7 +65,7 @@ interface OutgoingFile {
   /** A follower that gets the file will need the entries after this one. */
   keepsIndex: number;
   /** null until it is written. */
-  cut: DatabaseCut | null;
+  cut: SnapshotInfo | null;
   users: number;
   waiters: Waiter[];
 }
@@ -125,7 +125,7 @@ export class OutgoingSnapshots {
     const { form } = waiter;
     const file: OutgoingFile = { path, form, keepsIndex: flushedIndex, cut: null, users: 0, waiters: [waiter] };
     this.#files.add(file);
-    const written = (error: Error | null, cut: DatabaseCut | null): void => {
+    const written = (error: Error | null, cut: SnapshotInfo | null): void => {
       const waiters = file.waiters;
       file.waiters = [];
       if (this.#isStopped || error !== null || cut === null) {
@@ -169,7 +169,7 @@ export class OutgoingSnapshots {
     for (const { done } of this.#waiting.splice(0)) done(memberStops(), null);
   }
 
-  #give(file: OutgoingFile, cut: DatabaseCut, message: Message, done: OpenDone): void {
+  #give(file: OutgoingFile, cut: SnapshotInfo, message: Message, done: OpenDone): void {
     file.users++;
     const { clock, sentSeconds } = this.#options;
     const startedMs = clock.monotonicMs();
@@ -188,7 +188,7 @@ export class OutgoingSnapshots {
   }
 
   /** Raft's message, speaking of the file instead of what raft knew when it asked. */
-  #messageFor(asked: Message, cut: DatabaseCut): Message {
+  #messageFor(asked: Message, cut: SnapshotInfo): Message {
     const message = new Message(MessageType.Snap, asked.to, asked.from);
     message.term = asked.term;
     const metadata = {
@@ -218,13 +218,13 @@ function memberStops(): Error {
 }
 
 /** Raft ignores a snapshot that does not name its receiver, but only after the receiver has done all the work. An observer has no name here. */
-function fits(cut: DatabaseCut, { snapshot, to }: Message): boolean {
+function fits(cut: SnapshotInfo, { snapshot, to }: Message): boolean {
   const { voters, learners } = confStateOf(cut);
   return (
     cut.appliedIndex >= snapshot!.metadata.index && (to === NO_NODE || voters.includes(to) || learners.includes(to))
   );
 }
 
-function confStateOf({ confState }: DatabaseCut): ConfState {
+function confStateOf({ confState }: SnapshotInfo): ConfState {
   return confState === null ? EMPTY_CONF_STATE : parseConfState(Buffer.from(confState).toString());
 }

@@ -1,5 +1,5 @@
 /** Checks that a leader's snapshot continues this member's history of keys, before it replaces that history. */
-import { type RecordVisitor, StorageDamagedError } from "@quorate/mvcc";
+import { type RecordVisitor, StorageCorruptError } from "@quorate/mvcc";
 import { compareBytes } from "@quorate/platform";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 
@@ -22,7 +22,7 @@ export function lacksWritesOf(own: History, received: History): boolean {
       differFrom(Math.max(compactRevision + 1, revision - back), own, received),
     );
   } catch (error) {
-    if (error instanceof StorageDamagedError) return false;
+    if (error instanceof StorageCorruptError) return false;
     throw error;
   }
 }

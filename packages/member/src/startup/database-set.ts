@@ -14,7 +14,7 @@ import {
   type RevisionStorageOptions,
   removeDirectory,
   type Storage,
-  StorageDamagedError,
+  StorageCorruptError,
 } from "@quorate/mvcc";
 import { assert, type Disk, type Log } from "@quorate/platform";
 import type { Databases } from "../state-machine/databases.ts";
@@ -62,11 +62,11 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
   readonly #disk: Disk;
   /** The directories of the open databases. */
   readonly #directories = new Map<Storage, string>();
-  #found: (storage: Storage, error: StorageDamagedError) => void = () => {};
+  #found: (storage: Storage, error: StorageCorruptError) => void = () => {};
 
   constructor(options: DatabaseSetOptions) {
     this.#options = options;
-    this.#disk = options.machine.disk;
+    this.#disk = options.platform.disk;
   }
 
   /** Opens all complete databases. Makes the first one if there is none. Throws as RevisionStorage's constructor does. */
@@ -87,7 +87,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
     if ([...this.#directories.values()].includes(directory)) {
       // This snapshot came before, when raft had no use for it, and the database made of it is still being closed.
       this.removeFile(path);
-      this.#options.machine.later(() => done(new Error(`${directory} is still in use`), null));
+      this.#options.platform.later(() => done(new Error(`${directory} is still in use`), null));
       return;
     }
     // An earlier transfer may have ended while a database was made of it.
@@ -115,7 +115,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
     return this.#directories.get(storage);
   }
 
-  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
+  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void {
     this.#found = found;
   }
 
@@ -126,10 +126,10 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
   #open(directory: string): Storage {
     const format = formatOf(this.#disk, directory);
     if (format !== null && !ANY_FORMAT.test(format)) {
-      throw new StorageDamagedError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
+      throw new StorageCorruptError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
     }
     if (format === null && this.#disk.exists(`${directory}/manifest`)) {
-      throw new StorageDamagedError(`${directory}/version`, 0, "the file is missing");
+      throw new StorageCorruptError(`${directory}/version`, 0, "the file is missing");
     }
     const storage = new RevisionStorage(this.#optionsOf(directory));
     this.#directories.set(storage, directory);
@@ -140,7 +140,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
     return {
       ...this.#options,
       directory,
-      onDamage: (error) => {
+      onCorruption: (error) => {
         for (const [storage, each] of this.#directories) if (each === directory) this.#found(storage, error);
       },
     };

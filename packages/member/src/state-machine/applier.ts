@@ -118,7 +118,7 @@ export class Applier {
     this.#term = term;
     this.#owner = owner;
     this.#auth = new AuthApplier(parts.auth, owner);
-    this.#stamper = new Stamper(parts.backend.stamps);
+    this.#stamper = new Stamper(parts.backend.revisionMetadata);
   }
 
   /** Term of the last entry applied, 0 before the first one since the start. Response headers show it. */

@@ -6,7 +6,7 @@
  * So the pauses shrink and the slices grow with the load: three records are visited for each one written, where one and a half
  * and a share of the keys would be enough.
  */
-import { StorageDamagedError, type Store } from "@quorate/mvcc";
+import { StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Log, Timers } from "@quorate/platform";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
@@ -23,7 +23,7 @@ export interface CompactionOptions {
   /** A slice is done, and what it removed is to be flushed. */
   readonly stepped: () => void;
   /** The compaction needs records that cannot be read. The next one that is accepted tries again. */
-  readonly stuck: (error: StorageDamagedError) => void;
+  readonly stuck: (error: StorageCorruptError) => void;
   /** All compactions that were accepted are carried out. */
   readonly finished: () => void;
 }
@@ -75,7 +75,7 @@ export class CompactionDriver {
     try {
       hasMore = times.step(this.#store, Math.min(Math.max(wanted, batchLimit), batchLimit * LIMITS_MAX));
     } catch (error) {
-      if (!(error instanceof StorageDamagedError)) throw error;
+      if (!(error instanceof StorageCorruptError)) throw error;
       this.#isRunning = false;
       this.#options.stepped();
       this.#options.log.warn("compactions free no space as long as the database is damaged", { error });

@@ -1,5 +1,5 @@
 /** Reads a database that was found corrupt once more, in slices, to see whether a compaction has dropped all that was corrupt. */
-import { type RecordVisitor, type Storage, StorageDamagedError } from "@quorate/mvcc";
+import { type RecordVisitor, type Storage, StorageCorruptError } from "@quorate/mvcc";
 import type { Timers } from "@quorate/platform";
 
 /** Bytes of records that one turn reads: about a millisecond's work. */
@@ -42,7 +42,7 @@ export class DamageCheck implements RecordVisitor {
       this.#storage.scanRecords(this.#nextMain, this.#nextSub, this);
       if (this.#leftBytes > 0) this.#storage.verifyDictionaries?.();
     } catch (error) {
-      if (error instanceof StorageDamagedError) return;
+      if (error instanceof StorageCorruptError) return;
       throw error;
     }
     if (this.#leftBytes > 0) this.#passed();

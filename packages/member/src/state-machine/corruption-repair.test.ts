@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
-import { StorageDamagedError } from "@quorate/mvcc";
+import { StorageCorruptError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { SalvageScene } from "../salvage/testing/salvage-fixture.ts";
@@ -117,7 +117,7 @@ test("a corrupt dictionary is not forgotten while its file has records", async (
 test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
   const { simulated } = (await corrupted(FIRST_BLOCK + 5)).scene;
   simulated.storage.readRecord = () => {
-    throw new StorageDamagedError("simulated", 0, "corrupt");
+    throw new StorageCorruptError("simulated", 0, "corrupt");
   };
   simulated.call("/etcdserverpb.KV/Put", messages.PutRequest, { key: Buffer.from(KEYS[0]!) }, messages.PutResponse);
   assert.deepEqual([simulated.failure, simulated.member.state.lessor.keyCount(7n)], [null, 2]);

@@ -14,7 +14,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { StorageDamagedError } from "@quorate/mvcc";
+import { StorageCorruptError } from "@quorate/mvcc";
 import { StatusCode } from "@quorate/rpc";
 import { behind, install } from "../snapshots/testing/lagging-follower.ts";
 import type { FakeCall } from "../testing/fake-call.ts";
@@ -153,7 +153,7 @@ test("an entry that needs a damaged record halts the member, and no part of it r
 test("damage is forgotten with the database that the leader's snapshot replaces, and found anew in the next", async () => {
   const { cluster, follower } = await behind();
   const { damage } = follower.member.state;
-  const error = new StorageDamagedError("simulated", 0, "rot");
+  const error = new StorageCorruptError("simulated", 0, "rot");
   damage.found(error);
   install(cluster, follower);
   assert.equal(damage.text, null);
@@ -166,7 +166,7 @@ test("a leader whose damage keeps it from writing a snapshot hands over, and the
   const { leader } = cluster;
   const { backend, damage } = leader.member.state;
   backend.storage.writeSnapshot = (_path, done) => {
-    const cause = new StorageDamagedError("simulated", 0, "rot");
+    const cause = new StorageCorruptError("simulated", 0, "rot");
     damage.found(cause);
     cluster.world.nextTurn(() => done(new Error("cannot write", { cause }), null));
     return { cancel: () => {} };

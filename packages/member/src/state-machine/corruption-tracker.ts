@@ -9,14 +9,14 @@
  *
  * In each case the owner is told, and gets a whole database from another member if it can (startup/database-repair.ts).
  */
-import { StorageDamagedError, type Store, type WatchSource } from "@quorate/mvcc";
+import { StorageCorruptError, type Store, type WatchSource } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 
 /** The member cannot go on with this database. Its log is whole. */
 export class MemberHalted extends Error {
   readonly kind = "MemberHalted";
 
-  constructor(cause: StorageDamagedError) {
+  constructor(cause: StorageCorruptError) {
     super(`the entries of the log cannot be applied, because ${cause.message}`, { cause });
   }
 }
@@ -24,7 +24,7 @@ export class MemberHalted extends Error {
 /** A watch stream. */
 export interface HistoryReader {
   /** The history up to `revision` cannot be read in full. The reader must pass on nothing more, and must not call the hub yet. */
-  historyLost(error: StorageDamagedError, revision: number): void;
+  historyLost(error: StorageCorruptError, revision: number): void;
 }
 
 /** So many different places are logged: a dying disk has thousands. */
@@ -33,12 +33,12 @@ const LOGGED_MAX = 100;
 export class Damage {
   readonly readers: Set<HistoryReader> = new Set();
   readonly #log: Log;
-  readonly #tell: (error: StorageDamagedError) => void;
+  readonly #tell: (error: StorageCorruptError) => void;
   readonly #logged = new Set<string>();
   #text: string | null = null;
 
   /** `tell` is called for the first damage, in the middle of whatever has found it. */
-  constructor(log: Log, tell: (error: StorageDamagedError) => void) {
+  constructor(log: Log, tell: (error: StorageCorruptError) => void) {
     this.#log = log;
     this.#tell = tell;
   }
@@ -62,7 +62,7 @@ export class Damage {
   }
 
   /** May be called again and again for the same place. */
-  found(error: StorageDamagedError): void {
+  found(error: StorageCorruptError): void {
     if (this.#logged.has(error.message) || this.#logged.size === LOGGED_MAX) return;
     this.#logged.add(error.message);
     const { revisions } = error;
@@ -78,8 +78,8 @@ export class Damage {
    * nothing in place of what is damaged. All {@link readers} are ended first, so that none of them gets events with a gap.
    */
   guard(store: Store): WatchSource {
-    const lose = (error: unknown, revision: (damage: StorageDamagedError) => number): void => {
-      if (!(error instanceof StorageDamagedError)) throw error;
+    const lose = (error: unknown, revision: (damage: StorageCorruptError) => number): void => {
+      if (!(error instanceof StorageCorruptError)) throw error;
       for (const reader of [...this.readers]) reader.historyLost(error, revision(error));
     };
     return {
@@ -114,7 +114,7 @@ export class Damage {
 }
 
 /** Names the revisions, and no file: it is for clients too. Health's `damageIn` reads it. */
-export function damageText({ revisions }: StorageDamagedError): string {
+export function damageText({ revisions }: StorageCorruptError): string {
   const text = "this member's database is damaged";
   if (revisions === null) return text;
   const { first, last } = revisions;

@@ -2,7 +2,7 @@
  * The databases of a member, and the snapshot files made of them. There is one database, except while a snapshot from the leader is
  * being installed. startup/database-set.ts keeps them in directories beside each other.
  */
-import type { Storage, StorageDamagedError } from "@quorate/mvcc";
+import type { Storage, StorageCorruptError } from "@quorate/mvcc";
 
 export interface Databases {
   /**
@@ -13,7 +13,7 @@ export interface Databases {
   /** Closes and removes a database that was replaced or never came into use. */
   discard(storage: Storage): void;
   /** From now on `found` is told of damage in any of the databases, whoever meets it, before that is thrown. */
-  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void;
+  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void;
   /** A free path for a snapshot file that is to be sent. */
   outgoingPath(): string;
   /** Opens a snapshot file and removes its name, so that the file disappears when it is closed or the process ends. */

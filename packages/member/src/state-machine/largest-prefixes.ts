@@ -3,7 +3,7 @@
  * database with room costs nothing here. One that is nearly full is weighed again whenever it has changed by a twentieth of a limit.
  */
 import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
-import { PrefixSurvey, type PrefixWeight } from "@quorate/mvcc";
+import { type PrefixUsage, PrefixUsageScan } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import type { Space } from "../proposals/space-quota.ts";
 import { runWalk, type WalkParts } from "../responses/space-usage-scan.ts";
@@ -41,7 +41,7 @@ export class HeaviestPrefixes {
     }
     if (before !== null && Math.abs(now.live - before.live) + Math.abs(now.history - before.history) < CHANGED_SHARE)
       return;
-    const walk = new PrefixSurvey(state.store, NO_BYTES, state.store.revision);
+    const walk = new PrefixUsageScan(state.store, NO_BYTES, state.store.revision);
     this.#isWeighing = true;
     runWalk(this.#parts, walk, null, (obstacle) => {
       this.#isWeighing = false;
@@ -57,7 +57,7 @@ export class HeaviestPrefixes {
 
 /** The longest prefix that has most of the bytes; without one, the heaviest that has a tenth. */
 function heaviestOf(
-  parts: readonly PrefixWeight[],
+  parts: readonly PrefixUsage[],
   measure: "liveBytes" | "historyBytes",
   totalBytes: number,
 ): HeavyPrefix | undefined {

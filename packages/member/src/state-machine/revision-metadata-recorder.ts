@@ -1,17 +1,17 @@
 /** Makes the stamp of a revision from the header of the entry that made it. Like everything applied, it depends on the entry alone. */
 import { RaftOp, type RaftRequestView } from "@quorate/api";
-import type { StampedRequest, Stamps } from "@quorate/mvcc";
+import type { RevisionMetadataTable, RevisionRequestKind } from "@quorate/mvcc";
 import { compareBytes, NO_BYTES } from "@quorate/platform";
 
 /** Longer names of users are cut. */
 const TEXT_BYTES_MAX = 128;
 
 export class Stamper {
-  readonly #stamps: Stamps;
+  readonly #stamps: RevisionMetadataTable;
   readonly #user = new RecentText();
   readonly #address = new RecentText();
 
-  constructor(stamps: Stamps) {
+  constructor(stamps: RevisionMetadataTable) {
     this.#stamps = stamps;
   }
 
@@ -28,7 +28,7 @@ export class Stamper {
   }
 }
 
-function requestOf(op: RaftOp): StampedRequest {
+function requestOf(op: RaftOp): RevisionRequestKind {
   if (op === RaftOp.Put) return "put";
   if (op === RaftOp.Txn) return "txn";
   return op === RaftOp.DeleteRange ? "delete" : "lease-revoke";

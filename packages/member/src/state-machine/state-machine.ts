@@ -21,7 +21,7 @@ import { AlarmType } from "@quorate/api";
 import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
-import { type Backend, type StorageDamagedError, type StorageFullError, type Store, WatchHub } from "@quorate/mvcc";
+import { type Backend, type StorageCorruptError, type StorageFullError, type Store, WatchHub } from "@quorate/mvcc";
 import { Pace } from "@quorate/platform";
 import type { ConfState, Entry, HardState, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
@@ -74,13 +74,13 @@ export interface StateMachineOwner extends ApplierOwner {
   /** Storage or log could not be written; the process must end. */
   failed(error: Error): void;
   /** See {@link Damage}. */
-  damaged(error: StorageDamagedError): void;
+  damaged(error: StorageCorruptError): void;
   /** A snapshot has taken the place of a database that was known to be damaged, or a compaction has dropped all corrupt records. */
   damageGone(): void;
 }
 
 /** Called with null when the compactions are carried out and durable, with an error if their store was replaced or is damaged. */
-export type CompactedDone = (error: "LeaderChanged" | StorageDamagedError | null) => void;
+export type CompactedDone = (error: "LeaderChanged" | StorageCorruptError | null) => void;
 
 const APPLY_PACE = 4096;
 
@@ -105,7 +105,7 @@ export class StateMachine {
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
   /** What the last compaction that got stuck has met; null if none did. */
-  #obstacle: StorageDamagedError | null = null;
+  #obstacle: StorageCorruptError | null = null;
   /** Null unless a corrupt database is being read once more. */
   #damageCheck: DamageCheck | null = null;
   /** Time of the flush after which the member last rested. */
@@ -303,7 +303,7 @@ export class StateMachine {
     const { lastFlushMs } = this.#writeBehind;
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_REST_AFTER_MS) return false;
     // Storage that is still giving space back does not rest, so it is asked again each time.
-    this.backend.storage.rest();
+    this.backend.storage.releaseIdleResources();
     if (lastFlushMs === this.#restedSinceMs || nowMs - lastFlushMs <= REST_AFTER_MS) return false;
     this.#restedSinceMs = lastFlushMs;
     return true;

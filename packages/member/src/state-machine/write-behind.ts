@@ -144,7 +144,7 @@ export class WriteBehind {
 
   /** True if the next flush has room for what a slice of a compaction removes. */
   get takesDrops(): boolean {
-    return this.#isFull || this.#parts.backend.gatheredDrops <= BEHIND_DROPS;
+    return this.#isFull || this.#parts.backend.pendingDrops <= BEHIND_DROPS;
   }
 
   /** Call when entries with this many bytes were applied, or the state has changed otherwise. Flushes at once if much has gathered. */

@@ -3,10 +3,10 @@
  * directories, on the simulated disk that also has the log. Its threads' work is done in steps, when the owner says.
  */
 import {
-  inOneThread,
   type Storage,
-  StorageDamagedError,
-  type StorageMachine,
+  StorageCorruptError,
+  type StoragePlatform,
+  singleThreadPlatform,
   type WriterSetup,
   type WriterThread,
 } from "@quorate/mvcc";
@@ -34,7 +34,7 @@ export class SimulatedDatabases implements Databases {
   /** Work that waits for {@link step}. */
   #steps: (() => void)[] = [];
   #schedule: Schedule = () => {};
-  #found: (storage: Storage, error: StorageDamagedError) => void = () => {};
+  #found: (storage: Storage, error: StorageCorruptError) => void = () => {};
   #outgoingCount = 0;
 
   /** `fileBytes` is the size at which the storage seals a file, and that of its cache. */
@@ -66,7 +66,7 @@ export class SimulatedDatabases implements Databases {
   /** Keeps databases in any directory of the disk, as a mending does. */
   setAt(directory: string, schedule: Schedule): DatabaseSet {
     const sizes = { fileBytes: this.#fileBytes, cacheBytes: this.#fileBytes };
-    return new DatabaseSet({ machine: this.#machine(schedule), directory, log: silentLog, ...sizes });
+    return new DatabaseSet({ platform: this.#machine(schedule), directory, log: silentLog, ...sizes });
   }
 
   /** Undefined unless the running process has this database open. */
@@ -88,7 +88,7 @@ export class SimulatedDatabases implements Databases {
     this.#set!.discard(storage);
   }
 
-  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
+  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void {
     this.#found = found;
     this.#set!.watchDamage(found);
   }
@@ -142,11 +142,11 @@ export class SimulatedDatabases implements Databases {
     this.#found = () => {};
   }
 
-  #machine(schedule: Schedule): StorageMachine {
-    const machine = inOneThread({ disk: this.#disk, schedule, freeBytes: () => this.#disk.freeBytes });
+  #machine(schedule: Schedule): StoragePlatform {
+    const machine = singleThreadPlatform({ disk: this.#disk, schedule, freeBytes: () => this.#disk.freeBytes });
     /** The directories of which a snapshot is being written. */
     const copied = new Set<string>();
-    const startTask: StorageMachine["startTask"] = (task, done) => {
+    const startTask: StoragePlatform["startTask"] = (task, done) => {
       if (task.kind === "write") copied.add(task.directory);
       return machine.startTask(task, (outcome) => {
         copied.delete(task.directory);
@@ -154,9 +154,9 @@ export class SimulatedDatabases implements Databases {
       });
     };
     const startWriter = (setup: WriterSetup): WriterThread => {
-      const { ask, end } = machine.startWriter(setup);
+      const { send: ask, end } = machine.startWriter(setup);
       return {
-        ask: (request, answered) => {
+        send: (request, answered) => {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           const steps = this.tidyingSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.tidyingSteps.set(setup.directory, steps + 1);
@@ -178,7 +178,7 @@ export class SimulatedDatabases implements Databases {
     const check = (main: number): void => {
       const { rotten } = this;
       if (rotten === null || main < rotten.first || main > rotten.last) return;
-      const error = new StorageDamagedError("simulated", 0, "rot", rotten);
+      const error = new StorageCorruptError("simulated", 0, "rot", rotten);
       this.#found(storage, error);
       throw error;
     };

@@ -4,7 +4,7 @@ import { Backend } from "./backend.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 import { RecordSpan, StorageFailedError, TABLE_KEY_BYTES_MAX, type Table, TableKeySizeError } from "./storage.ts";
 import { collect, put, Rng, recordBytes, revisionName } from "./testing/records.ts";
-import { Twin } from "./testing/reference-backend.ts";
+import { ReferenceBackend } from "./testing/reference-backend.ts";
 
 test("a record is readable at once, while its batch is in flight, and after it is only in storage", () => {
   const storage = new MemoryStorage();
@@ -239,18 +239,18 @@ test("a scan does not nest, and nothing changes under it or takes its bytes", ()
 
 test("random work, flushes, scans and crashes agree with a naive twin", () => {
   // covers: AP-01 AP-04 ST-09 ST-10
-  for (let seed = 1; seed <= 400; seed++) runAgainstTwin(seed, 250);
+  for (let seed = 1; seed <= 400; seed++) runAgainstReference(seed, 250);
 });
 
 /**
  * Runs one life after another of a backend with tiny chunks and compares it with its twin. Fails with the seed in the
  * message.
  */
-function runAgainstTwin(seed: number, steps: number): void {
+function runAgainstReference(seed: number, steps: number): void {
   const rng = new Rng(seed);
   const chunkBytes = 64 * (1 + rng.below(8));
   const cacheBytes = chunkBytes * rng.below(5);
-  const twin = new Twin();
+  const reference = new ReferenceBackend();
   let storage = new MemoryStorage();
   let backend = new Backend({ storage, chunkBytes, cacheBytes });
   const positions = new Map<string, number>();
@@ -276,37 +276,37 @@ function runAgainstTwin(seed: number, steps: number): void {
         reserved.buffer.set(bytes, reserved.start);
         positions.set(revisionName(main, sub), reserved.position);
       }
-      twin.append(main, sub, isTombstone, bytes);
+      reference.append(main, sub, isTombstone, bytes);
     } else if (choice < 40) {
-      const record = twin.randomRecord(rng);
+      const record = reference.randomRecord(rng);
       if (record === null) return;
       backend.drop(record.main, record.sub, record.isTombstone);
-      twin.drop(record);
+      reference.drop(record);
       resume.alive.delete(revisionName(record.main, record.sub));
     } else if (choice < 50) {
       const table = tables[rng.below(tables.length)]!;
       const key = Buffer.from(`k${rng.below(6)}`);
       const value = rng.below(3) === 0 ? null : recordBytes(rng, rng.below(30));
       backend.put(table, key, value);
-      twin.put(table, key, value);
+      reference.put(table, key, value);
     } else if (choice < 65) {
       const index = backend.appliedIndex + (rng.below(4) === 0 ? 0 : 1);
       const term = backend.appliedTerm + (rng.below(10) === 0 ? 1 : 0);
       backend.applied(index, term);
-      twin.applied(index, term, { main, sub });
+      reference.applied(index, term, { main, sub });
     } else if (choice < 73) {
       if (backend.isFlushing) return;
-      const mark = twin.sealed();
+      const point = reference.sealed();
       backend.flush((error) => {
         assert.equal(error, null);
-        assert.equal(backend.flushedIndex, mark.index);
-        assert.equal(backend.flushedTerm, mark.term);
-        twin.flushed(mark);
+        assert.equal(backend.flushedIndex, point.index);
+        assert.equal(backend.flushedTerm, point.term);
+        reference.flushed(point);
       });
     } else if (choice < 80) {
       storage.step();
     } else if (choice < 87) {
-      const record = twin.randomRecord(rng);
+      const record = reference.randomRecord(rng);
       if (record === null) return;
       const position = positions.get(revisionName(record.main, record.sub)) ?? -1;
       backend.read(position, record.main, record.sub, record.isTombstone, span);
@@ -315,10 +315,10 @@ function runAgainstTwin(seed: number, steps: number): void {
       const fromMain = rng.below(main + 2);
       const fromSub = rng.below(3);
       const limit = 1 + rng.below(40);
-      assert.deepEqual(collect(backend, fromMain, fromSub, limit), twin.scan(fromMain, fromSub, limit));
+      assert.deepEqual(collect(backend, fromMain, fromSub, limit), reference.scan(fromMain, fromSub, limit));
     } else if (choice < 97) {
       // One slice of a scan that goes on over many turns, with everything else happening in between.
-      if (resume.main === 0) resume.alive = twin.names();
+      if (resume.main === 0) resume.alive = reference.names();
       let taken = 0;
       const limit = 1 + rng.below(8);
       let ended = true;
@@ -344,17 +344,17 @@ function runAgainstTwin(seed: number, steps: number): void {
       storage.crash();
       storage = new MemoryStorage({ image: storage.image });
       backend = new Backend({ storage, chunkBytes, cacheBytes });
-      const last = twin.crashed();
+      const last = reference.crashed();
       assert.equal(backend.appliedIndex, last.index);
       assert.equal(backend.appliedTerm, last.term);
       main = last.main;
       sub = last.sub;
       positions.clear();
       resume = { main: 0, sub: 0, seen: new Set(), alive: new Set() };
-      assert.deepEqual(collect(backend), twin.scan(0, 0, Number.POSITIVE_INFINITY));
-      for (const table of tables) assert.deepEqual(tableOf(storage, table), twin.table(table, last));
+      assert.deepEqual(collect(backend), reference.scan(0, 0, Number.POSITIVE_INFINITY));
+      for (const table of tables) assert.deepEqual(tableOf(storage, table), reference.table(table, last));
     } else {
-      assert.deepEqual(collect(backend), twin.scan(0, 0, Number.POSITIVE_INFINITY));
+      assert.deepEqual(collect(backend), reference.scan(0, 0, Number.POSITIVE_INFINITY));
     }
   };
   for (let i = 0; i < steps; i++) {

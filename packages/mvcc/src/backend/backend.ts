@@ -17,9 +17,9 @@
  *    full has not failed in this sense: its batch is sealed again, and is part of the next one.
  */
 import { assert, copyBytes } from "@quorate/platform";
-import { DropList } from "./compacted-revision-list.ts";
-import { RecordLog } from "./record-buffer.ts";
-import { Stamps } from "./revision-metadata.ts";
+import { CompactedRevisionList } from "./compacted-revision-list.ts";
+import { RecordBuffer } from "./record-buffer.ts";
+import { RevisionMetadataTable } from "./revision-metadata.ts";
 import {
   RecordSpan,
   type RecordVisitor,
@@ -53,17 +53,17 @@ const TERM: Uint8Array = Buffer.from("term");
 
 export class Backend {
   readonly storage: Storage;
-  readonly stamps: Stamps;
+  readonly revisionMetadata: RevisionMetadataTable;
   /** True while a transaction is open, perhaps for many turns: nothing may be sealed. Set by the store. */
-  isHeld = false;
-  readonly #log: RecordLog;
+  isTxnOpen = false;
+  readonly #recordBuffer: RecordBuffer;
   readonly #reserved = new RecordSpan();
   readonly #merging: MergingVisitor;
 
   #openChanges = new TableChanges();
   #sealedChanges = new TableChanges();
   /** Records dropped since the last flush began; the first #sealedDrops belong to whole entries. */
-  #drops = new DropList();
+  #drops = new CompactedRevisionList();
   #sealedDrops = 0;
   readonly #unreadableDrops: UnreadableDrop[] = [];
   #recordCount = 0;
@@ -79,7 +79,7 @@ export class Backend {
   #flushedTerm: number;
 
   #isFlushing = false;
-  #flushingDrops = new DropList();
+  #flushingDrops = new CompactedRevisionList();
   #flushingChangeCount = 0;
   #flushingChangeBytes = 0;
   #flushingRecordCount = 0;
@@ -89,8 +89,11 @@ export class Backend {
 
   constructor(options: BackendOptions) {
     this.storage = options.storage;
-    this.stamps = new Stamps(options.storage);
-    this.#log = new RecordLog(options.chunkBytes ?? DEFAULT_CHUNK_BYTES, options.cacheBytes ?? DEFAULT_CACHE_BYTES);
+    this.revisionMetadata = new RevisionMetadataTable(options.storage);
+    this.#recordBuffer = new RecordBuffer(
+      options.chunkBytes ?? DEFAULT_CHUNK_BYTES,
+      options.cacheBytes ?? DEFAULT_CACHE_BYTES,
+    );
     this.#merging = new MergingVisitor(this);
     this.#flushedIndex = this.#storedNumber(CONSISTENT_INDEX);
     this.#flushedTerm = this.#storedNumber(TERM);
@@ -135,7 +138,7 @@ export class Backend {
   }
 
   /** Records dropped since the last flush began, which the next one removes from storage. */
-  get gatheredDrops(): number {
+  get pendingDrops(): number {
     return this.#drops.length;
   }
 
@@ -147,8 +150,8 @@ export class Backend {
   /** Memory that everything not durable yet takes. */
   get unflushedBytes(): number {
     return (
-      this.#log.endPosition -
-      this.#log.flushedPosition +
+      this.#recordBuffer.endPosition -
+      this.#recordBuffer.flushedPosition +
       this.#unflushedDrops * DROP_BYTES +
       this.#openChanges.sizeBytes +
       this.#sealedChanges.sizeBytes +
@@ -166,7 +169,7 @@ export class Backend {
 
   get #openLargeBytes(): number {
     const openRecords = this.#recordCount - this.#sealedRecordCount;
-    return openRecords > LARGE_ENTRY_RECORDS ? this.#log.endPosition - this.#sealedPosition : 0;
+    return openRecords > LARGE_ENTRY_RECORDS ? this.#recordBuffer.endPosition - this.#sealedPosition : 0;
   }
 
   /** Size of the storage as it is told to clients: never less than what is in use. */
@@ -193,7 +196,7 @@ export class Backend {
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number): RecordSpan {
     assert(!this.#isScanning, "nothing is added during a scan");
-    this.#log.reserve(main, sub, isTombstone, sizeBytes, this.#reserved);
+    this.#recordBuffer.reserve(main, sub, isTombstone, sizeBytes, this.#reserved);
     this.#recordCount += 1;
     this.#writtenRecords += 1;
     return this.#reserved;
@@ -210,7 +213,7 @@ export class Backend {
    * that come to them fail until the next batch is durable.
    */
   dropUnreadable(drop: UnreadableDrop): void {
-    assert(!this.isHeld && !this.#isScanning, "unreadable records are dropped between entries");
+    assert(!this.isTxnOpen && !this.#isScanning, "unreadable records are dropped between entries");
     this.#unreadableDrops.push(drop);
   }
 
@@ -229,16 +232,16 @@ export class Backend {
    * index.
    */
   applied(index: number, term: number): void {
-    assert(!this.isHeld, "only whole entries are sealed");
+    assert(!this.isTxnOpen, "only whole entries are sealed");
     assert(index >= this.#appliedIndex, "the applied index never goes back");
     assert(term >= this.#appliedTerm, "the applied term never goes back");
     this.#appliedIndex = index;
     this.#appliedTerm = term;
     this.#sealedLargeBytes += this.#openLargeBytes;
-    this.#sealedPosition = this.#log.endPosition;
+    this.#sealedPosition = this.#recordBuffer.endPosition;
     this.#sealedRecordCount = this.#recordCount;
     this.#sealedDrops = this.#drops.length;
-    if (this.#openChanges.count > 0) this.#sealedChanges.absorb(this.#openChanges);
+    if (this.#openChanges.count > 0) this.#sealedChanges.mergeFrom(this.#openChanges);
   }
 
   /**
@@ -248,13 +251,13 @@ export class Backend {
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): void {
     // Storage lends one buffer: the record read would overwrite the one that the visitor is looking at.
     assert(!this.#isScanning, "nothing is read during a scan");
-    if (position >= 0 && this.#log.read(position, main, sub, isTombstone, span)) return;
+    if (position >= 0 && this.#recordBuffer.read(position, main, sub, isTombstone, span)) return;
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");
   }
 
   /** As Storage.fetchRecord, for a record that may still be in memory at `position`. */
   fetch(position: number, main: number, sub: number, done: () => void): boolean {
-    return position < this.#log.firstPosition && this.storage.fetchRecord(main, sub, done);
+    return position < this.#recordBuffer.firstPosition && this.storage.fetchRecord(main, sub, done);
   }
 
   /**
@@ -267,11 +270,11 @@ export class Backend {
     this.#isScanning = true;
     try {
       const merging = this.#merging;
-      merging.begin(visitor, this.#log);
+      merging.begin(visitor, this.#recordBuffer);
       this.storage.scanRecords(main, sub, merging);
       if (!merging.isEnded) {
-        merging.memoryBegins();
-        this.#log.scanUnflushed(main, sub, merging);
+        merging.startMemoryPhase();
+        this.#recordBuffer.scanUnflushed(main, sub, merging);
       }
     } finally {
       this.#merging.end();
@@ -306,7 +309,7 @@ export class Backend {
     const term = this.#appliedTerm;
     const position = this.#sealedPosition;
     const changes = this.#sealedChanges;
-    this.stamps.takeChanges((key, value) => changes.put("stamps", key, value));
+    this.revisionMetadata.takeChanges((key, value) => changes.put("stamps", key, value));
     const unreadableDrops = this.#unreadableDrops.splice(0);
     const hasDrops = this.#sealedDrops > 0 || unreadableDrops.length > 0;
     // Without changes the batch is empty, and storage completes it without touching the disk.
@@ -326,7 +329,7 @@ export class Backend {
     this.#sealedChanges = new TableChanges();
 
     const batch = {
-      regions: this.#log.regionsBefore(position),
+      regions: this.#recordBuffer.regionsBefore(position),
       recordCount: this.#flushingRecordCount,
       drops: this.#flushingDrops.toPairs(),
       unreadableDrops,
@@ -336,7 +339,7 @@ export class Backend {
       this.#isFlushing = false;
       if (error instanceof StorageFullError) {
         this.#unreadableDrops.unshift(...unreadableDrops);
-        this.#takeBack(changes);
+        this.#requeueBatch(changes);
         done(error);
         return;
       }
@@ -346,17 +349,17 @@ export class Backend {
         done(error);
         return;
       }
-      this.#log.flushedTo(position);
+      this.#recordBuffer.flushedTo(position);
       this.#flushedIndex = index;
       this.#flushedTerm = term;
-      this.#forgetBatch();
+      this.#clearBatch();
       done(null);
     });
   }
 
   /** Puts the batch in flight, whose table changes these are, in front of what was sealed since. */
-  #takeBack(changes: TableChanges): void {
-    changes.absorb(this.#sealedChanges);
+  #requeueBatch(changes: TableChanges): void {
+    changes.mergeFrom(this.#sealedChanges);
     this.#sealedChanges = changes;
     this.#sealedDrops += this.#flushingDrops.length;
     this.#flushingDrops.append(this.#drops);
@@ -364,11 +367,11 @@ export class Backend {
     this.#recordCount += this.#flushingRecordCount;
     this.#sealedRecordCount += this.#flushingRecordCount;
     this.#sealedLargeBytes += this.#flushingLargeBytes;
-    this.#forgetBatch();
+    this.#clearBatch();
   }
 
-  #forgetBatch(): void {
-    this.#flushingDrops = new DropList();
+  #clearBatch(): void {
+    this.#flushingDrops = new CompactedRevisionList();
     this.#flushingChangeCount = 0;
     this.#flushingChangeBytes = 0;
     this.#flushingRecordCount = 0;
@@ -379,12 +382,12 @@ export class Backend {
     return this.#appliedIndex !== this.#flushedIndex || this.#appliedTerm !== this.#flushedTerm;
   }
 
-  #takeSealedDrops(): DropList {
+  #takeSealedDrops(): CompactedRevisionList {
     const count = this.#sealedDrops;
     this.#sealedDrops = 0;
     if (count < this.#drops.length) return this.#drops.takeFirst(count);
     const all = this.#drops;
-    this.#drops = new DropList();
+    this.#drops = new CompactedRevisionList();
     return all;
   }
 
@@ -419,14 +422,14 @@ class MergingVisitor implements RecordVisitor {
     this.#backend = backend;
   }
 
-  begin(visitor: RecordVisitor, log: RecordLog): void {
+  begin(visitor: RecordVisitor, recordBuffer: RecordBuffer): void {
     this.#visitor = visitor;
     this.isEnded = false;
-    if (!log.firstUnflushed(this.#limit)) this.memoryBegins();
+    if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
   }
 
   /** Lifts the limit, for the part of the scan that comes from memory. */
-  memoryBegins(): void {
+  startMemoryPhase(): void {
     this.#limit.main = Number.POSITIVE_INFINITY;
     this.#limit.sub = 0;
   }
@@ -475,7 +478,7 @@ class TableChanges {
   }
 
   /** Takes over all changes of `newer`, which replace those of the same keys here, and empties it. */
-  absorb(newer: TableChanges): void {
+  mergeFrom(newer: TableChanges): void {
     for (const change of newer.#byKey.values()) this.#set(change);
     newer.#byKey.clear();
     newer.#sizeBytes = 0;

@@ -5,11 +5,11 @@
  */
 import { BboltDamagedError, BboltReader, type BboltSource } from "@quorate/bbolt";
 import { assert } from "@quorate/platform";
-import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./revision-key.ts";
+import { isRevisionKey, REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
 import {
   type RecordSpan,
   type RecordVisitor,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
   type SnapshotTask,
   type Storage,
   type Table,
@@ -44,8 +44,8 @@ export class BboltStorage implements Storage {
   }
 
   readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
-    const key = new Uint8Array(HISTORY_KEY_BYTES + 1);
-    const end = writeHistoryKey(key, 0, main, sub, isTombstone);
+    const key = new Uint8Array(REVISION_KEY_BYTES + 1);
+    const end = writeRevisionKey(key, 0, main, sub, isTombstone);
     const record = this.#guard(() => this.#reader.get(RECORDS, key.subarray(0, end)));
     if (record === null) return false;
     span.buffer = record;
@@ -61,8 +61,8 @@ export class BboltStorage implements Storage {
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void {
     const revision = this.#revision;
     this.#visit(RECORDS, (bytes, keyStart, keyEnd, valueEnd) => {
-      if (!isHistoryKey(bytes, keyStart, keyEnd)) this.#failKey(bytes, keyStart, keyEnd, "the key is no revision");
-      readHistoryKey(bytes, keyStart, keyEnd, revision);
+      if (!isRevisionKey(bytes, keyStart, keyEnd)) this.#failKey(bytes, keyStart, keyEnd, "the key is no revision");
+      readRevisionKey(bytes, keyStart, keyEnd, revision);
       if (!Number.isSafeInteger(revision.main) || !Number.isSafeInteger(revision.sub)) {
         this.#failKey(bytes, keyStart, keyEnd, "the revision is out of range");
       }
@@ -109,7 +109,7 @@ export class BboltStorage implements Storage {
     return { cancel: () => {} };
   }
 
-  rest(): void {}
+  releaseIdleResources(): void {}
 
   /** The caller closes the source. */
   close(done: (error: Error | null) => void): void {
@@ -128,12 +128,12 @@ export class BboltStorage implements Storage {
       return read();
     } catch (error) {
       if (!(error instanceof BboltDamagedError)) throw error;
-      throw new SnapshotDamagedError(this.#path, `page ${error.page}, offset ${error.offset}`, error.detail);
+      throw new SnapshotCorruptError(this.#path, `page ${error.page}, offset ${error.offset}`, error.detail);
     }
   }
 
   #failKey(bytes: Uint8Array, start: number, end: number, detail: string): never {
     const hex = Buffer.from(bytes.subarray(start, Math.min(end, start + 64))).toString("hex");
-    throw new SnapshotDamagedError(this.#path, `bucket key, key 0x${hex}`, detail);
+    throw new SnapshotCorruptError(this.#path, `bucket key, key 0x${hex}`, detail);
   }
 }

@@ -6,7 +6,7 @@
  * Each entry is a pair of numbers (main, sub × 2 + 1 if a tombstone), as StorageBatch.drops wants them. The hash table
  * uses open addressing with linear probing over entry numbers + 1, and is at most half full.
  */
-export class DropList {
+export class CompactedRevisionList {
   /** Each flush makes lists, and most stay empty. Arrays of up to 64 bytes cost the runtime no allocation of their own. */
   #pairs = new Float64Array(2 * 4);
   #table = new Int32Array(2 * 4);
@@ -39,14 +39,14 @@ export class DropList {
   }
 
   /** Adds all entries of a list that was made later. */
-  append(later: DropList): void {
+  append(later: CompactedRevisionList): void {
     for (let i = 0; i < later.#length; i++) this.#addPair(later.#pairs[i * 2]!, later.#pairs[i * 2 + 1]!);
   }
 
   /** Moves the first `count` entries to a new list; the others stay. */
-  takeFirst(count: number): DropList {
-    const taken = new DropList();
-    const rest = new DropList();
+  takeFirst(count: number): CompactedRevisionList {
+    const taken = new CompactedRevisionList();
+    const rest = new CompactedRevisionList();
     for (let i = 0; i < this.#length; i++) {
       (i < count ? taken : rest).#addPair(this.#pairs[i * 2]!, this.#pairs[i * 2 + 1]!);
     }

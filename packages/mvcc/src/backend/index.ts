@@ -3,13 +3,12 @@ export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { rowKeyOfName } from "./long-auth-name-key.ts";
 export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
-export { type Revision, readHistoryKey } from "./revision-key.ts";
-export type { Stamps } from "./revision-metadata.ts";
-export type { Stamp, StampedRequest } from "./revision-metadata-row.ts";
+export { type Revision, readRevisionKey } from "./revision-key.ts";
+export type { RevisionMetadataTable } from "./revision-metadata.ts";
+export type { RevisionMetadata, RevisionRequestKind } from "./revision-metadata-row.ts";
 export type { SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
 export {
-  type DatabaseCut,
   DefragmentError,
   RECORD_OVERHEAD_BYTES,
   type RecordRange,
@@ -17,16 +16,17 @@ export {
   type RecordVisitor,
   type RevisionRange,
   revisionsOf,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
   SnapshotError,
   type SnapshotForm,
+  type SnapshotInfo,
   type SnapshotLifetime,
   type SnapshotOptions,
   type SnapshotRow,
   type SnapshotTask,
   type Storage,
   type StorageBatch,
-  StorageDamagedError,
+  StorageCorruptError,
   StorageFailedError,
   StorageFullError,
   StorageVersionError,

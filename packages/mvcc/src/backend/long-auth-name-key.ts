@@ -15,22 +15,22 @@ import { createHash } from "node:crypto";
 import { Role, User } from "@quorate/api/messages";
 import { TABLE_KEY_BYTES_MAX, type Table } from "./storage.ts";
 
-const MARK = 0xff;
-const STAND_IN_BYTES = 33;
+const HASHED_KEY_PREFIX = 0xff;
+const HASHED_KEY_BYTES = 33;
 
 /** The key of a user's or role's row: its name if that is short enough, otherwise a stand-in. */
 export function rowKeyOfName(name: Uint8Array): Uint8Array {
   if (name.length <= TABLE_KEY_BYTES_MAX) return name;
-  return Buffer.concat([Buffer.of(MARK), createHash("sha256").update(name).digest()]);
+  return Buffer.concat([Buffer.of(HASHED_KEY_PREFIX), createHash("sha256").update(name).digest()]);
 }
 
 /** Whether a row's key is a stand-in for its name. */
-export function isStandIn(table: Table, key: Uint8Array): boolean {
-  return isNamed(table) && key.length === STAND_IN_BYTES && key[0] === MARK;
+export function isHashedNameKey(table: Table, key: Uint8Array): boolean {
+  return isUserOrRoleTable(table) && key.length === HASHED_KEY_BYTES && key[0] === HASHED_KEY_PREFIX;
 }
 
 /** Whether the rows of the table are users or roles. */
-export function isNamed(table: Table): boolean {
+export function isUserOrRoleTable(table: Table): boolean {
   return table === "authUsers" || table === "authRoles";
 }
 

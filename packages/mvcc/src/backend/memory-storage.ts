@@ -130,7 +130,7 @@ export class MemoryStorage implements Storage {
   }
 
   /** Commits need nothing that could be released. */
-  rest(): void {}
+  releaseIdleResources(): void {}
 
   close(done: (error: Error | null) => void): void {
     this.#assertOpen();

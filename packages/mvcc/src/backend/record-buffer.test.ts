@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RECORD_BYTES_MAX, RecordLog } from "./record-buffer.ts";
+import { RECORD_BYTES_MAX, RecordBuffer } from "./record-buffer.ts";
 import { FRAME_HEADER_BYTES, SUB_MAX } from "./record-frame.ts";
 import { RecordSpan } from "./storage.ts";
 
 const span = new RecordSpan();
 
-function add(log: RecordLog, main: number, sub: number, text: string, isTombstone = false): number {
+function add(log: RecordBuffer, main: number, sub: number, text: string, isTombstone = false): number {
   const bytes = Buffer.from(text);
   log.reserve(main, sub, isTombstone, bytes.length, span);
   span.buffer.set(bytes, span.start);
   return span.position;
 }
 
-function read(log: RecordLog, position: number, main: number, sub: number): string | null {
+function read(log: RecordBuffer, position: number, main: number, sub: number): string | null {
   if (!log.read(position, main, sub, false, span)) return null;
   return Buffer.from(span.buffer.subarray(span.start, span.end)).toString();
 }
 
-function unflushed(log: RecordLog, main = 0, sub = 0): string[] {
+function unflushed(log: RecordBuffer, main = 0, sub = 0): string[] {
   const found: string[] = [];
   log.scanUnflushed(main, sub, {
     visit(recordMain, recordSub, isTombstone, bytes, start, end) {
@@ -30,15 +30,15 @@ function unflushed(log: RecordLog, main = 0, sub = 0): string[] {
 }
 
 test("a log without records holds no memory", () => {
-  const log = new RecordLog(1024, 1024);
-  assert.equal(log.heldBytes, 0);
+  const log = new RecordBuffer(1024, 1024);
+  assert.equal(log.memoryBytes, 0);
   assert.deepEqual(log.regionsBefore(log.endPosition), []);
   assert.deepEqual(unflushed(log), []);
   assert.equal(log.firstUnflushed({ main: 0, sub: 0 }), false);
 });
 
 test("a span stays valid and apart until the next reserve, whatever the size", () => {
-  const log = new RecordLog(64, 0);
+  const log = new RecordBuffer(64, 0);
   const positions: number[] = [];
   const sizes = [0, 1, 47, 48, 49, 64, 200, 8, 5000, 3];
   for (const [i, size] of sizes.entries()) {
@@ -55,44 +55,44 @@ test("a span stays valid and apart until the next reserve, whatever the size", (
 });
 
 test("flushed chunks stay as a cache and go oldest first when memory is needed", () => {
-  const log = new RecordLog(64, 128);
+  const log = new RecordBuffer(64, 128);
   const a = add(log, 2, 0, "a".repeat(40));
   const b = add(log, 3, 0, "b".repeat(40));
   const c = add(log, 4, 0, "c".repeat(40));
-  assert.equal(log.heldBytes, 192, "nothing is flushed, so all is held beyond the cache");
+  assert.equal(log.memoryBytes, 192, "nothing is flushed, so all is held beyond the cache");
   log.flushedTo(log.endPosition);
-  assert.equal(log.heldBytes, 128);
+  assert.equal(log.memoryBytes, 128);
   assert.equal(read(log, a, 2, 0), null);
   assert.equal(read(log, b, 3, 0), "b".repeat(40));
   const d = add(log, 5, 0, "d".repeat(40));
-  assert.equal(log.heldBytes, 128);
+  assert.equal(log.memoryBytes, 128);
   assert.equal(read(log, b, 3, 0), null);
   assert.equal(read(log, c, 4, 0), "c".repeat(40));
   assert.equal(read(log, d, 5, 0), "d".repeat(40));
 });
 
 test("a reused chunk is never mistaken for what it held before", () => {
-  const log = new RecordLog(64, 64);
+  const log = new RecordBuffer(64, 64);
   const old = add(log, 2, 0, "old");
   add(log, 2, 1, "o".repeat(24));
   log.flushedTo(log.endPosition);
   add(log, 3, 0, "new".padEnd(48));
   assert.equal(read(log, old, 2, 0), null);
-  assert.equal(log.heldBytes, 64);
+  assert.equal(log.memoryBytes, 64);
 });
 
 test("memory of evicted chunks is used again, for records of every size", () => {
-  const log = new RecordLog(64, 128);
+  const log = new RecordBuffer(64, 128);
   const most = 64 * 32;
   for (let main = 2; main < 5000; main++) {
     add(log, main, 0, "x".repeat((main * 37) % 700));
     if (main % 2 === 0) log.flushedTo(log.endPosition);
-    assert.ok(log.heldBytes <= most && log.reservedBytes <= most, `${log.heldBytes} of ${log.reservedBytes}`);
+    assert.ok(log.memoryBytes <= most && log.reservedBytes <= most, `${log.memoryBytes} of ${log.reservedBytes}`);
   }
 });
 
 test("only flushed chunks are evicted, and a batch in flight is not", () => {
-  const log = new RecordLog(64, 0);
+  const log = new RecordBuffer(64, 0);
   add(log, 2, 0, "a".repeat(40));
   const cut = log.endPosition;
   const regions = log.regionsBefore(cut);
@@ -104,7 +104,7 @@ test("only flushed chunks are evicted, and a batch in flight is not", () => {
 });
 
 test("a cut in the middle of a chunk separates what is flushed from what is not", () => {
-  const log = new RecordLog(1024, 1024);
+  const log = new RecordBuffer(1024, 1024);
   add(log, 2, 0, "a");
   add(log, 2, 1, "b", true);
   const cut = log.endPosition;
@@ -123,7 +123,7 @@ test("a cut in the middle of a chunk separates what is flushed from what is not"
 });
 
 test("revisions must ascend, and limits are kept", () => {
-  const log = new RecordLog(1024, 1024);
+  const log = new RecordBuffer(1024, 1024);
   add(log, 2, 1, "a");
   assert.throws(() => add(log, 2, 1, "b"), /revisions ascend/);
   assert.throws(() => add(log, 1, 7, "b"), /revisions ascend/);
@@ -134,7 +134,7 @@ test("revisions must ascend, and limits are kept", () => {
 });
 
 test("asking at a position for another revision than it holds is a broken invariant", () => {
-  const log = new RecordLog(1024, 1024);
+  const log = new RecordBuffer(1024, 1024);
   const position = add(log, 2, 0, "a");
   assert.throws(() => log.read(position, 2, 1, false, span), /revision asked for/);
   assert.throws(() => log.read(position, 2, 0, true, span), /revision asked for/);

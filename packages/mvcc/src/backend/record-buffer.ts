@@ -66,7 +66,7 @@ class ChunkMemory {
     return this.#takeFrom(arena, 0, slots);
   }
 
-  giveBack(range: MemoryRange): void {
+  release(range: MemoryRange): void {
     const first = range.origin / this.#slotBytes;
     range.arena.isTaken.fill(0, first, first + range.slots);
   }
@@ -105,7 +105,7 @@ class Arena {
 /** The largest record: as long as a log entry may be, 512 MiB, and the revisions that a record states besides. */
 export const RECORD_BYTES_MAX: number = 512 * 1024 * 1024 + 4096;
 
-export class RecordLog {
+export class RecordBuffer {
   readonly #chunkBytes: number;
   readonly #cacheBytes: number;
   readonly #memory: ChunkMemory;
@@ -116,7 +116,7 @@ export class RecordLog {
   #active: Chunk | null = null;
   #end = 0;
   #flushed = 0;
-  #heldBytes = 0;
+  #memoryBytes = 0;
   #lastMain = -1;
   #lastSub = 0;
 
@@ -146,8 +146,8 @@ export class RecordLog {
   }
 
   /** Memory in chunks, whether filled or not. */
-  get heldBytes(): number {
-    return this.#heldBytes;
+  get memoryBytes(): number {
+    return this.#memoryBytes;
   }
 
   /** Memory taken from the system: the most that was ever held. */
@@ -213,14 +213,14 @@ export class RecordLog {
   flushedTo(position: number): void {
     assert(position <= this.#end, "the flushed position is at most the end");
     if (position > this.#flushed) this.#flushed = position;
-    while (this.#heldBytes > this.#cacheBytes && this.#evictFirst());
+    while (this.#memoryBytes > this.#cacheBytes && this.#evictFirst());
   }
 
   /** Writes the revision of the first record that is not flushed to `into`; false if there is none. */
   firstUnflushed(into: { main: number; sub: number }): boolean {
-    const place = this.#firstFrameFrom(this.#flushed);
-    if (place === null) return false;
-    const { chunk, at } = place;
+    const frame = this.#firstFrameFrom(this.#flushed);
+    if (frame === null) return false;
+    const { chunk, at } = frame;
     into.main = chunk.frames.main(at);
     into.sub = chunk.frames.sub(at);
     return true;
@@ -228,9 +228,9 @@ export class RecordLog {
 
   /** Shows the visitor the records that are not flushed, from (main, sub) on; false if it ended the scan. */
   scanUnflushed(main: number, sub: number, visitor: RecordVisitor): boolean {
-    const place = this.#firstFrameFrom(this.#flushed);
-    if (place === null) return true;
-    let { chunk, at } = place;
+    const frame = this.#firstFrameFrom(this.#flushed);
+    if (frame === null) return true;
+    let { chunk, at } = frame;
     // A chunk is skipped as a whole if the next one still begins at or before the wanted revision.
     for (let next = this.#chunkAfter(chunk); next !== null; next = this.#chunkAfter(chunk)) {
       if (next.firstMain > main || (next.firstMain === main && next.firstSub > sub)) break;
@@ -257,11 +257,11 @@ export class RecordLog {
   #startChunk(frame: number, main: number, sub: number): Chunk {
     const slots = Math.ceil(frame / this.#chunkBytes);
     this.#active = null;
-    while (this.#heldBytes + slots * this.#chunkBytes > this.#cacheBytes && this.#evictFirst());
+    while (this.#memoryBytes + slots * this.#chunkBytes > this.#cacheBytes && this.#evictFirst());
     const base = (this.#firstSlot + this.#slots.length) * this.#chunkBytes;
     const chunk = new Chunk(this.#memory.take(slots), slots * this.#chunkBytes, base, main, sub);
     for (let i = 0; i < slots; i++) this.#slots.push(chunk);
-    this.#heldBytes += chunk.capacity;
+    this.#memoryBytes += chunk.capacity;
     this.#active = chunk;
     return chunk;
   }
@@ -272,8 +272,8 @@ export class RecordLog {
     if (chunk === undefined || chunk === this.#active || chunk.base + chunk.used > this.#flushed) return false;
     this.#slots.splice(0, chunk.range.slots);
     this.#firstSlot += chunk.range.slots;
-    this.#heldBytes -= chunk.capacity;
-    this.#memory.giveBack(chunk.range);
+    this.#memoryBytes -= chunk.capacity;
+    this.#memory.release(chunk.range);
     // The end of a chunk's frames and the start of the next slot are the same place, between two frames.
     if (this.#flushed < this.firstPosition) this.#flushed = this.firstPosition;
     return true;

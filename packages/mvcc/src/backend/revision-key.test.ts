@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "./revision-key.ts";
+import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
 import { Rng } from "./testing/records.ts";
 
 test("keys are etcd's, byte for byte", () => {
   const key = Buffer.alloc(20, 0xee);
-  assert.equal(writeHistoryKey(key, 1, 0x01_0203_0405_0607, 0x08, false), 1 + HISTORY_KEY_BYTES);
+  assert.equal(writeRevisionKey(key, 1, 0x01_0203_0405_0607, 0x08, false), 1 + REVISION_KEY_BYTES);
   assert.equal(key.toString("hex"), "ee0001020304050607" + "5f" + "0000000000000008" + "eeee");
-  assert.equal(writeHistoryKey(key, 1, 2, 0, true), 1 + HISTORY_KEY_BYTES + 1);
+  assert.equal(writeRevisionKey(key, 1, 2, 0, true), 1 + REVISION_KEY_BYTES + 1);
   assert.equal(key.toString("hex"), "ee0000000000000002" + "5f" + "0000000000000000" + "74" + "ee");
 });
 
@@ -23,8 +23,8 @@ test("order of bytes is order of revisions, and reading gives back what was writ
       isTombstone: rng.below(2) === 0,
     };
     const key = Buffer.alloc(18);
-    const end = writeHistoryKey(key, 0, revision.main, revision.sub, revision.isTombstone);
-    readHistoryKey(key, 0, end, read);
+    const end = writeRevisionKey(key, 0, revision.main, revision.sub, revision.isTombstone);
+    readRevisionKey(key, 0, end, read);
     assert.deepEqual(read, revision);
     const bytes = key.subarray(0, end);
     if (last !== null) {

@@ -13,30 +13,30 @@ export interface Revision {
 }
 
 /** Length of a key; one more for a tombstone. */
-export const HISTORY_KEY_BYTES = 17;
+export const REVISION_KEY_BYTES = 17;
 
 /** Writes the key at `at`; returns the position after it. */
-export function writeHistoryKey(to: Uint8Array, at: number, main: number, sub: number, isTombstone: boolean): number {
+export function writeRevisionKey(to: Uint8Array, at: number, main: number, sub: number, isTombstone: boolean): number {
   writeBigEndian64(to, at, main);
   to[at + 8] = UNDERSCORE;
   writeBigEndian64(to, at + 9, sub);
-  if (!isTombstone) return at + HISTORY_KEY_BYTES;
-  to[at + HISTORY_KEY_BYTES] = LETTER_T;
-  return at + HISTORY_KEY_BYTES + 1;
+  if (!isTombstone) return at + REVISION_KEY_BYTES;
+  to[at + REVISION_KEY_BYTES] = LETTER_T;
+  return at + REVISION_KEY_BYTES + 1;
 }
 
 /** Whether `from[at, end)` has the form of a key. Its numbers may still be too large to be exact. */
-export function isHistoryKey(from: Uint8Array, at: number, end: number): boolean {
+export function isRevisionKey(from: Uint8Array, at: number, end: number): boolean {
   if (from[at + 8] !== UNDERSCORE) return false;
   const length = end - at;
-  return length === HISTORY_KEY_BYTES || (length === HISTORY_KEY_BYTES + 1 && from[end - 1] === LETTER_T);
+  return length === REVISION_KEY_BYTES || (length === REVISION_KEY_BYTES + 1 && from[end - 1] === LETTER_T);
 }
 
 /** Reads the key in `from[at, end)`. */
-export function readHistoryKey(from: Uint8Array, at: number, end: number, into: Revision): void {
+export function readRevisionKey(from: Uint8Array, at: number, end: number, into: Revision): void {
   into.main = readBigEndian64(from, at);
   into.sub = readBigEndian64(from, at + 9);
-  into.isTombstone = end - at > HISTORY_KEY_BYTES;
+  into.isTombstone = end - at > REVISION_KEY_BYTES;
 }
 
 const UNDERSCORE = 0x5f;

@@ -14,11 +14,11 @@ import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
 /** The kinds of request that make a revision. A kind is stored as its place in this list, which has room for eight. */
-export const STAMPED_REQUESTS = ["put", "delete", "txn", "lease-revoke", "lease-expiry"] as const;
-export type StampedRequest = (typeof STAMPED_REQUESTS)[number];
+export const REVISION_REQUEST_KINDS = ["put", "delete", "txn", "lease-revoke", "lease-expiry"] as const;
+export type RevisionRequestKind = (typeof REVISION_REQUEST_KINDS)[number];
 
 /** When a revision was asked for, by whom and how. */
-export interface Stamp {
+export interface RevisionMetadata {
   readonly revision: number;
   /** Unix time in ms, by the clock of the member that took the request; 0: unknown. */
   readonly timeMs: number;
@@ -26,10 +26,10 @@ export interface Stamp {
   readonly user: string;
   /** The client's IP address, or "local" for a Unix socket; "" if it is unknown or there was no client. */
   readonly address: string;
-  readonly request: StampedRequest;
+  readonly request: RevisionRequestKind;
 }
 
-export interface StampRow {
+export interface MetadataRow {
   readonly first: number;
   readonly last: number;
   /** The least and the greatest of the known times (ms); both 0 if none is known. */
@@ -41,8 +41,8 @@ export interface StampRow {
 const SKIPS = 8;
 const AUTHOR_UNIT = 16;
 
-export class StampRowWriter {
-  readonly #stamps = new Writer();
+export class MetadataRowWriter {
+  readonly #entries = new Writer();
   readonly #authors = new Map<string, number>();
   #first = 0;
   #last = 0;
@@ -55,30 +55,30 @@ export class StampRowWriter {
   #author = 0;
 
   get sizeBytes(): number {
-    return this.#stamps.position;
+    return this.#entries.position;
   }
 
   /** Revisions ascend. Hot: once for each write. */
-  add(revision: number, timeMs: number, user: string, address: string, request: StampedRequest): void {
+  add(revision: number, timeMs: number, user: string, address: string, request: RevisionRequestKind): void {
     assert(revision > this.#last, "stamps ascend");
     if (this.#first === 0) this.#first = revision;
     const skipped = revision === this.#first ? 0 : revision - this.#last - 1;
     const isNew = (user !== this.#user || address !== this.#address) && this.#changeAuthor(user, address);
-    const stamps = this.#stamps;
-    stamps.varint(this.#author * AUTHOR_UNIT + (skipped > 0 ? SKIPS : 0) + STAMPED_REQUESTS.indexOf(request));
-    if (skipped > 0) stamps.varint(skipped);
-    stamps.varint(timeMs === 0 ? 0 : 1 + this.#stepTo(timeMs));
-    if (isNew) for (const text of [user, address]) writeText(stamps, text);
+    const entries = this.#entries;
+    entries.varint(this.#author * AUTHOR_UNIT + (skipped > 0 ? SKIPS : 0) + REVISION_REQUEST_KINDS.indexOf(request));
+    if (skipped > 0) entries.varint(skipped);
+    entries.varint(timeMs === 0 ? 0 : 1 + this.#stepTo(timeMs));
+    if (isNew) for (const text of [user, address]) writeText(entries, text);
     this.#last = revision;
   }
 
   /** The row as it is now. It needs a stamp, and more may be added afterwards. */
-  row(): StampRow {
+  row(): MetadataRow {
     const value = new Writer(this.sizeBytes + 32);
     value.varint(this.#last - this.#first);
     value.varint(this.#earliestMs);
     value.varint(this.#latestMs - this.#earliestMs);
-    value.raw(this.#stamps.bytes(), 0, this.sizeBytes);
+    value.raw(this.#entries.bytes(), 0, this.sizeBytes);
     return rowOf(this.#first, value.bytes());
   }
 
@@ -103,18 +103,18 @@ export class StampRowWriter {
 }
 
 /** `value` is copied. */
-export function rowOf(first: number, value: Uint8Array): StampRow {
+export function rowOf(first: number, value: Uint8Array): MetadataRow {
   const reader = readerOf(value);
   const last = first + reader.uint64();
   const earliestMs = reader.uint64();
   return { first, last, earliestMs, latestMs: earliestMs + reader.uint64(), value: new Uint8Array(value) };
 }
 
-export function stampsOf({ first, value }: StampRow): Stamp[] {
+export function decodeRow({ first, value }: MetadataRow): RevisionMetadata[] {
   const reader = readerOf(value);
   for (let i = 0; i < 3; i++) reader.uint64();
-  const authors: Pick<Stamp, "user" | "address">[] = [];
-  const stamps: Stamp[] = [];
+  const authors: Pick<RevisionMetadata, "user" | "address">[] = [];
+  const entries: RevisionMetadata[] = [];
   let revision = first - 1;
   let knownMs = 0;
   while (reader.position < reader.end) {
@@ -125,9 +125,15 @@ export function stampsOf({ first, value }: StampRow): Stamp[] {
     const author = Math.floor(head / AUTHOR_UNIT);
     if (author === authors.length) authors.push({ user: readText(reader), address: readText(reader) });
     const { user, address } = authors[author]!;
-    stamps.push({ revision, timeMs: step < 0 ? 0 : knownMs, user, address, request: STAMPED_REQUESTS[head % SKIPS]! });
+    entries.push({
+      revision,
+      timeMs: step < 0 ? 0 : knownMs,
+      user,
+      address,
+      request: REVISION_REQUEST_KINDS[head % SKIPS]!,
+    });
   }
-  return stamps;
+  return entries;
 }
 
 function readerOf(bytes: Uint8Array): Reader {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { Stamps } from "./revision-metadata.ts";
-import { STAMPED_REQUESTS, type Stamp } from "./revision-metadata-row.ts";
+import { RevisionMetadataTable } from "./revision-metadata.ts";
+import { REVISION_REQUEST_KINDS, type RevisionMetadata } from "./revision-metadata-row.ts";
 
 const NOON = Date.UTC(2026, 0, 1, 12);
 
@@ -14,24 +14,26 @@ class Table {
     return [...this.rows.values()].reduce((sum, value) => sum + 8 + value.length, 0);
   }
 
-  flush(stamps: Stamps): void {
+  flush(stamps: RevisionMetadataTable): void {
     stamps.takeChanges((key, value) => {
       if (value === null) this.rows.delete(Buffer.from(key).toString("hex"));
       else this.rows.set(Buffer.from(key).toString("hex"), new Uint8Array(value));
     });
   }
 
-  open(): Stamps {
+  open(): RevisionMetadataTable {
     const keys = [...this.rows.keys()].sort();
-    return new Stamps({ scan: (_, visit) => keys.map((key) => visit(Buffer.from(key, "hex"), this.rows.get(key)!)) });
+    return new RevisionMetadataTable({
+      scan: (_, visit) => keys.map((key) => visit(Buffer.from(key, "hex"), this.rows.get(key)!)),
+    });
   }
 }
 
-function add(stamps: Stamps, { revision, timeMs, user, address, request }: Stamp): void {
+function add(stamps: RevisionMetadataTable, { revision, timeMs, user, address, request }: RevisionMetadata): void {
   stamps.add(revision, timeMs, user, address, request);
 }
 
-function put(revision: number, timeMs: number): Stamp {
+function put(revision: number, timeMs: number): RevisionMetadata {
   return { revision, timeMs, user: "deploy", address: "10.0.0.7", request: "put" };
 }
 
@@ -42,28 +44,28 @@ test("stamps are those of a plain list, through gaps, clocks that go back, compa
     const random = new SeededRandom(seed);
     const table = new Table();
     let stamps = table.open();
-    let list: Stamp[] = [];
+    let list: RevisionMetadata[] = [];
     let revision = 1;
     for (let round = 0; round < 12; round++) {
       for (let left = random.below(900); left > 0; left--) {
         revision += random.below(20) === 0 ? 1 + random.below(40) : 1;
-        const stamp = {
+        const metadata = {
           revision,
           timeMs: random.below(9) === 0 ? 0 : NOON + 5 * revision - random.below(3) * random.below(2000),
           user: ["", "root", "zoë"][random.below(3)]!,
           address: ["", "local", `10.0.0.${random.below(seed)}`][random.below(3)]!,
-          request: STAMPED_REQUESTS[random.below(STAMPED_REQUESTS.length)]!,
+          request: REVISION_REQUEST_KINDS[random.below(REVISION_REQUEST_KINDS.length)]!,
         };
-        list.push(stamp);
-        add(stamps, stamp);
+        list.push(metadata);
+        add(stamps, metadata);
         if (random.below(200) === 0) table.flush(stamps);
       }
       if (random.below(2) === 0) {
         const compactRevision = 1 + random.below(revision);
         const sweep = stamps.sweep(compactRevision);
-        list = list.filter((stamp) => {
-          const isKept = stamp.revision >= compactRevision || random.below(4) === 0;
-          if (stamp.revision <= compactRevision) sweep.visit(stamp.revision, isKept);
+        list = list.filter((metadata) => {
+          const isKept = metadata.revision >= compactRevision || random.below(4) === 0;
+          if (metadata.revision <= compactRevision) sweep.visit(metadata.revision, isKept);
           return isKept;
         });
         sweep.finish();
@@ -77,15 +79,19 @@ test("stamps are those of a plain list, through gaps, clocks that go back, compa
       const revisionBefore = list.findLast((each) => each.timeMs > 0 && each.timeMs < timeMs)?.revision ?? 0;
       const since = list.find((each) => each.timeMs >= timeMs)?.revision;
       const firstRevisionSince = Math.min(revisionBefore + 1, since ?? Number.MAX_VALUE);
-      assert.deepEqual(stamps.momentOf(timeMs), { revisionBefore, firstRevisionSince, revisionAfter: since ?? 0 });
+      assert.deepEqual(stamps.revisionsAtTime(timeMs), {
+        revisionBefore,
+        firstRevisionSince,
+        revisionAfter: since ?? 0,
+      });
     }
   }
 });
 
 test("a revision of unknown time may be newer than any time after the last known one", () => {
   const stamps = new Table().open();
-  for (const stamp of [put(2, NOON), put(3, 0), put(4, NOON + 2000)]) add(stamps, stamp);
-  assert.deepEqual(stamps.momentOf(NOON + 1000), { revisionBefore: 2, firstRevisionSince: 3, revisionAfter: 4 });
+  for (const metadata of [put(2, NOON), put(3, 0), put(4, NOON + 2000)]) add(stamps, metadata);
+  assert.deepEqual(stamps.revisionsAtTime(NOON + 1000), { revisionBefore: 2, firstRevisionSince: 3, revisionAfter: 4 });
 });
 
 test("a write a second takes less than four bytes, although each has a batch of its own", () => {

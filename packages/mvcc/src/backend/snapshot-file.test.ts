@@ -3,13 +3,13 @@ import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import { MemoryImage } from "./memory-storage.ts";
 import { readDatabase } from "./snapshot-file.ts";
-import { SnapshotDamagedError } from "./storage.ts";
+import { SnapshotCorruptError } from "./storage.ts";
 import { fileOf, minimal, named, record, revisionKey, sourceOf, tombstone } from "./testing/snapshot-suite.ts";
 
 // covers: WA-14
 
 /** Damaged databases, by what is wrong with them, and the text of the refusal. */
-function damaged(): Record<string, readonly [bytes: Buffer, text: RegExp]> {
+function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> {
   const good = fileOf(minimal());
   const { key, meta } = minimal();
   const withRecord = (name: string, value: string): Buffer => fileOf({ meta: meta!, key: { ...key, [name]: value } });
@@ -60,12 +60,12 @@ function damaged(): Record<string, readonly [bytes: Buffer, text: RegExp]> {
   };
 }
 
-for (const [problem, [bytes, text]] of Object.entries(damaged())) {
+for (const [problem, [bytes, text]] of Object.entries(corruptFiles())) {
   test(`refused as a database: ${problem}`, () => {
     assert.throws(
       () => readDatabase("/the/file", sourceOf(bytes), new MemoryImage()),
       (error) => {
-        assert.ok(error instanceof SnapshotDamagedError, String(error));
+        assert.ok(error instanceof SnapshotCorruptError, String(error));
         assert.equal(error.path, "/the/file");
         assert.match(error.message, text);
         return true;
@@ -88,7 +88,7 @@ test("one altered byte ends in a refusal, or in records that ascend, and in noth
     try {
       readDatabase("/the/file", sourceOf(bytes), image);
     } catch (error) {
-      if (!(error instanceof SnapshotDamagedError)) throw new Error(`byte ${at}`, { cause: error });
+      if (!(error instanceof SnapshotCorruptError)) throw new Error(`byte ${at}`, { cause: error });
       refusals++;
     }
     for (let i = 1; i < image.records.length; i++) assert.ok(image.records[i - 1]!.main < image.records[i]!.main);
@@ -116,7 +116,7 @@ property("a database with any damage is refused, or has records that ascend", (r
   const good = fileOf({ ...others, key: { ...key, ...records }, authUsers: { root: named("root") } });
   for (const chance of round.cases(400)) {
     const image = new MemoryImage();
-    round.attempt(() => readDatabase("/the/file", sourceOf(chance.overwritten(good)), image), SnapshotDamagedError);
+    round.attempt(() => readDatabase("/the/file", sourceOf(chance.overwritten(good)), image), SnapshotCorruptError);
     for (let i = 1; i < image.records.length; i++) {
       const [earlier, later] = [image.records[i - 1]!, image.records[i]!];
       assert.ok((later.main - earlier.main || later.sub - earlier.sub) > 0);

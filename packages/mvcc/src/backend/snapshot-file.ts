@@ -25,13 +25,13 @@ import {
 import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
-import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./long-auth-name-key.ts";
+import { isHashedNameKey, isUserOrRoleTable, nameInRecord, rowKeyOfName } from "./long-auth-name-key.ts";
 import { SUB_MAX } from "./record-frame.ts";
-import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./revision-key.ts";
+import { isRevisionKey, REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
 import {
-  type DatabaseCut,
   type RecordVisitor,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
+  type SnapshotInfo,
   TABLE_KEY_BYTES_MAX,
   TABLES,
   type Table,
@@ -49,13 +49,13 @@ const COMPACTIONS: readonly string[] = ["scheduledCompactRev", "finishedCompactR
 /** The storage version of a database that does not state one. */
 const DEFAULT_STORAGE_VERSION = "3.7.0";
 /** The storage version of a database that was made ready for etcd 3.5, whose files do not state one. */
-const UNTOLD_STORAGE_VERSION = "3.5.0";
+const IMPLICIT_STORAGE_VERSION = "3.5.0";
 
 /** The revision of a store that was never written to. */
 const FIRST_REVISION = 1;
 
 /** Bytes written between two calls of the progress check: about a millisecond's work. */
-const LOOK_EACH_BYTES = 1024 * 1024;
+const CHECK_INTERVAL_BYTES = 1024 * 1024;
 
 /** The committed state to write. It must not change while it is read. */
 export interface SnapshotContents {
@@ -76,12 +76,16 @@ export class SnapshotCancelled extends Error {
 }
 
 /** Writes the database to the sink, in pages of 4096 bytes. Throws what sink and check throw. */
-export function writeDatabase(contents: SnapshotContents, sink: BboltSink, check: ProgressCheck): DatabaseCut {
+export function writeDatabase(contents: SnapshotContents, sink: BboltSink, check: ProgressCheck): SnapshotInfo {
   return new DatabaseWriter(contents, sink, check).run();
 }
 
 /** Describes a snapshot of `sizeBytes` that has these tables, and records up to the revision `lastMain`. */
-export function cutOf(contents: Pick<SnapshotContents, "scan">, lastMain: number, sizeBytes: number): DatabaseCut {
+export function snapshotInfoOf(
+  contents: Pick<SnapshotContents, "scan">,
+  lastMain: number,
+  sizeBytes: number,
+): SnapshotInfo {
   const rows = metaOf(contents);
   const numberIn = (name: string): number => numberOf(rows.get(name)?.subarray(0, 8) ?? NO_BYTES) ?? 0;
   return {
@@ -98,7 +102,7 @@ export function cutOf(contents: Pick<SnapshotContents, "scan">, lastMain: number
 function metaOf(contents: Pick<SnapshotContents, "scan">): Map<string, Uint8Array> {
   const rows = new Map<string, Uint8Array>([[STORAGE_VERSION, Buffer.from(DEFAULT_STORAGE_VERSION)]]);
   contents.scan("meta", (key, value) => rows.set(Buffer.from(key).toString("latin1"), Uint8Array.from(value)));
-  if (Buffer.from(rows.get(STORAGE_VERSION)!).toString() === UNTOLD_STORAGE_VERSION) rows.delete(STORAGE_VERSION);
+  if (Buffer.from(rows.get(STORAGE_VERSION)!).toString() === IMPLICIT_STORAGE_VERSION) rows.delete(STORAGE_VERSION);
   return rows;
 }
 
@@ -106,7 +110,7 @@ class DatabaseWriter implements RecordVisitor {
   readonly #contents: SnapshotContents;
   readonly #writer: BboltWriter;
   readonly #check: ProgressCheck;
-  readonly #historyKey = new Uint8Array(HISTORY_KEY_BYTES + 1);
+  readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #doneBytes = 0;
   #uncheckedBytes = 0;
   #lastMain = 0;
@@ -117,7 +121,7 @@ class DatabaseWriter implements RecordVisitor {
     this.#check = check;
   }
 
-  run(): DatabaseCut {
+  run(): SnapshotInfo {
     for (const bucket of BUCKETS) {
       this.#writer.beginBucket(Buffer.from(bucket));
       if (bucket === RECORDS) this.#contents.scanRecords(0, 0, this);
@@ -126,13 +130,13 @@ class DatabaseWriter implements RecordVisitor {
       this.#writer.endBucket();
     }
     this.#check(this.#doneBytes);
-    return cutOf(this.#contents, this.#lastMain, this.#writer.finish());
+    return snapshotInfoOf(this.#contents, this.#lastMain, this.#writer.finish());
   }
 
   /** Called by the scan of the records. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    const keyEnd = writeHistoryKey(this.#historyKey, 0, main, sub, isTombstone);
-    this.#put(this.#historyKey, keyEnd, bytes, start, end);
+    const keyEnd = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
+    this.#put(this.#revisionKey, keyEnd, bytes, start, end);
     this.#lastMain = main;
     return true;
   }
@@ -145,19 +149,19 @@ class DatabaseWriter implements RecordVisitor {
   #writeTable(table: Table): void {
     const named: [name: Uint8Array, value: Uint8Array][] = [];
     const nameless: [key: Uint8Array, value: Uint8Array][] = [];
-    if (!isNamed(table)) {
+    if (!isUserOrRoleTable(table)) {
       this.#contents.scan(table, (key, value) => this.#put(key, key.length, value, 0, value.length));
       return;
     }
     this.#contents.scan(table, (key, value) => {
-      if (!isStandIn(table, key)) return;
+      if (!isHashedNameKey(table, key)) return;
       const name = nameInRecord(table, value);
       if (name.length > KEY_BYTES_MAX) nameless.push([Uint8Array.from(key), Uint8Array.from(value)]);
       else named.push([Uint8Array.from(name), Uint8Array.from(value)]);
     });
     named.sort(([a], [b]) => Buffer.compare(b, a));
     this.#contents.scan(table, (key, value) => {
-      if (isStandIn(table, key)) return;
+      if (isHashedNameKey(table, key)) return;
       this.#writeNamed(named, key);
       this.#put(key, key.length, value, 0, value.length);
     });
@@ -189,7 +193,7 @@ class DatabaseWriter implements RecordVisitor {
     const sizeBytes = keyEnd + valueEnd - valueStart;
     this.#doneBytes += sizeBytes;
     this.#uncheckedBytes += sizeBytes;
-    if (this.#uncheckedBytes < LOOK_EACH_BYTES) return;
+    if (this.#uncheckedBytes < CHECK_INTERVAL_BYTES) return;
     this.#uncheckedBytes = 0;
     this.#check(this.#doneBytes);
   }
@@ -215,7 +219,7 @@ export function readDatabase(path: string, source: BboltSource, target: Snapshot
     new DatabaseReader(path, source, target).run();
   } catch (error) {
     if (!(error instanceof BboltDamagedError)) throw error;
-    throw new SnapshotDamagedError(path, `page ${error.page}, offset ${error.offset}`, error.detail);
+    throw new SnapshotCorruptError(path, `page ${error.page}, offset ${error.offset}`, error.detail);
   }
 }
 
@@ -251,10 +255,10 @@ class DatabaseReader {
     const revision = this.#revision;
     this.#reader.visit(Buffer.from(RECORDS), {
       visit: (bytes, keyStart, keyEnd, valueEnd) => {
-        if (!isHistoryKey(bytes, keyStart, keyEnd)) {
+        if (!isRevisionKey(bytes, keyStart, keyEnd)) {
           this.#failRow(RECORDS, bytes.subarray(keyStart, keyEnd), "the key is no revision");
         }
-        readHistoryKey(bytes, keyStart, keyEnd, revision);
+        readRevisionKey(bytes, keyStart, keyEnd, revision);
         const { main, sub, isTombstone } = revision;
         if (main === 0 || !Number.isSafeInteger(main) || sub > SUB_MAX) {
           this.#failRow(RECORDS, bytes.subarray(keyStart, keyEnd), "the revision is out of range");
@@ -296,9 +300,9 @@ class DatabaseReader {
       visit: (bytes, keyStart, keyEnd, valueEnd) => {
         const key = bytes.subarray(keyStart, keyEnd);
         const value = bytes.subarray(keyEnd, valueEnd);
-        if (isNamed(table)) this.#checkName(table, key, value);
+        if (isUserOrRoleTable(table)) this.#checkName(table, key, value);
         else this.#checkKeySize(table, key);
-        this.#target.addRow(table, isNamed(table) ? rowKeyOfName(key) : key, value);
+        this.#target.addRow(table, isUserOrRoleTable(table) ? rowKeyOfName(key) : key, value);
         return true;
       },
     });
@@ -326,14 +330,14 @@ class DatabaseReader {
   }
 
   #checkCompaction(key: Uint8Array, value: Uint8Array): void {
-    const isRevision = value.length === HISTORY_KEY_BYTES && isHistoryKey(value, 0, value.length);
+    const isRevision = value.length === REVISION_KEY_BYTES && isRevisionKey(value, 0, value.length);
     if (!isRevision || numberOf(value.subarray(0, 8)) === null) this.#failRow("meta", key, "its value is no revision");
   }
 
   /** Checks that the record states the name for which its key is a stand-in, or will get one. */
   #checkName(table: Table, key: Uint8Array, value: Uint8Array): void {
-    const standsIn = isStandIn(table, key);
-    if (key.length <= TABLE_KEY_BYTES_MAX && !standsIn) return;
+    const isHashed = isHashedNameKey(table, key);
+    if (key.length <= TABLE_KEY_BYTES_MAX && !isHashed) return;
     let name: Uint8Array;
     try {
       name = nameInRecord(table, value);
@@ -341,7 +345,7 @@ class DatabaseReader {
       if (!(error instanceof MalformedMessage)) throw error;
       this.#failRow(table, key, `the record is damaged: ${error.message}`);
     }
-    const expected = standsIn && name.length > KEY_BYTES_MAX ? rowKeyOfName(name) : name;
+    const expected = isHashed && name.length > KEY_BYTES_MAX ? rowKeyOfName(name) : name;
     if (Buffer.compare(expected, key) !== 0) this.#failRow(table, key, "the record is of another name");
   }
 
@@ -354,8 +358,8 @@ class DatabaseReader {
     this.#fail(`bucket ${bucket}, key 0x${Buffer.from(key.subarray(0, 64)).toString("hex")}`, detail);
   }
 
-  #fail(place: string, detail: string): never {
-    throw new SnapshotDamagedError(this.#path, place, detail);
+  #fail(location: string, detail: string): never {
+    throw new SnapshotCorruptError(this.#path, location, detail);
   }
 }
 

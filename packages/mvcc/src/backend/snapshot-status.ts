@@ -7,7 +7,7 @@
 import { BboltReader, type BboltSource } from "@quorate/bbolt";
 import { crc32c } from "@quorate/crc32c";
 import { RecordView } from "../store/key-value.ts";
-import { isHistoryKey, type Revision, readHistoryKey } from "./revision-key.ts";
+import { isRevisionKey, type Revision, readRevisionKey } from "./revision-key.ts";
 
 export interface SnapshotStatus {
   readonly hash: number;
@@ -57,7 +57,7 @@ class KeyCount {
   readonly #view = new RecordView();
 
   take(bytes: Uint8Array, keyStart: number, keyEnd: number, valueEnd: number): void {
-    if (!isHistoryKey(bytes, keyStart, keyEnd)) {
+    if (!isRevisionKey(bytes, keyStart, keyEnd)) {
       const hex = Buffer.from(bytes.subarray(keyStart, Math.min(keyEnd, keyStart + 64))).toString("hex");
       throw new SnapshotKeyError(hex);
     }
@@ -75,7 +75,7 @@ class KeyCount {
   }
 
   #read(bytes: Uint8Array, start: number, end: number): Revision {
-    readHistoryKey(bytes, start, end, this.#at);
+    readRevisionKey(bytes, start, end, this.#at);
     return this.#at;
   }
 }

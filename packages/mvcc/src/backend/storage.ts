@@ -9,7 +9,7 @@
  *  - after `done(error)` of a commit nothing is ever committed again. A failed sync is not retried: the operating
  *    system reports it once and then takes the lost pages for clean. Reads go on. The one exception is
  *    {@link StorageFullError}, with which no sync has failed and nothing has changed;
- *  - a read returns the bytes that were committed, or throws {@link StorageDamagedError}.
+ *  - a read returns the bytes that were committed, or throws {@link StorageCorruptError}.
  */
 import { NO_BYTES } from "@quorate/platform";
 
@@ -88,13 +88,13 @@ export interface Storage {
    */
   writeSnapshot(
     path: string,
-    done: (error: Error | null, cut: DatabaseCut | null) => void,
+    done: (error: Error | null, cut: SnapshotInfo | null) => void,
     options?: SnapshotOptions,
   ): SnapshotTask;
-  /** Reads from the disk what scans take from memory: the dictionaries of files. Throws {@link StorageDamagedError}. */
+  /** Reads from the disk what scans take from memory: the dictionaries of files. Throws {@link StorageCorruptError}. */
   verifyDictionaries?(): void;
   /** Releases what only commits need, when none are expected for a while. The next commit gets it back. */
-  rest(): void;
+  releaseIdleResources(): void;
   /**
    * Gives up snapshots and defragmentations, waits for other work under way, then releases everything. No method may be
    * called afterwards.
@@ -143,7 +143,7 @@ export interface StorageBatch {
   readonly recordCount: number;
   /** Revisions to remove, as pairs (main, sub × 2 + 1 if a tombstone). Absent ones are ignored. */
   readonly drops: Float64Array;
-  /** Records to remove without reading them, each as a {@link StorageDamagedError} of this storage has named them. Default: none. */
+  /** Records to remove without reading them, each as a {@link StorageCorruptError} of this storage has named them. Default: none. */
   readonly unreadableDrops?: readonly UnreadableDrop[];
   /** At most one change of each key. */
   readonly changes: readonly TableChange[];
@@ -169,7 +169,7 @@ export interface TableChange {
 }
 
 /** The state that a snapshot holds. */
-export interface DatabaseCut {
+export interface SnapshotInfo {
   /** The last entry whose effects it has; it has nothing of later ones. 0 if none. */
   readonly appliedIndex: number;
   readonly appliedTerm: number;
@@ -245,17 +245,17 @@ export class SnapshotError extends Error {
 }
 
 /** A file that was to become a database is not one of etcd's, or is damaged. The unfinished database is removed. */
-export class SnapshotDamagedError extends Error {
+export class SnapshotCorruptError extends Error {
   readonly kind = "SnapshotDamaged";
   readonly path: string;
   /** Where in the file: page and offset, or bucket and key. */
-  readonly place: string;
+  readonly location: string;
   readonly detail: string;
-  constructor(path: string, place: string, detail: string) {
-    super(`snapshot ${path} is damaged at ${place}: ${detail}`);
+  constructor(path: string, location: string, detail: string) {
+    super(`snapshot ${path} is damaged at ${location}: ${detail}`);
     this.name = "SnapshotDamagedError";
     this.path = path;
-    this.place = place;
+    this.location = location;
     this.detail = detail;
   }
 }
@@ -303,7 +303,7 @@ export function revisionsOf({ from, until }: RecordRange): RevisionRange {
 }
 
 /** A file of the database does not hold what was written to it. It was not touched. */
-export class StorageDamagedError extends Error {
+export class StorageCorruptError extends Error {
   readonly kind = "StorageDamaged";
   readonly path: string;
   readonly offset: number;

@@ -195,17 +195,17 @@ export class CheckpointReader {
   /** Throws KeyIndexCheckpointError. */
   run(): void {
     const magic = this.#take(MAGIC.length);
-    if (!MAGIC.equals(magic)) this.#refuse("not a key index checkpoint");
+    if (!MAGIC.equals(magic)) this.#reject("not a key index checkpoint");
     this.#crc = crc32(MAGIC);
     let previous = NONE;
     while (this.#nextUnit()) {
       const slot = this.#loadKey();
-      if (previous !== NONE && this.#compare(previous, slot) >= 0) this.#refuse("keys do not ascend");
+      if (previous !== NONE && this.#compare(previous, slot) >= 0) this.#reject("keys do not ascend");
       previous = slot;
     }
     const footer = this.#footer!;
     if (footer.readDoubleLE(0) !== this.keyCount || footer.readDoubleLE(8) !== this.#nodes.count) {
-      this.#refuse("the counts differ from what was read");
+      this.#reject("the counts differ from what was read");
     }
   }
 
@@ -225,10 +225,10 @@ export class CheckpointReader {
   }
 
   #keyLength(): number {
-    const room = this.#block.length - this.#at - KEY_HEADER_BYTES;
-    if (room < 0) this.#refuse("a key is cut short");
+    const remainingBytes = this.#block.length - this.#at - KEY_HEADER_BYTES;
+    if (remainingBytes < 0) this.#reject("a key is cut short");
     const length = this.#view.getUint32(this.#at, true);
-    if (length === 0 || length > room) this.#refuse("a key's length is impossible");
+    if (length === 0 || length > remainingBytes) this.#reject("a key's length is impossible");
     return length;
   }
 
@@ -239,20 +239,20 @@ export class CheckpointReader {
     let newer = NONE;
     for (let i = 0; i < count; i++) {
       if (!this.#nextUnit() || this.#block.length - this.#at < SAVED_NODE_BYTES)
-        this.#refuse("a revision is cut short");
+        this.#reject("a revision is cut short");
       const node = nodes.load(this.#view, this.#at, NONE);
-      if (node === NONE) this.#refuse("a revision's flags are impossible");
+      if (node === NONE) this.#reject("a revision's flags are impossible");
       this.#at += SAVED_NODE_BYTES;
       if (newer === NONE) {
         newest = node;
       } else {
         const order = nodes.main(newer) - nodes.main(node) || nodes.sub(newer) - nodes.sub(node);
-        if (order <= 0) this.#refuse("a key's revisions do not descend");
+        if (order <= 0) this.#reject("a key's revisions do not descend");
         nodes.setOlder(newer, node);
       }
       newer = node;
     }
-    if (newest === NONE) this.#refuse("a key has no revision");
+    if (newest === NONE) this.#reject("a key has no revision");
     return newest;
   }
 
@@ -264,10 +264,10 @@ export class CheckpointReader {
     const length = header.readUInt32LE(0);
     const expected = header.readUInt32LE(4);
     const crc = crc32(header.subarray(0, 4), this.#crc);
-    if (length > BLOCK_BYTES_MAX) this.#refuse("a block's length is impossible");
+    if (length > BLOCK_BYTES_MAX) this.#reject("a block's length is impossible");
     const payload = this.#take(length === 0 ? FOOTER_COUNTS_BYTES : length);
     this.#crc = crc32(payload, crc);
-    if (this.#crc !== expected) this.#refuse("checksum mismatch");
+    if (this.#crc !== expected) this.#reject("checksum mismatch");
     if (length === 0) {
       this.#footer = payload;
       return false;
@@ -280,7 +280,7 @@ export class CheckpointReader {
 
   #take(length: number): Buffer {
     const bytes = this.#read(length);
-    if (bytes.length !== length) this.#refuse(`${length} bytes expected, ${bytes.length} there`);
+    if (bytes.length !== length) this.#reject(`${length} bytes expected, ${bytes.length} there`);
     this.#offset += length;
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
@@ -290,7 +290,7 @@ export class CheckpointReader {
     return this.#slab.compare(slot, this.#slab.bytesOf(other), start, start + this.#slab.length(other), 0);
   }
 
-  #refuse(reason: string): never {
+  #reject(reason: string): never {
     throw new KeyIndexCheckpointError(reason, this.#offset);
   }
 }

@@ -204,7 +204,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     const slot = put(index, "b", 5);
     remove(index, "b", 7, 0);
     put(index, "b", 7, 1);
-    const kept = index.keptAt(7);
+    const kept = index.compactionFilter(7);
     assert.deepEqual([kept.keeps(slot, 5, 0), kept.keeps(slot, 7, 0), kept.keeps(slot, 7, 1)], [false, true, true]);
     assert.deepEqual(compact(index, 7), ["5/0"]);
     assert.deepEqual(revisions(index, "b"), ["7/0 t", "7/1"]);
@@ -270,7 +270,7 @@ describe("compaction", () => {
     const index = new KeyIndex();
     for (let main = 1; main <= 1_000_000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
-    const kept = index.keptAt(10_000);
+    const kept = index.compactionFilter(10_000);
     const before = process.cpuUsage();
     for (let main = 1; main <= 10_000; main++) assert.equal(kept.keeps(slot, main, 0), main === 10_000);
     const { user } = process.cpuUsage(before);
@@ -717,7 +717,7 @@ describe("against a naive twin", () => {
           const revisionsBefore = new Map([...twin.keys.keys()].map((key) => [key, twin.revisions(key)]));
           const removed = new Set(expected.compact(compacted));
           twin = expected;
-          const kept = index.keptAt(compacted);
+          const kept = index.compactionFilter(compacted);
           for (const [key, all] of revisionsBefore) {
             for (const { main, sub, isTombstone } of all.filter((r) => r.main <= compacted)) {
               const name = nameOf(main, sub, isTombstone);

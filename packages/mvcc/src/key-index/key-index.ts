@@ -26,8 +26,8 @@ import { CheckpointReader, CheckpointSave } from "./checkpoint.ts";
 import { KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
-import { type ChainWalk, KeptAt, oldestKept, PastNodes } from "./old-revision-cache.ts";
-import { LongChains, leaseFlag, RevisionNodes, TOMBSTONE } from "./revision-nodes.ts";
+import { type ChainWalk, CompactionFilter, OldRevisionCache, oldestKept } from "./old-revision-cache.ts";
+import { ChainSkipIndex, leaseFlag, RevisionNodes, TOMBSTONE } from "./revision-nodes.ts";
 
 /** Called with each key in order; returning false ends the walk. Must not modify the index. */
 export interface SlotVisitor {
@@ -47,8 +47,8 @@ export class KeyIndex {
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
   readonly #nodes: RevisionNodes;
-  readonly #longChains: LongChains;
-  readonly #past: PastNodes;
+  readonly #skipIndex: ChainSkipIndex;
+  readonly #oldRevisions: OldRevisionCache;
   #keyCount = 0;
   #liveKeyCount = 0;
   #liveBytes = 0;
@@ -63,8 +63,8 @@ export class KeyIndex {
     this.#slab = new KeySlab();
     this.#tree = new KeyTree(this.#slab);
     this.#nodes = new RevisionNodes();
-    this.#longChains = new LongChains(this.#nodes);
-    this.#past = new PastNodes(this.#slab, this.#nodes);
+    this.#skipIndex = new ChainSkipIndex(this.#nodes);
+    this.#oldRevisions = new OldRevisionCache(this.#slab, this.#nodes);
   }
 
   /** Keys known, including those whose newest revision is a tombstone. */
@@ -95,7 +95,7 @@ export class KeyIndex {
   /** Bytes of memory held outside the JavaScript heap, free blocks included. */
   memoryBytes(): number {
     const { memoryBytes } = this.#nodes;
-    const derivedBytes = this.#longChains.memoryBytes + this.#past.memoryBytes;
+    const derivedBytes = this.#skipIndex.memoryBytes + this.#oldRevisions.memoryBytes;
     return this.#slab.memoryBytes + this.#tree.memoryBytes + memoryBytes + derivedBytes;
   }
 
@@ -277,7 +277,7 @@ export class KeyIndex {
     const newest = this.#slab.newest(slot);
     let node = newest;
     for (let steps = 0; node !== NONE && nodes.main(node) > revision; steps++) {
-      if (steps === WALK_MAX) return this.#longChains.newestAtOrBefore(slot, newest, revision);
+      if (steps === WALK_MAX) return this.#skipIndex.newestAtOrBefore(slot, newest, revision);
       node = nodes.older(node);
     }
     return node;
@@ -285,8 +285,8 @@ export class KeyIndex {
 
   /** Revisions that {@link nodeAt} has gone back over since the last call, short ways not counted. */
   takeStepsBack(): number {
-    const steps = this.#longChains.stepCount;
-    this.#longChains.stepCount = 0;
+    const steps = this.#skipIndex.stepCount;
+    this.#skipIndex.stepCount = 0;
     return steps;
   }
 
@@ -297,7 +297,7 @@ export class KeyIndex {
    */
   visibleAt(slot: number, revision: number, walk: ChainWalk): number {
     const newest = this.#slab.newest(slot);
-    const node = this.#nodes.main(newest) <= revision ? newest : this.#past.find(slot, newest, revision, walk);
+    const node = this.#nodes.main(newest) <= revision ? newest : this.#oldRevisions.find(slot, newest, revision, walk);
     return node === NONE || this.#nodes.isTombstone(node) ? NONE : node;
   }
 
@@ -414,12 +414,12 @@ export class KeyIndex {
    * Answers what a compaction at this revision keeps. It must be made before the first slice of that compaction, and is
    * of no use after it.
    */
-  keptAt(revision: number): KeptAt {
-    return new KeptAt(this.#slab, this.#nodes, revision);
+  compactionFilter(revision: number): CompactionFilter {
+    return new CompactionFilter(this.#slab, this.#nodes, revision);
   }
 
   /**
-   * Runs one slice of the compaction at `revision`, which removes what it does not keep ({@link KeptAt}). The cursor is
+   * Runs one slice of the compaction at `revision`, which removes what it does not keep ({@link CompactionFilter}). The cursor is
    * 0 for the first slice, and for each next one the number that the previous one returned, until that is −1. A slice
    * handles about `budget` (at least 1) keys and nodes. Between slices keys may be written, at newer revisions only. A
    * compaction at another revision starts at 0.
@@ -428,7 +428,7 @@ export class KeyIndex {
     const slab = this.#slab;
     if (cursor === 0) {
       this.#compactionNode = NONE;
-      this.#past.forgetBefore(revision);
+      this.#oldRevisions.evictBefore(revision);
     }
     const resumeAt = Math.max(0, cursor - 1);
     let chunk = Math.floor(resumeAt / CURSOR_STRIDE);
@@ -470,20 +470,20 @@ export class KeyIndex {
       }
     }
     if (node === NONE) return left;
-    this.#longChains.forget(slot);
+    this.#skipIndex.invalidate(slot);
 
     const keep = oldestKept(nodes, node, revision);
     // If the tombstone is removed too, it goes last: otherwise a slice that ends here would make the deleted put
     // visible again.
-    let doomed = nodes.older(keep);
-    while (doomed !== NONE && left >= 0) {
-      const older = nodes.older(doomed);
-      nodes.free(doomed);
-      doomed = older;
+    let toDelete = nodes.older(keep);
+    while (toDelete !== NONE && left >= 0) {
+      const older = nodes.older(toDelete);
+      nodes.free(toDelete);
+      toDelete = older;
       left--;
     }
-    nodes.setOlder(keep, doomed);
-    if (doomed !== NONE) {
+    nodes.setOlder(keep, toDelete);
+    if (toDelete !== NONE) {
       this.#compactionNode = after;
       return left;
     }

@@ -38,7 +38,7 @@ export class KeySlab {
   readonly #chunks: (Chunk | null)[] = [];
   readonly #freeChunkNumbers: number[] = [];
   /** By size class: a chunk with room, the head of a doubly linked list of such chunks. */
-  readonly #room: (Chunk | null)[] = new Array<Chunk | null>(CLASS_COUNT).fill(null);
+  readonly #availableChunks: (Chunk | null)[] = new Array<Chunk | null>(CLASS_COUNT).fill(null);
   #memoryBytes = 0;
 
   /** Bytes held by chunks, in use or not. */
@@ -59,7 +59,7 @@ export class KeySlab {
       throw new KeyIndexLimitError(`put: key of ${length} bytes exceeds the key index's limit of ${KEY_BYTES_MAX}`);
     }
     const sizeClass = sizeClassOf(HEADER_BYTES + length);
-    const chunk = this.#room[sizeClass] ?? this.#addChunk(sizeClass, HEADER_BYTES + length);
+    const chunk = this.#availableChunks[sizeClass] ?? this.#addChunk(sizeClass, HEADER_BYTES + length);
     const words = this.#words[chunk.number]!;
     let unit: number;
     if (chunk.firstFree !== NONE) {
@@ -70,7 +70,7 @@ export class KeySlab {
       chunk.freshCount++;
     }
     chunk.usedCount++;
-    if (chunk.usedCount === chunk.blockCount) this.#leaveRoom(chunk);
+    if (chunk.usedCount === chunk.blockCount) this.#markUnavailable(chunk);
     words[unit * 2] = newest;
     words[unit * 2 + 1] = length;
     copyBytes(buffer, start, end, this.#bytes[chunk.number]!, unit * UNIT_BYTES + HEADER_BYTES);
@@ -85,7 +85,7 @@ export class KeySlab {
     words[unit * 2 + 1] = 0;
     words[unit * 2] = chunk.firstFree;
     chunk.firstFree = unit;
-    if (chunk.usedCount === chunk.blockCount) this.#enterRoom(chunk);
+    if (chunk.usedCount === chunk.blockCount) this.#markAvailable(chunk);
     chunk.usedCount--;
     if (chunk.usedCount === 0) this.#dropChunk(chunk);
   }
@@ -207,12 +207,12 @@ export class KeySlab {
     this.#bytes[number] = Buffer.from(memory);
     this.#chunks[number] = chunk;
     this.#memoryBytes += memory.byteLength;
-    this.#enterRoom(chunk);
+    this.#markAvailable(chunk);
     return chunk;
   }
 
   #dropChunk(chunk: Chunk): void {
-    this.#leaveRoom(chunk);
+    this.#markUnavailable(chunk);
     this.#memoryBytes -= this.#words[chunk.number]!.byteLength;
     this.#words[chunk.number] = NO_WORDS;
     this.#bytes[chunk.number] = NO_BYTES;
@@ -220,20 +220,20 @@ export class KeySlab {
     this.#freeChunkNumbers.push(chunk.number);
   }
 
-  #enterRoom(chunk: Chunk): void {
-    const head = this.#room[chunk.sizeClass]!;
-    chunk.nextWithRoom = head;
-    chunk.previousWithRoom = null;
-    if (head !== null) head.previousWithRoom = chunk;
-    this.#room[chunk.sizeClass] = chunk;
+  #markAvailable(chunk: Chunk): void {
+    const head = this.#availableChunks[chunk.sizeClass]!;
+    chunk.nextAvailable = head;
+    chunk.previousAvailable = null;
+    if (head !== null) head.previousAvailable = chunk;
+    this.#availableChunks[chunk.sizeClass] = chunk;
   }
 
-  #leaveRoom(chunk: Chunk): void {
-    if (chunk.previousWithRoom === null) this.#room[chunk.sizeClass] = chunk.nextWithRoom;
-    else chunk.previousWithRoom.nextWithRoom = chunk.nextWithRoom;
-    if (chunk.nextWithRoom !== null) chunk.nextWithRoom.previousWithRoom = chunk.previousWithRoom;
-    chunk.nextWithRoom = null;
-    chunk.previousWithRoom = null;
+  #markUnavailable(chunk: Chunk): void {
+    if (chunk.previousAvailable === null) this.#availableChunks[chunk.sizeClass] = chunk.nextAvailable;
+    else chunk.previousAvailable.nextAvailable = chunk.nextAvailable;
+    if (chunk.nextAvailable !== null) chunk.nextAvailable.previousAvailable = chunk.previousAvailable;
+    chunk.nextAvailable = null;
+    chunk.previousAvailable = null;
   }
 }
 
@@ -262,8 +262,8 @@ class Chunk {
   /** Blocks below this have been used at least once. */
   freshCount = 0;
   firstFree: number = NONE;
-  nextWithRoom: Chunk | null = null;
-  previousWithRoom: Chunk | null = null;
+  nextAvailable: Chunk | null = null;
+  previousAvailable: Chunk | null = null;
 
   constructor(number: number, sizeClass: number, blockUnits: number, blockCount: number) {
     this.number = number;

@@ -53,7 +53,7 @@ const HEIGHT_MAX = 32;
  * A page's prefix is raised only if that frees at least this many of the head's six bytes: it costs a read of every
  * key.
  */
-const TIGHTEN_BYTES_MIN = 3;
+const PREFIX_GAIN_BYTES_MIN = 3;
 
 export class KeyTree {
   readonly #slab: KeySlab;
@@ -294,9 +294,9 @@ export class KeyTree {
       const shared = this.#slab.sharedPrefix(first, buffer, start, end, known, skip);
       if (shared < skip) return this.#slab.compare(first, buffer, start, end, shared) > 0 ? 0 : count;
     }
-    const place = isTie ? this.#searchTies(page, index, buffer, start, end) : index;
-    if (place > 0 && place < count && skip > known) this.#known = skip;
-    return place;
+    const position = isTie ? this.#searchTies(page, index, buffer, start, end) : index;
+    if (position > 0 && position < count && skip > known) this.#known = skip;
+    return position;
   }
 
   /**
@@ -336,9 +336,9 @@ export class KeyTree {
       this.#lastIndex = index;
       return;
     }
-    const isBehindLast = page === this.#lastPage && index === this.#lastIndex + 1;
+    const isAfterLast = page === this.#lastPage && index === this.#lastIndex + 1;
     const isAtEnd = index === LEAF_MAX && this.#read(page, NEXT) === NONE;
-    const right = this.#splitLeaf(page, isBehindLast || isAtEnd ? index : LEAF_MAX / 2);
+    const right = this.#splitLeaf(page, isAfterLast || isAtEnd ? index : LEAF_MAX / 2);
     // A key between the halves goes left, unless left is full because a run is leaving it behind.
     const leftCount = this.#read(page, COUNT);
     const goesLeft = index < leftCount || (index === leftCount && leftCount < LEAF_MAX);
@@ -347,8 +347,8 @@ export class KeyTree {
     this.#insertEntry(target, targetIndex, slot);
     this.#lastPage = target;
     this.#lastIndex = targetIndex;
-    this.#tighten(page);
-    this.#tighten(right);
+    this.#extendPrefix(page);
+    this.#extendPrefix(right);
     const separator = this.#separatorBetween(
       this.#read(page, REFS + this.#read(page, COUNT) - 1),
       this.#read(right, REFS),
@@ -399,8 +399,8 @@ export class KeyTree {
       this.#write(page, COUNT, middle);
       if (index <= middle) this.#placeChild(page, index, separator, right);
       else this.#placeChild(sibling, index - middle - 1, separator, right);
-      this.#tighten(page);
-      this.#tighten(sibling);
+      this.#extendPrefix(page);
+      this.#extendPrefix(sibling);
     }
     this.#insertChild(level - 1, page, raised, sibling);
   }
@@ -478,11 +478,11 @@ export class KeyTree {
   // The shared prefix.
 
   /** Raises the page's skip to what its first and last key share, if that is worth reading all its keys. */
-  #tighten(page: number): void {
+  #extendPrefix(page: number): void {
     const count = this.#read(page, COUNT);
     if (count < 2) return;
     const shared = this.#slab.sharedPrefixOf(this.#read(page, REFS), this.#read(page, REFS + count - 1));
-    if (shared >= this.#read(page, SKIP) + TIGHTEN_BYTES_MIN) this.#setSkip(page, shared);
+    if (shared >= this.#read(page, SKIP) + PREFIX_GAIN_BYTES_MIN) this.#setSkip(page, shared);
   }
 
   #setSkip(page: number, skip: number): void {

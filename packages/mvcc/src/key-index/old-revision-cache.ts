@@ -80,26 +80,26 @@ export interface ChainWalk {
 export const STEP_COST = 2;
 
 /** Keys that have changed fewer times since are not noted. */
-const NOTED_STEPS_MIN = 4;
+const CACHED_STEPS_MIN = 4;
 
 /** Most revisions to remember: several lists may be read at the same time, each at its revision. */
 const REVISIONS_MAX = 16;
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024;
 
-interface Known {
+interface CachedRevision {
   readonly revision: number;
   readonly nodes: SlotNodes;
 }
 
-export class PastNodes {
+export class OldRevisionCache {
   readonly #slab: KeySlab;
   readonly #nodes: RevisionNodes;
   /** Sorted by use: the revision read last comes last. */
-  #known: Known[] = [];
+  #revisions: CachedRevision[] = [];
   /** The nodes found for the revision that was read last. */
-  #current: Known | null = null;
+  #current: CachedRevision | null = null;
   /** The nodes found for the next newer revision that was read. */
-  #newer: Known | null = null;
+  #newer: CachedRevision | null = null;
 
   constructor(slab: KeySlab, nodes: RevisionNodes) {
     this.#slab = slab;
@@ -107,7 +107,7 @@ export class PastNodes {
   }
 
   get memoryBytes(): number {
-    return this.#known.reduce((sum, { nodes }) => sum + nodes.memoryBytes, 0);
+    return this.#revisions.reduce((sum, { nodes }) => sum + nodes.memoryBytes, 0);
   }
 
   /**
@@ -115,7 +115,7 @@ export class PastNodes {
    * if there is none, if it is a tombstone from before the revision, or if the budget of `walk` ran out.
    */
   find(slot: number, newest: number, revision: number, walk: ChainWalk): number {
-    if (this.#current?.revision !== revision) this.#turnTo(revision);
+    if (this.#current?.revision !== revision) this.#selectRevision(revision);
     const nodes = this.#nodes;
     const isResumed = walk.reached !== NONE;
     let node = walk.reached;
@@ -140,43 +140,43 @@ export class PastNodes {
     walk.left -= before - left;
     walk.reached = NONE;
     if (node !== NONE && nodes.main(node) < revision && nodes.isTombstone(node)) node = NONE;
-    if (isResumed || before - left >= NOTED_STEPS_MIN * STEP_COST) this.#note(slot, node);
+    if (isResumed || before - left >= CACHED_STEPS_MIN * STEP_COST) this.#cacheNode(slot, node);
     return node;
   }
 
   /** Forgets revisions below `revision`, which can no longer be read. */
-  forgetBefore(revision: number): void {
-    this.#known = this.#known.filter((known) => known.revision >= revision);
+  evictBefore(revision: number): void {
+    this.#revisions = this.#revisions.filter((known) => known.revision >= revision);
     this.#current = null;
     this.#newer = null;
   }
 
-  #turnTo(revision: number): void {
+  #selectRevision(revision: number): void {
     this.#newer = null;
-    for (const known of this.#known) {
+    for (const known of this.#revisions) {
       if (known.revision > revision && known.revision < (this.#newer?.revision ?? Number.POSITIVE_INFINITY)) {
         this.#newer = known;
       }
     }
-    if (this.#newer !== null) this.#keep(this.#newer);
-    const current = this.#known.find((known) => known.revision === revision);
+    if (this.#newer !== null) this.#touch(this.#newer);
+    const current = this.#revisions.find((known) => known.revision === revision);
     this.#current = current ?? { revision, nodes: new SlotNodes(this.#slab) };
-    if (current !== undefined) this.#keep(current);
+    if (current !== undefined) this.#touch(current);
   }
 
-  #note(slot: number, node: number): void {
+  #cacheNode(slot: number, node: number): void {
     const { nodes } = this.#current!;
     // A revision is remembered, perhaps in place of another, only once there is something to note.
-    if (nodes.memoryBytes === 0) this.#keep(this.#current!);
+    if (nodes.memoryBytes === 0) this.#touch(this.#current!);
     nodes.set(slot, node);
   }
 
   /** Remembers a revision as the one used last. */
-  #keep(known: Known): void {
-    const at = this.#known.indexOf(known);
-    if (at >= 0) this.#known.splice(at, 1);
-    while (this.#known.length >= REVISIONS_MAX || this.memoryBytes > MEMORY_BYTES_MAX) this.#known.shift();
-    this.#known.push(known);
+  #touch(known: CachedRevision): void {
+    const at = this.#revisions.indexOf(known);
+    if (at >= 0) this.#revisions.splice(at, 1);
+    while (this.#revisions.length >= REVISIONS_MAX || this.memoryBytes > MEMORY_BYTES_MAX) this.#revisions.shift();
+    this.#revisions.push(known);
   }
 }
 
@@ -191,7 +191,7 @@ export class PastNodes {
  * the revision is looked for once, however much has been written since, and remembered in 4 bytes for each key.
  * Meanwhile keys may be written, at newer revisions only, but nothing may be removed from the index.
  */
-export class KeptAt {
+export class CompactionFilter {
   readonly #slab: KeySlab;
   readonly #nodes: RevisionNodes;
   readonly #revision: number;

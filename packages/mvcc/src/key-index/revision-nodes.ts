@@ -295,7 +295,7 @@ function high(value: number): number {
   return Math.floor(value / TWO_32);
 }
 
-const NODES_PER_WAY = 16;
+const SKIP_INTERVAL = 16;
 
 /**
  * Shortcuts into the revisions of keys that change all the time. A key's chain is linked from newest to oldest, so
@@ -307,12 +307,12 @@ const NODES_PER_WAY = 16;
  * ones
  *
  * Invariant: nodes that are neighbours in an array are 16 steps apart in the chain, and its end is no farther from the
- * first. It holds because chains only grow at their newest end, except in a compaction, which calls `forget` before it
+ * first. It holds because chains only grow at their newest end, except in a compaction, which calls `invalidate` before it
  * removes a node.
  *
  * Memory needs no limit of its own: the chain itself takes several times as much as its array.
  */
-export class LongChains {
+export class ChainSkipIndex {
   readonly #nodes: RevisionNodes;
   readonly #chains: Map<number, NodeList> = new Map();
   /** Nodes passed to make arrays. */
@@ -346,7 +346,7 @@ export class LongChains {
   }
 
   /** Must be called before a node is removed from the slot's chain. */
-  forget(slot: number): void {
+  invalidate(slot: number): void {
     this.#chains.delete(slot);
   }
 
@@ -357,7 +357,7 @@ export class LongChains {
     const added: number[] = [];
     let steps = 0;
     for (let node = newest; node !== last; node = nodes.older(node)) {
-      if (++steps % NODES_PER_WAY === 0) added.push(node);
+      if (++steps % SKIP_INTERVAL === 0) added.push(node);
     }
     this.stepCount += steps;
     if (chain === undefined) {

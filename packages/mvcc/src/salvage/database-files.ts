@@ -21,7 +21,7 @@ import { storedCompactions } from "../store/compactor.ts";
 import { FIRST_REVISION } from "../store/state.ts";
 import { type Commit, readManifestCommits } from "./manifest-reader.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
-import { type Report, RevisionFileReading } from "./revision-file-reader.ts";
+import { type Report, RevisionFileReader } from "./revision-file-reader.ts";
 
 /** A database as it was at one commit. */
 export interface DatabaseState {
@@ -76,7 +76,7 @@ export class DatabaseFiles {
     this.corruptions.push(...manifest.corruptions);
     this.commits = manifest.commits;
     this.isManifestComplete = manifest.isComplete;
-    const applicable = this.commits.filter(({ isBehindGap }) => !isBehindGap);
+    const applicable = this.commits.filter(({ isAfterGap }) => !isAfterGap);
     this.#catalog = Catalog.of(applicable.map(({ edit }) => edit));
     this.state = this.#stateOf(this.#catalog);
     for (const each of this.#read(this.#catalog, (corruption) => this.corruptions.push(corruption))) {
@@ -89,7 +89,7 @@ export class DatabaseFiles {
   /** The last state that has no revision from `revision` on, if the manifest has it and all its records can still be read; else null. */
   completeStateBefore(revision: number): DatabaseState | null {
     const end = this.commits.findIndex(
-      ({ isBehindGap, files }) => isBehindGap || files.some(({ lastMain }) => lastMain >= revision),
+      ({ isAfterGap, files }) => isAfterGap || files.some(({ lastMain }) => lastMain >= revision),
     );
     const commits = end < 0 ? this.commits : this.commits.slice(0, end);
     if (commits.length === 0) return null;
@@ -141,51 +141,53 @@ export class DatabaseFiles {
     return `${this.directory}/${new RevisionFile(id).name}`;
   }
 
-  #open(id: number, report: Report): RevisionFileReading {
+  #open(id: number, report: Report): RevisionFileReader {
     const states = this.commits.flatMap(({ files }) => files.filter((file) => file.id === id));
-    return new RevisionFileReading(this.#disk, this.#pathOf(id), id, states, report);
+    return new RevisionFileReader(this.#disk, this.#pathOf(id), id, states, report);
   }
 
   *#read(catalog: Catalog, report: Report): Generator<StoredRecord | Hole> {
     for (const file of catalog.files) {
       const path = this.#pathOf(file.id);
-      const reading = this.#disk.exists(path) ? this.#open(file.id, report) : null;
+      const fileReader = this.#disk.exists(path) ? this.#open(file.id, report) : null;
       // A commit that is lost may have removed the file.
-      if (reading === null && this.isManifestComplete)
+      if (fileReader === null && this.isManifestComplete)
         report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
-      if (reading !== null && reading.sizeBytes < file.endOffset) {
-        const detail = `the file has ${reading.sizeBytes} of ${file.endOffset} bytes`;
-        report({ path, offset: reading.sizeBytes, detail, severity: "unreadable" });
+      if (fileReader !== null && fileReader.sizeBytes < file.endOffset) {
+        const detail = `the file has ${fileReader.sizeBytes} of ${file.endOffset} bytes`;
+        report({ path, offset: fileReader.sizeBytes, detail, severity: "unreadable" });
       }
       try {
         for (let block = 0; block < file.blockCount; block++) {
-          if (!file.isDead(block)) yield* readBlock(reading, file, block, report);
+          if (!file.isDead(block)) yield* readBlock(fileReader, file, block, report);
         }
       } finally {
-        reading?.close();
+        fileReader?.close();
       }
     }
   }
 
   /** Bytes between blocks may have held records, so they are a hole. Those at the end of a file may also be torn by a crash. */
   *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
-    const reading = this.#open(id, ignore);
+    const fileReader = this.#open(id, ignore);
     const holeOf = (from: RecordPosition, until: RecordPosition): Hole => ({ from, until, ...UNKNOWN });
     try {
       let last: RecordPosition | null = null;
       let lastEnd = blocks[0]?.[0] ?? 0;
       for (const [offset, end] of blocks) {
-        const records = reading.blockAt(offset, end) ?? [];
-        if (last !== null && offset > lastEnd && records[0] !== undefined) yield holeOf(behind(last), records[0]);
+        const records = fileReader.blockAt(offset, end) ?? [];
+        if (last !== null && offset > lastEnd && records[0] !== undefined)
+          yield holeOf(positionAfter(last), records[0]);
         for (const { main, sub, isTombstone, bytes } of records) {
           last = { main, sub };
-          yield bytes === null ? holeOf(last, behind(last)) : { main, sub, isTombstone, bytes };
+          yield bytes === null ? holeOf(last, positionAfter(last)) : { main, sub, isTombstone, bytes };
         }
         lastEnd = end;
       }
-      if (last !== null && lastEnd < reading.sizeBytes) yield holeOf(behind(last), { main: last.main + 1, sub: 0 });
+      if (last !== null && lastEnd < fileReader.sizeBytes)
+        yield holeOf(positionAfter(last), { main: last.main + 1, sub: 0 });
     } finally {
-      reading.close();
+      fileReader.close();
     }
   }
 
@@ -195,11 +197,14 @@ export class DatabaseFiles {
     const ids = names.filter(isRevisionFileName).map((name) => Number.parseInt(name, 16));
     for (const id of ids) {
       const known = this.#catalog.files.find((file) => file.id === id);
-      const reading = this.#open(id, known === undefined ? (corruption) => this.corruptions.push(corruption) : ignore);
+      const fileReader = this.#open(
+        id,
+        known === undefined ? (corruption) => this.corruptions.push(corruption) : ignore,
+      );
       try {
-        this.#found.push({ id, blocks: reading.findBlocks(known?.endOffset ?? DICTIONARY_BYTES_MAX) });
+        this.#found.push({ id, blocks: fileReader.findBlocks(known?.endOffset ?? DICTIONARY_BYTES_MAX) });
       } finally {
-        reading.close();
+        fileReader.close();
       }
     }
     const start = { main: this.state.revision + 1, sub: 0 };
@@ -218,7 +223,7 @@ export class DatabaseFiles {
       if (main < start.main) continue;
       const follows = main === last.main ? sub === last.sub + 1 : main === last.main + 1 && sub === 0;
       // An empty record raises the revision, after a restore.
-      if (!follows && bytes.length > 0) miss(last.main < start.main ? start : behind(last), { main, sub });
+      if (!follows && bytes.length > 0) miss(last.main < start.main ? start : positionAfter(last), { main, sub });
       last = { main, sub };
     }
     const revision = this.commits.reduce(
@@ -226,7 +231,7 @@ export class DatabaseFiles {
       last.main,
     );
     const end = { main: revision + 1, sub: 0 };
-    if (revision > last.main) miss(last.main < start.main ? start : behind(last), end);
+    if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
     // A file that was rewritten lacks what a compaction has dropped, and the last change of a transaction leaves no gap when it goes.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
@@ -253,35 +258,36 @@ export class DatabaseFiles {
 
 const UNKNOWN: Omit<Hole, "from" | "until"> = { recordCount: null, likelyKeys: [] };
 
-/** `reading` is null if the file is missing. */
+/** `fileReader` is null if the file is missing. */
 function* readBlock(
-  reading: RevisionFileReading | null,
+  fileReader: RevisionFileReader | null,
   file: RevisionFile,
   block: number,
   report: Report,
 ): Generator<StoredRecord | Hole> {
   const [offset, end] = [file.offsetOf(block), file.offsetOf(block + 1)];
   const first = file.firstOrdinalOf(block);
-  const lives = (_: unknown, i: number): boolean => !file.isDropped(first + i);
-  const records = reading?.blockAt(offset, end) ?? null;
+  const isLive = (_: unknown, i: number): boolean => !file.isDropped(first + i);
+  const records = fileReader?.blockAt(offset, end) ?? null;
   if (records !== null) {
-    for (const { main, sub, isTombstone, bytes, likelyKey } of records.filter(lives)) {
+    for (const { main, sub, isTombstone, bytes, likelyKey } of records.filter(isLive)) {
       const from = { main, sub };
       if (bytes !== null) yield { main, sub, isTombstone, bytes };
-      else yield { from, until: behind(from), recordCount: 1, likelyKeys: likelyKey === null ? [] : [likelyKey] };
+      else
+        yield { from, until: positionAfter(from), recordCount: 1, likelyKeys: likelyKey === null ? [] : [likelyKey] };
     }
     return;
   }
-  const isThere = reading !== null && end <= reading.sizeBytes;
-  if (isThere)
-    report({ path: reading.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
-  const likelyKeys = isThere
-    ? reading
+  const isPresent = fileReader !== null && end <= fileReader.sizeBytes;
+  if (isPresent)
+    report({ path: fileReader.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
+  const likelyKeys = isPresent
+    ? fileReader
         .likelyKeysAt(offset, end)
-        .filter(lives)
+        .filter(isLive)
         .filter((key) => key !== null)
     : [];
-  const recordCount = Array.from({ length: file.firstOrdinalOf(block + 1) - first }).filter(lives).length;
+  const recordCount = Array.from({ length: file.firstOrdinalOf(block + 1) - first }).filter(isLive).length;
   yield { ...file.rangeOf(block), recordCount, likelyKeys };
 }
 
@@ -289,7 +295,7 @@ function* readable(all: Iterable<StoredRecord | Hole>): Generator<StoredRecord> 
   for (const each of all) if ("bytes" in each) yield each;
 }
 
-function behind({ main, sub }: RecordPosition): RecordPosition {
+function positionAfter({ main, sub }: RecordPosition): RecordPosition {
   return { main, sub: sub + 1 };
 }
 

@@ -35,14 +35,14 @@ export class Donor {
   /** Ascending. */
   *records(): Generator<StoredRecord> {
     const { state } = this.#files;
-    for (const record of joined([state.records(), this.#recordsBehind(state.revision)])) {
+    for (const record of joined([state.records(), this.#recordsAfter(state.revision)])) {
       if (record.main > this.#lastRevision) return;
       yield record;
     }
   }
 
   /** Whether the donor has every record from `from` to the end of `lastRevision` that its compaction has not dropped. */
-  knows(from: RecordPosition, lastRevision: number): boolean {
+  hasAllRecords(from: RecordPosition, lastRevision: number): boolean {
     return !this.unknown.some((range) => range.from.main <= lastRevision && comparePositions(from, range.until) < 0);
   }
 
@@ -58,7 +58,7 @@ export class Donor {
     );
   }
 
-  *#recordsBehind(revision: number): Generator<StoredRecord> {
+  *#recordsAfter(revision: number): Generator<StoredRecord> {
     for (const record of this.#files.foundRecords()) if (record.main > revision) yield record;
   }
 }

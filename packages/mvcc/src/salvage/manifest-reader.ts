@@ -14,7 +14,7 @@ export interface Commit {
   readonly offset: number;
   readonly edit: Uint8Array;
   /** An earlier commit cannot be read. */
-  readonly isBehindGap: boolean;
+  readonly isAfterGap: boolean;
   readonly removedFileIds: readonly number[];
   /** The files that it adds or changes, as they are after it. */
   readonly files: readonly CommittedFile[];
@@ -30,7 +30,7 @@ export interface CommittedFile {
   readonly newBlockCount: number;
 }
 
-export interface ManifestReading {
+export interface ManifestReadResult {
   readonly commits: readonly Commit[];
   /** No commit is lost. */
   readonly isComplete: boolean;
@@ -38,7 +38,7 @@ export interface ManifestReading {
 }
 
 /** Throws the disk's error for what is not a loss of bytes. */
-export function readManifestCommits(disk: Disk, directory: string): ManifestReading {
+export function readManifestCommits(disk: Disk, directory: string): ManifestReadResult {
   const path = `${directory}/${MANIFEST}`;
   const corruptions: Corruption[] = [];
   const report = (offset: number, detail: string, severity: Corruption["severity"]): void => {
@@ -106,7 +106,7 @@ function correctedEnd(bytes: Buffer, at: number): number {
 }
 
 /** The format is that of storage/file-catalog.ts and storage/revision-file.ts. */
-function commitOf(edit: Uint8Array, offset: number, isBehindGap: boolean): Commit {
+function commitOf(edit: Uint8Array, offset: number, isAfterGap: boolean): Commit {
   const reader = new Reader();
   reader.reset(edit, 0, edit.length);
   const skip = (count: number): void => {
@@ -125,5 +125,5 @@ function commitOf(edit: Uint8Array, offset: number, isBehindGap: boolean): Commi
     reader.bytes();
     files.push({ id, dictionaryBytes, dictionaryChecksum, lastMain, newBlockCount });
   }
-  return { offset, edit, isBehindGap, removedFileIds, files, section: reader.bytes() };
+  return { offset, edit, isAfterGap, removedFileIds, files, section: reader.bytes() };
 }

@@ -110,7 +110,7 @@ export function mergeKeys(
   for (const donor of donors) keys.addRecords(donor.records(), { isCatalogued: false, isListed: false });
   if (checkpoint !== null) keys.addCheckpoint(checkpoint, checkpoint.lastMain === listedRevision);
   const holes = donors.reduce((left: readonly Hole[], donor) => donor.remainderOf(left), files.holes);
-  const testimonies = donors.map((donor) => ({ donor, heldKeys: keys.newestAmong(donor.records()) }));
+  const donorKeys = donors.map((donor) => ({ donor, heldKeys: keys.newestAmong(donor.records()) }));
 
   const { scheduled, finished } = storedCompactions(files.state.tables);
   const losses = new Map<string, KeyLoss>();
@@ -121,9 +121,9 @@ export function mergeKeys(
     const isCompacted = !state.isCatalogued && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
     // A donor's compaction has dropped this record, so a later change exists. Unless a hole hides it, that was a deletion.
-    const dropper = testimonies.find(
+    const dropper = donorKeys.find(
       ({ donor, heldKeys }) =>
-        newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.knows(newest, newest.main),
+        newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.hasAllRecords(newest, newest.main),
     )?.donor;
     const mayBeOverwritten = ({ from, until }: Hole): boolean =>
       from.main <= dropper!.compactedRevision && comparePositions(newest, until) < 0;
@@ -134,9 +134,9 @@ export function mergeKeys(
       losses.set(key, { kind: "deletion", revision: newest.main });
     } else if (!state.isCatalogued && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
       // A compaction removes a deleted key without a trace, and the hole cannot show whether this record was dropped.
-      const isKnownToLive = testimonies.some(({ donor, heldKeys }) => {
+      const isKnownToLive = donorKeys.some(({ donor, heldKeys }) => {
         const main = Math.max(newest.main, donor.settledRevision + 1);
-        return heldKeys.has(key) && (main > scheduled || donor.knows({ main, sub: 0 }, scheduled));
+        return heldKeys.has(key) && (main > scheduled || donor.hasAllRecords({ main, sub: 0 }, scheduled));
       });
       if (!isKnownToLive) losses.set(key, { kind: "deletion", revision: newest.main });
     }
@@ -149,7 +149,7 @@ export function mergeKeys(
       const newest = keys.all.get(key)?.newest;
       if (newest === undefined) return true;
       const isDonated =
-        holeAt(files.holes, newest) !== undefined && testimonies.some(({ heldKeys }) => heldKeys.has(key));
+        holeAt(files.holes, newest) !== undefined && donorKeys.some(({ heldKeys }) => heldKeys.has(key));
       return newest.main <= last && !isDonated;
     };
     const likelyKeys = [...new Set(hole.likelyKeys.map(textOf))].filter(isLost);

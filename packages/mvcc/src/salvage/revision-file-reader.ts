@@ -13,7 +13,7 @@ import {
   readOrZeroes,
 } from "@quorate/platform";
 import { BLOCK_RECORDS_MAX, BlockCursor, CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
-import { DICTIONARY_BYTES_MAX, Expander } from "../storage/compression.ts";
+import { Decompressor, DICTIONARY_BYTES_MAX } from "../storage/compression.ts";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import type { CommittedFile } from "./manifest-reader.ts";
 import type { StoredRecord } from "./record-streams.ts";
@@ -30,18 +30,18 @@ export interface BlockRecord extends Omit<StoredRecord, "bytes"> {
 /** The first byte of every record that is not empty: the tag of its key. */
 const KEY_TAG = 0x0a;
 
-export class RevisionFileReading {
+export class RevisionFileReader {
   readonly path: string;
   readonly sizeBytes: number;
   readonly #id: number;
   readonly #file: DiskFile;
   readonly #report: Report;
-  readonly #asStored: Expander;
+  readonly #asStored: Decompressor;
   /**
    * Null if the dictionary is taken as it is stored. Otherwise two that have its verified start and differ in every byte behind
    * that: a record that both expand alike needs only the start.
    */
-  readonly #verified: readonly [Expander, Expander] | null = null;
+  readonly #verified: readonly [Decompressor, Decompressor] | null = null;
 
   /**
    * `states`: what commits have said of the file, oldest first. If the manifest has lost commits, the dictionary may have grown
@@ -55,11 +55,11 @@ export class RevisionFileReading {
     this.sizeBytes = this.#file.sizeBytes();
     const dictionary = readOrZeroes(this.#file, 0, DICTIONARY_BYTES_MAX);
     const verifiedBytes = this.#verify(dictionary, states);
-    this.#asStored = new Expander(dictionary);
+    this.#asStored = new Decompressor(dictionary);
     if (verifiedBytes === (states.at(-1)?.dictionaryBytes ?? 0)) return;
     this.#verified = [
-      new Expander(dictionary.fill(0, verifiedBytes)),
-      new Expander(dictionary.fill(0xff, verifiedBytes)),
+      new Decompressor(dictionary.fill(0, verifiedBytes)),
+      new Decompressor(dictionary.fill(0xff, verifiedBytes)),
     ];
   }
 
@@ -135,21 +135,21 @@ export class RevisionFileReading {
     const records: BlockRecord[] = [];
     while (cursor.next()) {
       const { main, sub, isTombstone } = cursor;
-      const bytes = cursor.isCompressed ? this.#expanded(cursor) : block.subarray(cursor.start, cursor.end);
+      const bytes = cursor.isCompressed ? this.#decompressed(cursor) : block.subarray(cursor.start, cursor.end);
       records.push({ main, sub, isTombstone, bytes, likelyKey: bytes === null ? this.#likelyKey(cursor) : null });
     }
     return records;
   }
 
-  #expanded(cursor: BlockCursor): Uint8Array | null {
-    const one = expand(this.#verified?.[0] ?? this.#asStored, cursor);
-    const other = this.#verified === null ? one : expand(this.#verified[1], cursor);
+  #decompressed(cursor: BlockCursor): Uint8Array | null {
+    const one = decompress(this.#verified?.[0] ?? this.#asStored, cursor);
+    const other = this.#verified === null ? one : decompress(this.#verified[1], cursor);
     return one !== null && other !== null && one.equals(other) ? Buffer.from(one) : null;
   }
 
   #likelyKey(cursor: BlockCursor): Uint8Array | null {
     const bytes = cursor.isCompressed
-      ? expand(this.#asStored, cursor)
+      ? decompress(this.#asStored, cursor)
       : cursor.bytes.subarray(cursor.start, cursor.end);
     if (bytes === null) return null;
     const view = new RecordView();
@@ -165,13 +165,13 @@ export class RevisionFileReading {
   /** Keeps {@link findBlocks} from computing a checksum over megabytes at each offset of a corrupt stretch. */
   #isPlausible(cursor: BlockCursor): boolean {
     if (cursor.main === 0 || !Number.isSafeInteger(cursor.main) || cursor.end < cursor.start) return false;
-    if (cursor.isCompressed) return expand(this.#asStored, cursor) !== null;
+    if (cursor.isCompressed) return decompress(this.#asStored, cursor) !== null;
     return cursor.sizeBytes === 0 || cursor.bytes[cursor.start] === KEY_TAG;
   }
 }
 
 /** The result is borrowed until the expander is used again. */
-function expand(expander: Expander, { bytes, start, end, sizeBytes }: BlockCursor): Buffer | null {
-  const { recordStart } = expander;
-  return expander.expand(bytes, start, end, sizeBytes)?.subarray(recordStart, recordStart + sizeBytes) ?? null;
+function decompress(decompressor: Decompressor, { bytes, start, end, sizeBytes }: BlockCursor): Buffer | null {
+  const { recordStart } = decompressor;
+  return decompressor.decompress(bytes, start, end, sizeBytes)?.subarray(recordStart, recordStart + sizeBytes) ?? null;
 }

@@ -1,15 +1,15 @@
 /** Finds out how much a compaction at which revision would free, so that one for short space takes no more history than it must. */
-import { LIVE, RecordWalk, type WalkedStore } from "./record-size-scan.ts";
+import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
 /** The revisions that are kept are cut into so many equal spans. A compaction may take one span more than it needs. */
 const SPAN_COUNT = 4096;
 
-export class HistoryByAge extends RecordWalk {
+export class CompactionEstimator extends RecordSizeScan {
   readonly #spanRevisions: number;
   /** What a compaction at the end of each span frees beyond one at the end of the span before. */
   readonly #freedBytes = new Float64Array(SPAN_COUNT);
 
-  constructor(store: WalkedStore) {
+  constructor(store: ScannedStore) {
     super(store);
     this.#spanRevisions = Math.max(1, Math.ceil((this.revision - this.compactRevision) / SPAN_COUNT));
   }

@@ -1,50 +1,50 @@
 /** Weighs the keys that begin with a prefix, and finds the longer prefixes under which their weight lies. */
 import { prefixEnd } from "@quorate/api";
-import { PrefixWeights, Weight } from "./prefix-usage.ts";
-import { LIVE, RecordWalk, type WalkedStore } from "./record-size-scan.ts";
+import { PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
+import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
 /** Copying and comparing so many bytes of a key takes as long as looking at one revision. */
 const KEY_BYTES_PER_STEP = 16;
 
-export class PrefixSurvey extends RecordWalk {
+export class PrefixUsageScan extends RecordSizeScan {
   readonly #sinceRevision: number;
-  readonly #weights: PrefixWeights;
+  readonly #aggregator: PrefixUsageAggregator;
   /** The weight of the key that the walk is at. */
-  readonly #weight = new Weight();
+  readonly #usage = new Usage();
   #key = new Uint8Array(256);
 
   /** Growth is measured from the state at `sinceRevision`, which is not compacted. `prefix` is borrowed until the first step ends. */
-  constructor(store: WalkedStore, prefix: Uint8Array, sinceRevision: number) {
+  constructor(store: ScannedStore, prefix: Uint8Array, sinceRevision: number) {
     super(store, prefix, prefixEnd(prefix));
     this.#sinceRevision = sinceRevision;
-    this.#weights = new PrefixWeights(prefix.length);
+    this.#aggregator = new PrefixUsageAggregator(prefix.length);
   }
 
   /** Call once, after the last step. */
-  finish(): ReturnType<PrefixWeights["finish"]> {
-    return this.#weights.finish();
+  finish(): ReturnType<PrefixUsageAggregator["finish"]> {
+    return this.#aggregator.finish();
   }
 
   protected override record(bytes: number, revision: number, untilRevision: number): void {
-    const weight = this.#weight;
+    const usage = this.#usage;
     if (untilRevision === LIVE) {
-      weight.keyCount = 1;
-      weight.liveBytes = bytes;
+      usage.keyCount = 1;
+      usage.liveBytes = bytes;
     } else {
-      weight.historyBytes += bytes;
+      usage.historyBytes += bytes;
     }
-    if (revision > this.#sinceRevision) weight.writtenBytes += bytes;
-    else if (untilRevision > this.#sinceRevision) weight.earlierLiveBytes = bytes;
+    if (revision > this.#sinceRevision) usage.writtenBytes += bytes;
+    else if (untilRevision > this.#sinceRevision) usage.earlierLiveBytes = bytes;
   }
 
   protected override keyEnded(slot: number): void {
-    const weight = this.#weight;
-    if (weight.liveBytes + weight.historyBytes === 0) return;
+    const usage = this.#usage;
+    if (usage.liveBytes + usage.historyBytes === 0) return;
     const length = this.index.keyLength(slot);
     if (length > this.#key.length) this.#key = new Uint8Array(2 * length);
     this.index.copyKey(slot, this.#key, 0);
     this.left -= 1 + Math.floor(length / KEY_BYTES_PER_STEP);
-    this.#weights.add(this.#key, length, weight);
-    weight.clear();
+    this.#aggregator.add(this.#key, length, usage);
+    usage.clear();
   }
 }

@@ -10,7 +10,7 @@
  */
 
 /** Bytes are those that count against the limits of space. */
-export class Weight {
+export class Usage {
   /** Keys that are live. */
   keyCount = 0;
   liveBytes = 0;
@@ -20,7 +20,7 @@ export class Weight {
   /** What was written after that revision, live or not. */
   writtenBytes = 0;
 
-  add(other: Weight): void {
+  add(other: Usage): void {
     this.keyCount += other.keyCount;
     this.liveBytes += other.liveBytes;
     this.historyBytes += other.historyBytes;
@@ -37,7 +37,7 @@ export class Weight {
   }
 }
 
-export interface PrefixWeight extends Omit<Weight, "add" | "clear"> {
+export interface PrefixUsage extends Omit<Usage, "add" | "clear"> {
   readonly prefix: Uint8Array;
   /** The weight is that of one key alone, although others may begin with it. */
   readonly isKey: boolean;
@@ -45,7 +45,7 @@ export interface PrefixWeight extends Omit<Weight, "add" | "clear"> {
 
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
 /** So many are kept by each measure. */
-export const HEAVIEST_COUNT = 40;
+export const LARGEST_COUNT = 40;
 /** Longer keys are summed up under their beginning. */
 const NAME_BYTES_MAX = 1024;
 
@@ -54,64 +54,64 @@ const JOINERS: ReadonlySet<number> = new Set(Buffer.from("-_."));
 /** Keys that share so many bytes of a word do not do so by chance. */
 const STEM_BYTES = 3;
 
-export class PrefixWeights {
+export class PrefixUsageAggregator {
   /** The open prefixes, shortest first, up to `#top`. Those above it are there to be used again. */
-  readonly #open: { length: number; readonly weight: Weight }[];
+  readonly #open: { length: number; readonly usage: Usage }[];
   #top = 0;
   readonly #last = new Uint8Array(NAME_BYTES_MAX);
   /** -1 before the first key. */
   #lastLength = -1;
   /** The weight of the last key, which is not in any open prefix yet. */
-  readonly #lastWeight = new Weight();
-  #kept: PrefixWeight[] = [];
+  readonly #lastUsage = new Usage();
+  #kept: PrefixUsage[] = [];
   /** What does not exceed one of these is not among the heaviest. */
-  readonly #floor = new Weight();
+  readonly #floor = new Usage();
 
   /** All keys will share their first `rootLength` bytes. */
   constructor(rootLength: number) {
-    this.#open = [{ length: Math.min(rootLength, NAME_BYTES_MAX), weight: new Weight() }];
+    this.#open = [{ length: Math.min(rootLength, NAME_BYTES_MAX), usage: new Usage() }];
   }
 
   /** Adds `key[0, length)`, which is greater than all before. Both arguments are borrowed. Hot: once for each key of a store. */
-  add(key: Uint8Array, length: number, weight: Weight): void {
+  add(key: Uint8Array, length: number, usage: Usage): void {
     const last = this.#last;
     const end = Math.min(length, NAME_BYTES_MAX);
     const sharedMax = Math.min(end, this.#lastLength);
     let shared = 0;
     while (shared < sharedMax && key[shared] === last[shared]) shared++;
-    if (this.#lastLength >= 0) this.#endBeyond(shared);
+    if (this.#lastLength >= 0) this.#closeBeyond(shared);
     for (let i = shared; i < end; i++) last[i] = key[i]!;
     this.#lastLength = length;
-    this.#lastWeight.add(weight);
+    this.#lastUsage.add(usage);
   }
 
   /** The weight of all keys, and the heaviest parts in ascending order, each before what it contains. */
-  finish(): { total: Weight; parts: PrefixWeight[] } {
+  finish(): { total: Usage; parts: PrefixUsage[] } {
     const root = this.#open[0]!;
-    if (this.#lastLength >= 0) this.#endBeyond(root.length);
+    if (this.#lastLength >= 0) this.#closeBeyond(root.length);
     this.#prune();
     const parts = this.#kept.sort((a, b) => Buffer.compare(a.prefix, b.prefix) || Number(a.isKey) - Number(b.isKey));
-    return { total: root.weight, parts };
+    return { total: root.usage, parts };
   }
 
   /** Ends the last key and its prefixes of more than `shared` bytes. Afterwards the prefix of that length is open, and has them all. */
-  #endBeyond(shared: number): void {
+  #closeBeyond(shared: number): void {
     const open = this.#open;
-    const ended = this.#lastWeight;
-    if (this.#lastLength <= NAME_BYTES_MAX && this.#isHeavy(ended)) this.#keep(this.#lastLength, true, ended);
+    const ended = this.#lastUsage;
+    if (this.#lastLength <= NAME_BYTES_MAX && this.#isAmongLargest(ended)) this.#keep(this.#lastLength, true, ended);
     while (open[this.#top]!.length > shared) {
-      const { length, weight } = open[this.#top--]!;
-      ended.add(weight);
-      weight.clear();
+      const { length, usage } = open[this.#top--]!;
+      ended.add(usage);
+      usage.clear();
       const outerLength = Math.max(shared, open[this.#top]!.length);
-      const nameLength = this.#isHeavy(ended) ? this.#nameLength(outerLength, length) : 0;
+      const nameLength = this.#isAmongLargest(ended) ? this.#nameLength(outerLength, length) : 0;
       if (nameLength > 0) this.#keep(nameLength, false, ended);
     }
     if (open[this.#top]!.length < shared) {
-      if (++this.#top === open.length) open.push({ length: 0, weight: new Weight() });
+      if (++this.#top === open.length) open.push({ length: 0, usage: new Usage() });
       open[this.#top]!.length = shared;
     }
-    open[this.#top]!.weight.add(ended);
+    open[this.#top]!.usage.add(ended);
     ended.clear();
   }
 
@@ -128,25 +128,25 @@ export class PrefixWeights {
     return isNumbered || length - outerLength >= STEM_BYTES ? length : 0;
   }
 
-  #isHeavy({ liveBytes, historyBytes, writtenBytes }: Weight): boolean {
+  #isAmongLargest({ liveBytes, historyBytes, writtenBytes }: Usage): boolean {
     const floor = this.#floor;
     return liveBytes > floor.liveBytes || historyBytes > floor.historyBytes || writtenBytes > floor.writtenBytes;
   }
 
-  #keep(length: number, isKey: boolean, weight: Weight): void {
-    this.#kept.push({ prefix: this.#last.slice(0, length), isKey, ...weight });
-    if (this.#kept.length === 2 * MEASURES.length * HEAVIEST_COUNT) this.#prune();
+  #keep(length: number, isKey: boolean, usage: Usage): void {
+    this.#kept.push({ prefix: this.#last.slice(0, length), isKey, ...usage });
+    if (this.#kept.length === 2 * MEASURES.length * LARGEST_COUNT) this.#prune();
   }
 
   #prune(): void {
-    const kept = new Set<PrefixWeight>();
+    const kept = new Set<PrefixUsage>();
     for (const measure of MEASURES) {
-      const heaviest = this.#kept
+      const largest = this.#kept
         .filter((each) => each[measure] > 0)
         .sort((a, b) => b[measure] - a[measure])
-        .slice(0, HEAVIEST_COUNT);
-      for (const each of heaviest) kept.add(each);
-      this.#floor[measure] = heaviest[HEAVIEST_COUNT - 1]?.[measure] ?? 0;
+        .slice(0, LARGEST_COUNT);
+      for (const each of largest) kept.add(each);
+      this.#floor[measure] = largest[LARGEST_COUNT - 1]?.[measure] ?? 0;
     }
     this.#kept = [...kept];
   }

@@ -8,7 +8,7 @@ import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
 import { RangeWalk } from "../store/range-walk.ts";
 
-export interface WalkedStore {
+export interface ScannedStore {
   readonly index: KeyIndex;
   readonly revision: number;
   readonly compactRevision: number;
@@ -17,14 +17,14 @@ export interface WalkedStore {
 /** The `untilRevision` of a record that is live. */
 export const LIVE: number = Number.POSITIVE_INFINITY;
 
-export abstract class RecordWalk extends RangeWalk {
+export abstract class RecordSizeScan extends RangeWalk {
   readonly revision: number;
   readonly compactRevision: number;
   /** The revision of the record seen last, which replaced the next one of the same key. */
   #untilRevision = LIVE;
 
   /** `key` and `rangeEnd` as in a request. Default: all keys. */
-  constructor({ index, revision, compactRevision }: WalkedStore, key?: Uint8Array, rangeEnd?: Uint8Array) {
+  constructor({ index, revision, compactRevision }: ScannedStore, key?: Uint8Array, rangeEnd?: Uint8Array) {
     super(index, key, rangeEnd);
     this.revision = revision;
     this.compactRevision = compactRevision;

@@ -5,10 +5,10 @@ import { KeyIndex } from "../key-index/key-index.ts";
 import { seededBelow } from "../key-index/testing/naive-index.ts";
 import type { Store } from "../store/store.ts";
 import { bytes, decodeAll, range, TestStore, text } from "../store/testing/harness.ts";
-import { HistoryByAge } from "./compaction-estimator.ts";
-import { HEAVIEST_COUNT, PrefixWeights, Weight } from "./prefix-usage.ts";
-import { PrefixSurvey } from "./prefix-usage-scan.ts";
-import type { RecordWalk } from "./record-size-scan.ts";
+import { CompactionEstimator } from "./compaction-estimator.ts";
+import { LARGEST_COUNT, PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
+import { PrefixUsageScan } from "./prefix-usage-scan.ts";
+import type { RecordSizeScan } from "./record-size-scan.ts";
 
 /** Puts and deletes among few keys, some of which begin with others. */
 function churn(store: TestStore, below: (bound: number) => number, count: number): void {
@@ -28,7 +28,7 @@ function liveBytesAt(store: TestStore, prefix: string, revision: number): number
   return sizes.reduce((sum, each) => sum + each, 0);
 }
 
-function walked<Walk extends RecordWalk>(store: Store, walk: Walk, budget: number, between = (): void => {}): Walk {
+function walked<Walk extends RecordSizeScan>(store: Store, walk: Walk, budget: number, between = (): void => {}): Walk {
   store.pin(walk.compactRevision);
   while (walk.step(budget)) between();
   store.unpin(walk.compactRevision);
@@ -92,7 +92,7 @@ test("a survey tells the store as it was at its beginning, whatever is written a
       liveBytesAt(store, prefix, revision),
       liveBytesAt(store, prefix, 200),
     ]);
-    const { total, parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 200), budget, () => {
+    const { total, parts } = walked(store.store, new PrefixUsageScan(store.store, bytes(""), 200), budget, () => {
       store.store.compact(store.put(`app/${below(12)}`, "later"));
       store.store.compactionStep(1000);
     }).finish();
@@ -106,8 +106,8 @@ test("a survey leaves out what a compaction under way is about to remove, and ke
   const store = new TestStore();
   churn(store, seededBelow(3), 300);
   store.store.compact(200);
-  const weigh = (between?: () => void): Weight =>
-    walked(store.store, new PrefixSurvey(store.store, bytes("app/"), 200), 2, between).finish().total;
+  const weigh = (between?: () => void): Usage =>
+    walked(store.store, new PrefixUsageScan(store.store, bytes("app/"), 200), 2, between).finish().total;
   const meanwhile = weigh(() => void store.store.compactionStep(5));
   store.compactAll();
   assert.deepEqual(meanwhile, weigh());
@@ -120,7 +120,7 @@ test("a key of which only a compacted tombstone is left makes no prefix in a sur
   store.delete("app/gone");
   store.store.compact(store.store.revision);
   store.compactAll();
-  const { parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 0), 10).finish();
+  const { parts } = walked(store.store, new PrefixUsageScan(store.store, bytes(""), 0), 10).finish();
   assert.deepEqual(
     parts.map(({ prefix }) => text(prefix)),
     ["app/kept"],
@@ -132,7 +132,9 @@ test("the revision that frees so many bytes does, and the one before it would no
     const [store, twin] = [new TestStore(), new TestStore()];
     for (const each of [store, twin]) churn(each, seededBelow(4), 500);
     const { historyBytes } = store.store.index;
-    const revision = walked(store.store, new HistoryByAge(store.store), 7).revisionThatFrees(share * historyBytes);
+    const revision = walked(store.store, new CompactionEstimator(store.store), 7).revisionThatFrees(
+      share * historyBytes,
+    );
     const freedAt = (each: TestStore, at: number): number => {
       each.store.compact(at);
       each.compactAll();
@@ -145,9 +147,9 @@ test("the revision that frees so many bytes does, and the one before it would no
 
 /** The prefixes that keys of these live bytes are summed up under. */
 function prefixesOf(sizes: Readonly<Record<string, number>>): { names: string[]; partCount: number } {
-  const weights = new PrefixWeights(0);
+  const weights = new PrefixUsageAggregator(0);
   for (const key of Object.keys(sizes).sort()) {
-    weights.add(bytes(key), key.length, Object.assign(new Weight(), { liveBytes: sizes[key] }));
+    weights.add(bytes(key), key.length, Object.assign(new Usage(), { liveBytes: sizes[key] }));
   }
   const { parts } = weights.finish();
   const names = parts.filter(({ isKey }) => !isKey).map(({ prefix, liveBytes }) => `${text(prefix)} ${liveBytes}`);
@@ -174,5 +176,5 @@ test("among any number of prefixes the heavy one is found, and the result stays 
     for (const key of ["a", "b"]) sizes[`t/${i}/${key}`] = i === 2345 ? 9000 : 1 + (i % 50);
   const { names, partCount } = prefixesOf(sizes);
   assert.ok(names.includes("t/2345/ 18000"), String(names));
-  assert.equal(partCount, HEAVIEST_COUNT);
+  assert.equal(partCount, LARGEST_COUNT);
 });

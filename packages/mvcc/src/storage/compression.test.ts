@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
-import { Compressor, DICTIONARY_BYTES_MAX, Expander } from "./compression.ts";
+import { Compressor, Decompressor, DICTIONARY_BYTES_MAX } from "./compression.ts";
 
 /** Noise, runs, repetitions of itself and pieces of earlier records, at every length. */
 function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
@@ -36,11 +36,12 @@ property("every record expands to what it was, with the dictionary of any later 
     }
     assert.ok(compressor.dictionary.length <= DICTIONARY_BYTES_MAX);
     assert.ok(compressed.filter(Boolean).length > records.length / 2);
-    const expander = new Expander(compressor.dictionary);
-    const start = expander.recordStart;
+    const decompressor = new Decompressor(compressor.dictionary);
+    const start = decompressor.recordStart;
     for (const [i, bytes] of compressed.entries()) {
       const { length } = records[i]!;
-      const expanded = bytes && expander.expand(bytes, 0, bytes.length, length)!.subarray(start, start + length);
+      const expanded =
+        bytes && decompressor.decompress(bytes, 0, bytes.length, length)!.subarray(start, start + length);
       assert.ok(expanded === null || expanded.equals(records[i]!), `seed ${seed}, record ${i}`);
     }
   }
@@ -48,11 +49,11 @@ property("every record expands to what it was, with the dictionary of any later 
 
 property("bytes that no compressor wrote are refused or expand to something, and never throw", (round) => {
   const rng = new Rng(round.seed);
-  const expander = new Expander(recordBytes(rng, 500));
+  const decompressor = new Decompressor(recordBytes(rng, 500));
   let refusedCount = 0;
   for (const chance of round.cases(24_000)) {
     const bytes = recordBytes(rng, chance.below(30));
-    if (expander.expand(bytes, 0, bytes.length, chance.below(100)) === null) refusedCount++;
+    if (decompressor.decompress(bytes, 0, bytes.length, chance.below(100)) === null) refusedCount++;
   }
   assert.ok(refusedCount > 12_000);
 });
@@ -61,11 +62,11 @@ test("a large record expands like any other", () => {
   const compressor = new Compressor(new Uint8Array(0));
   const record = Buffer.alloc(1_500_000, recordBytes(new Rng(1), 70_001));
   const length = compressor.compress(record, 0, record.length);
-  const expander = new Expander(compressor.dictionary);
-  const start = expander.recordStart;
+  const decompressor = new Decompressor(compressor.dictionary);
+  const start = decompressor.recordStart;
   assert.ok(
-    expander
-      .expand(compressor.output, 0, length, record.length)!
+    decompressor
+      .decompress(compressor.output, 0, length, record.length)!
       .subarray(start, start + record.length)
       .equals(record),
   );

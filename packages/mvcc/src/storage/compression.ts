@@ -100,27 +100,27 @@ export class Compressor {
     const sizeBytes = end - start;
     if (sizeBytes < RECORD_BYTES_MIN || sizeBytes > RECORD_BYTES_MAX) return -1;
     if (++this.#plainCount > PLAIN_RUN && this.#plainCount % PLAIN_RUN !== 0) return -1;
-    if (DICTIONARY_BYTES_MAX + sizeBytes > this.#window.capacity) this.#makeRoom(sizeBytes);
+    if (DICTIONARY_BYTES_MAX + sizeBytes > this.#window.capacity) this.#ensureCapacity(sizeBytes);
     copyBytes(bytes, start, end, this.#window.bytes, DICTIONARY_BYTES_MAX);
     let length = this.#encode(sizeBytes);
-    const isLearnt = this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#learn(sizeBytes, length);
-    if (isLearnt) length = this.#encode(sizeBytes);
+    const isSampled = this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#sample(sizeBytes, length);
+    if (isSampled) length = this.#encode(sizeBytes);
     if (length > sizeBytes - (sizeBytes >> 3)) return -1;
-    if (!isLearnt) this.#plainCount = 0;
+    if (!isSampled) this.#plainCount = 0;
     return length;
   }
 
-  #makeRoom(sizeBytes: number): void {
-    const roomBytes = Math.min(2 * sizeBytes, RECORD_BYTES_MAX);
+  #ensureCapacity(sizeBytes: number): void {
+    const capacityBytes = Math.min(2 * sizeBytes, RECORD_BYTES_MAX);
     const { dictionary } = this;
-    this.#window = new Words(DICTIONARY_BYTES_MAX + roomBytes);
+    this.#window = new Words(DICTIONARY_BYTES_MAX + capacityBytes);
     this.#window.bytes.set(dictionary);
     // A match of 4 bytes takes 3 at most with its token, one of 6 takes 5; only the counts of long literals add to the size.
-    this.output = Buffer.allocUnsafeSlow(roomBytes + (roomBytes >> 3) + 16);
+    this.output = Buffer.allocUnsafeSlow(capacityBytes + (capacityBytes >> 3) + 16);
   }
 
   /** Adds the record at hand to the dictionary if it is its turn. It then compresses to one match, so it is not stored twice. */
-  #learn(sizeBytes: number, storedBytes: number): boolean {
+  #sample(sizeBytes: number, storedBytes: number): boolean {
     this.#creditBytes += storedBytes / STORED_BYTES_PER_CREDIT;
     if (this.#creditBytes <= 0 || storedBytes * KNOWN_RATIO <= sizeBytes) return false;
     const sampleBytes = Math.min(sizeBytes, SAMPLE_BYTES_MAX, DICTIONARY_BYTES_MAX - this.#dictionaryBytes);
@@ -225,7 +225,7 @@ function writeLiterals(from: Uint8Array, start: number, end: number, match: numb
 }
 
 /** Expands the records of one file, one at a time. */
-export class Expander {
+export class Decompressor {
   /** Length of the dictionary. An expanded record begins here. */
   readonly recordStart: number;
   /** The dictionary, and behind it the last record: copying within one buffer is fastest. */
@@ -248,7 +248,7 @@ export class Expander {
    * Expands `bytes[start, end)` to a record of `sizeBytes`, which lies at {@link recordStart} of the result and is borrowed until the
    * next call. Null if the bytes are no compressed record of that size.
    */
-  expand(bytes: Uint8Array, start: number, end: number, sizeBytes: number): Buffer | null {
+  decompress(bytes: Uint8Array, start: number, end: number, sizeBytes: number): Buffer | null {
     if (sizeBytes > RECORD_BYTES_MAX) return null;
     const { recordStart } = this;
     const recordEnd = recordStart + sizeBytes;
@@ -268,8 +268,10 @@ export class Expander {
       const isInRecord = (code & 1) === 1;
       if (!isInRecord) shift -= (code >> 2) ^ -((code >> 1) & 1);
       const source = at - (isInRecord ? code >> 1 : shift);
-      const isThere = isInRecord ? source >= recordStart && source < at : source >= 0 && source + length <= recordStart;
-      if (!isThere || length > recordEnd - at) return null;
+      const isInBounds = isInRecord
+        ? source >= recordStart && source < at
+        : source >= 0 && source + length <= recordStart;
+      if (!isInBounds || length > recordEnd - at) return null;
       copyMatch(window, source, at, length);
       at += length;
     }

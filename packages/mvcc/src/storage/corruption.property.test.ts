@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { property } from "@quorate/platform/testing";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
-import { SnapshotDamagedError, type Storage, StorageDamagedError } from "../backend/storage.ts";
+import { SnapshotCorruptError, type Storage, StorageCorruptError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, dropsOf } from "../backend/testing/storage-suite.ts";
@@ -56,7 +56,7 @@ property("a damaged manifest or revision file is refused, or all is read as it w
     const good = storages.disk.contents(path);
     const bytes = chance.oneIn(4) ? chance.mutated(good) : chance.overwritten(good);
     storages.disk.replace(path, bytes);
-    const read = round.attempt(() => stateOf(storages.open()), StorageDamagedError);
+    const read = round.attempt(() => stateOf(storages.open()), StorageCorruptError);
     // A manifest that has lost both its confirmed end and whole edits at its end cannot be told from an older one.
     const isLikeOlder = bytes.length < good.length && !bytes.subarray(0, END_BYTES).equals(good.subarray(0, END_BYTES));
     if (read !== undefined && !(path === MANIFEST && isLikeOlder)) assert.deepEqual(read, state);
@@ -67,7 +67,7 @@ property("damaged packed files are refused, or all is read as it was written", a
   for (const chance of round.cases(30)) {
     const { storages, state } = await filled();
     storages.disk.replace("/snapshot", chance.mutated(storages.disk.contents("/snapshot")));
-    const read = round.attempt(await readSnapshot(storages), SnapshotDamagedError);
+    const read = round.attempt(await readSnapshot(storages), SnapshotCorruptError);
     if (read !== undefined) assert.deepEqual(read, state);
   }
 });

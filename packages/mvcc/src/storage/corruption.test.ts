@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemError } from "@quorate/wal/testing";
-import { RecordSpan, SnapshotDamagedError, type Storage, StorageDamagedError } from "../backend/storage.ts";
+import { RecordSpan, SnapshotCorruptError, type Storage, StorageCorruptError } from "../backend/storage.ts";
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
@@ -36,7 +36,7 @@ function unreadable(storage: Storage): number[] {
       return false;
     } catch (error) {
       assert.ok(
-        error instanceof StorageDamagedError && error.revisions!.first <= main && main <= error.revisions!.last,
+        error instanceof StorageCorruptError && error.revisions!.first <= main && main <= error.revisions!.last,
       );
       return true;
     }
@@ -44,7 +44,7 @@ function unreadable(storage: Storage): number[] {
 }
 
 /** A database in which a bit is flipped in the block of the revisions 92 to 101. */
-async function rotten(): Promise<SimulatedStorages> {
+async function corruptDatabase(): Promise<SimulatedStorages> {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const [path] = storages.files() as [string];
@@ -74,7 +74,7 @@ test("a flipped bit anywhere in any file is found, or changes nothing", async ()
         assert.deepEqual([collect(storage), storage.get("lease", Buffer.from("last"))?.toString()], [records, "92"]);
       } catch (error) {
         assert.match(
-          (error as StorageDamagedError).kind,
+          (error as StorageCorruptError).kind,
           /^Storage(Damaged|Version)$/,
           `${path}, ${position}: ${error}`,
         );
@@ -87,35 +87,35 @@ test("a flipped bit anywhere in any file is found, or changes nothing", async ()
 });
 
 test("a rotten block names its revisions, and all others are read", async () => {
-  const storages = await rotten();
+  const storages = await corruptDatabase();
   const storage = storages.open();
   assert.deepEqual(unreadable(storage), [92, 93, 94, 95, 96, 97, 98, 99, 100, 101]);
   assert.match(
-    storages.damages[0]!.message,
+    storages.corruptions[0]!.message,
     /0001\.rev is damaged at offset \d+, in revisions 92 to 101: a block does not/,
   );
   assert.equal(collect(storage, 0, 0, 90).length, 90);
-  assert.throws(() => collect(storage), StorageDamagedError);
+  assert.throws(() => collect(storage), StorageCorruptError);
 });
 
 for (const form of ["bbolt", "files"] as const) {
   test(`a rotten block gets into no snapshot as ${form}`, async () => {
-    const storages = await rotten();
+    const storages = await corruptDatabase();
     await assert.rejects(writeSnapshot(storages.open(), "/snapshot", { form }), /in revisions 92 to 101/);
     assert.deepEqual(
-      [storages.disk.exists("/snapshot"), storages.damages[0]?.revisions],
+      [storages.disk.exists("/snapshot"), storages.corruptions[0]?.revisions],
       [false, { first: 92, last: 101 }],
     );
   });
 }
 
 test("a rotten block is not rewritten under a new checksum, and commits go on", async () => {
-  const storages = await rotten();
+  const storages = await corruptDatabase();
   const storage = storages.open();
   await commit(storage, { ...batchOf([]), drops: dropsOf(...names(2, 80)) });
   await storages.idle();
   assert.deepEqual(
-    storages.damages.map((error) => error.revisions),
+    storages.corruptions.map((error) => error.revisions),
     [{ first: 92, last: 101 }],
   );
   await commit(storage, batchOf([["200/0", "later"]]));
@@ -134,7 +134,7 @@ test("rot where nothing lives does no harm", async () => {
   await writeSnapshot(storage, "/snapshot", { form: "files" });
   assert.equal(collect(await storages.readSnapshot("/snapshot", "/copy").read).length, 90);
   await defragment(storage);
-  assert.deepEqual([collect(storage).length, storages.damages], [90, []]);
+  assert.deepEqual([collect(storage).length, storages.corruptions], [90, []]);
 });
 
 test("a block in another block's place does not pass", async () => {
@@ -204,12 +204,12 @@ test("packed files that were changed on their way are refused, and nothing is le
   const { sizeBytes } = await writeSnapshot(storages.open(), "/snapshot", { form: "files" });
   for (let position = 0; position < sizeBytes; position += position < 200 ? 1 : 37) {
     storages.flip("/snapshot", position);
-    await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotDamagedError, `${position}`);
+    await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotCorruptError, `${position}`);
     storages.flip("/snapshot", position);
   }
   storages.disk.open("/snapshot", "write").truncate(sizeBytes - 1);
-  await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotDamagedError);
-  assert.deepEqual([storages.disk.exists("/copy"), storages.damages], [false, []]);
+  await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotCorruptError);
+  assert.deepEqual([storages.disk.exists("/copy"), storages.corruptions], [false, []]);
 });
 
 test("a manifest that rots under an open storage is written anew, for a commit and for a snapshot", async () => {
@@ -224,7 +224,7 @@ test("a manifest that rots under an open storage is written anew, for a commit a
   assert.ok((await writing).revision >= 200);
   storages.end("power");
   assert.deepEqual(collect(storages.open()).slice(0, -2), records);
-  assert.deepEqual([storages.damages, storages.warnings.length], [[], 2]);
+  assert.deepEqual([storages.corruptions, storages.warnings.length], [[], 2]);
 });
 
 test("on a full volume a corrupt manifest rejects work until there is space for a new one", async () => {

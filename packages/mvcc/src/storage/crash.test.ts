@@ -87,7 +87,7 @@ property(
       const storages = new SimulatedStorages(seed, 8192);
       let possible = [EMPTY];
       let main = 2;
-      for (let life = 0; life < 25; life++) {
+      for (let generation = 0; generation < 25; generation++) {
         const hasEnded = failAfter(storages, random.below(random.pick([12, 60, 200])), random.oneIn(3));
         try {
           const storage = storages.open();
@@ -106,7 +106,7 @@ property(
             state = next;
             possible = [state];
             if (random.oneIn(3)) await storages.idle();
-            if (random.oneIn(10)) storage.rest();
+            if (random.oneIn(10)) storage.releaseIdleResources();
             if (random.oneIn(10)) await defragment(storage);
             if (!hasEnded()) assert.deepEqual(stateOf(storage), state, `seed ${seed}`);
           }
@@ -116,7 +116,7 @@ property(
         main += 40;
         storages.end(random.pick(["kill", "power"]));
       }
-      assert.deepEqual(storages.damages, []);
+      assert.deepEqual(storages.corruptions, []);
     }
   },
 );
@@ -180,7 +180,7 @@ for (const form of ["bbolt", "files"] as const) {
       storages.disk.onCall = null;
       assert.deepEqual([code, storages.disk.exists("/snapshot")], calls > failAt ? ["ENOSPC", false] : ["", true]);
     }
-    assert.deepEqual(storages.damages, []);
+    assert.deepEqual(storages.corruptions, []);
   });
 }
 

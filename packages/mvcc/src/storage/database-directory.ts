@@ -8,7 +8,7 @@
  *                    removed. Revision files with neither are a database that has lost its manifest
  */
 import type { Disk } from "@quorate/platform";
-import { StorageDamagedError, StorageVersionError } from "../backend/storage.ts";
+import { StorageCorruptError, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "./file-catalog.ts";
 import {
   MANIFEST,
@@ -44,7 +44,7 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
   if (format === null ? hasData : format !== FORMAT) throw new StorageVersionError(directory, format ?? "", FORMAT);
   if (!names.includes(MANIFEST)) {
     if (names.some(isRevisionFileName) && !names.includes(NEW_MANIFEST)) {
-      throw new StorageDamagedError(`${directory}/${MANIFEST}`, 0, "the file is missing");
+      throw new StorageCorruptError(`${directory}/${MANIFEST}`, 0, "the file is missing");
     }
     disk.syncDirectory(parentOf(directory));
     if (format === null) writeFormat(disk, directory);
@@ -155,9 +155,10 @@ export function parentOf(path: string): string {
 
 function checkLength(disk: Disk, directory: string, file: RevisionFile): void {
   const path = `${directory}/${file.name}`;
-  if (!disk.exists(path)) throw file.damage(directory, "the file is missing");
+  if (!disk.exists(path)) throw file.corruptionError(directory, "the file is missing");
   const sizeBytes = withFile(disk.open(path, "read"), (open) => open.sizeBytes());
-  if (sizeBytes < file.endOffset) throw file.damage(directory, `the file has ${sizeBytes} of ${file.endOffset} bytes`);
+  if (sizeBytes < file.endOffset)
+    throw file.corruptionError(directory, `the file has ${sizeBytes} of ${file.endOffset} bytes`);
 }
 
 function removeFiles(disk: Disk, directory: string, isUnwanted: (name: string) => boolean): void {

@@ -78,7 +78,7 @@ export class Catalog {
 
   /** The edit that makes this catalog of an empty one. `section` has the tables whole. */
   toEdit(section: Uint8Array): Uint8Array {
-    return this.#edit([], this.files, (file, writer) => file.writeWhole(writer), section);
+    return this.#edit([], this.files, (file, writer) => file.writeFull(writer), section);
   }
 
   #edit(

@@ -11,7 +11,7 @@ import type { RevisionFile } from "./revision-file.ts";
  * Bytes are written and synced in portions of this size. The log's writes wait behind ours in the disk's queue, and a client waits
  * for the log.
  */
-const PORTION_BYTES = 512 * 1024;
+const SYNC_INTERVAL_BYTES = 512 * 1024;
 
 /** Appends to one file, and keeps its {@link RevisionFile} up to date. After an error both are of no more use. */
 export class FileWriter {
@@ -50,7 +50,7 @@ export class FileWriter {
     this.#isSynced = false;
     if (!isFull(pending.position - this.#blockStart, ++this.#recordCount)) return;
     this.#endBlock();
-    if (pending.position >= PORTION_BYTES) this.sync();
+    if (pending.position >= SYNC_INTERVAL_BYTES) this.sync();
   }
 
   /** Makes everything that was added durable, apart from a new file's name. The next record begins another block. */
@@ -70,7 +70,7 @@ export class FileWriter {
     this.#pendingOffset = file.endOffset;
     this.#blockStart = 0;
     // A large record does not leave its memory behind.
-    if (this.#pending.buffer.length > 4 * PORTION_BYTES) this.#pending = new Writer();
+    if (this.#pending.buffer.length > 4 * SYNC_INTERVAL_BYTES) this.#pending = new Writer();
     else this.#pending.reset();
   }
 

@@ -2,15 +2,15 @@
 export { fillFrom } from "./database-builder.ts";
 export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./database-directory.ts";
 export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";
-export { inOneThread } from "./single-thread-platform.ts";
+export { singleThreadPlatform } from "./single-thread-platform.ts";
 export type {
-  Problem,
+  SerializedError,
   StorageDisk,
-  StorageMachine,
+  StoragePlatform,
   Task,
   TaskOutcome,
-  WriterAnswer,
   WriterRequest,
+  WriterResponse,
   WriterSetup,
   WriterThread,
 } from "./thread-protocol.ts";

@@ -16,7 +16,7 @@
 
 import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { StorageDamagedError } from "../backend/storage.ts";
+import { StorageCorruptError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import { Catalog } from "./file-catalog.ts";
 import { unlessFull } from "./thread-protocol.ts";
@@ -155,7 +155,7 @@ function parse(path: string, bytes: Buffer, confirmedEnd: number): ManifestConte
   }
   if (edits[0] === undefined || at < confirmedEnd) {
     const detail = bytes.length < confirmedEnd ? "the file is cut short" : "a commit does not have its checksum";
-    throw new StorageDamagedError(path, at, detail);
+    throw new StorageCorruptError(path, at, detail);
   }
   const firstEnd = HEAD_BYTES + LENGTH_BYTES + edits[0].length + CHECKSUM_BYTES;
   return { catalog: Catalog.of(edits), sizeBytes: at, firstEnd };

@@ -10,7 +10,7 @@
 import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import type { ProgressCheck } from "../backend/snapshot-file.ts";
-import { SnapshotDamagedError, StorageDamagedError } from "../backend/storage.ts";
+import { SnapshotCorruptError, StorageCorruptError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 import type { Fill } from "./database-directory.ts";
@@ -67,12 +67,12 @@ export function unpackFiles(disk: Disk, directory: string, snapshot: DiskFile, c
       catalog.applyFirst(edit);
     } catch (error) {
       throwIfBroken(error);
-      throw new SnapshotDamagedError(snapshot.path, `offset ${HEAD_BYTES}`, (error as Error).message);
+      throw new SnapshotCorruptError(snapshot.path, `offset ${HEAD_BYTES}`, (error as Error).message);
     }
     const expectedBytes = head.length + catalog.total("diskBytes");
     if (snapshot.sizeBytes() !== expectedBytes) {
       const detail = `it has ${snapshot.sizeBytes()} bytes instead of ${expectedBytes}`;
-      throw new SnapshotDamagedError(snapshot.path, "its end", detail);
+      throw new SnapshotCorruptError(snapshot.path, "its end", detail);
     }
     const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
     let position = head.length;
@@ -105,7 +105,7 @@ function readHead(snapshot: DiskFile): Buffer {
   );
   snapshot.read(head, head.length, 0);
   if (isIntact(head, 0, 0)) return head;
-  throw new SnapshotDamagedError(snapshot.path, "its beginning", "the list of files does not have its checksum");
+  throw new SnapshotCorruptError(snapshot.path, "its beginning", "the list of files does not have its checksum");
 }
 
 function checkFile(reader: RecordReader, file: RevisionFile, snapshotPath: string): void {
@@ -114,8 +114,8 @@ function checkFile(reader: RecordReader, file: RevisionFile, snapshotPath: strin
     for (let block = 0; block < file.blockCount; block++) if (!file.isDead(block)) reader.scannedBlock(file, block);
   } catch (error) {
     // It is not this member's database that is damaged.
-    if (!(error instanceof StorageDamagedError)) throw error;
-    throw new SnapshotDamagedError(snapshotPath, `${file.name}, offset ${error.offset}`, error.detail);
+    if (!(error instanceof StorageCorruptError)) throw error;
+    throw new SnapshotCorruptError(snapshotPath, `${file.name}, offset ${error.offset}`, error.detail);
   } finally {
     reader.close();
   }

@@ -30,8 +30,8 @@ export class ReadAhead {
     const start = file.offsetOf(block);
     const lastBytes = file === this.#file ? file.offsetOf(this.#end) - file.offsetOf(this.#start) : 0;
     // Blocks in which nothing lives are passed over, so a reader may go on a little further on.
-    const goesOn = lastBytes > 0 && block >= this.#end && start - file.offsetOf(this.#end) <= lastBytes;
-    const limit = start + (goesOn ? Math.min(2 * lastBytes, AHEAD_BYTES_MAX) : 0);
+    const hasMore = lastBytes > 0 && block >= this.#end && start - file.offsetOf(this.#end) <= lastBytes;
+    const limit = start + (hasMore ? Math.min(2 * lastBytes, AHEAD_BYTES_MAX) : 0);
     let end = block + 1;
     while (end < file.blockCount && file.offsetOf(end + 1) <= limit) end++;
     const sizeBytes = file.offsetOf(end) - start;

@@ -11,11 +11,11 @@ import { crc32 } from "node:zlib";
 import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
-import { Expander } from "./compression.ts";
+import { Decompressor } from "./compression.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { RevisionFile } from "./revision-file.ts";
-import { DiskWaits } from "./slow-read-detector.ts";
+import { SlowReadDetector } from "./slow-read-detector.ts";
 
 export interface RecordReaderOptions {
   readonly disk: Disk;
@@ -25,7 +25,7 @@ export interface RecordReaderOptions {
   readonly cacheBytes?: number;
   /** Files that stay open, each with its dictionary. Default 2. */
   readonly openFilesMax?: number;
-  /** Times the reads of single blocks, for {@link RecordReader.waits}. Default: they take no time. */
+  /** Times the reads of single blocks, for {@link RecordReader.slowReads}. Default: they take no time. */
   readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
@@ -34,17 +34,17 @@ const RUN_BLOCKS = 4;
 /** A block that would take more than this share of the cache is not put there. */
 const CACHED_SHARE_MAX = 1 / 16;
 /** Errors by which a disk or a file system says that it has lost bytes. */
-const LOST: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
+const DATA_LOSS_CODES: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
 interface OpenFile {
   readonly handle: DiskFile;
-  expander: Expander | null;
+  decompressor: Decompressor | null;
   /** For each block, where it ends in the endless sequence of bytes that have gone through the cache; 0 if it never did. */
   cachedUntil: Float64Array;
 }
 
 export class RecordReader {
-  readonly waits: DiskWaits = new DiskWaits();
+  readonly slowReads: SlowReadDetector = new SlowReadDetector();
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #disk: Disk;
   readonly #directory: string;
@@ -54,7 +54,7 @@ export class RecordReader {
   /** In the order in which they were opened. */
   readonly #open = new Map<RevisionFile, OpenFile>();
   /** Where the record that was expanded last begins. */
-  #expandedStart = 0;
+  #decompressedStart = 0;
 
   #cache: Buffer = NO_BYTES;
   #cacheEnd = 0;
@@ -85,8 +85,8 @@ export class RecordReader {
     const file = this.#find(main, sub, isTombstone);
     if (file === null) return false;
     const found = this.#found;
-    span.buffer = found.isCompressed ? this.#expand(file, this.#foundBlock, found) : found.bytes;
-    span.start = found.isCompressed ? this.#expandedStart : found.start;
+    span.buffer = found.isCompressed ? this.#decompress(file, this.#foundBlock, found) : found.bytes;
+    span.start = found.isCompressed ? this.#decompressedStart : found.start;
     span.end = span.start + found.sizeBytes;
     span.position = -1;
     return true;
@@ -116,8 +116,8 @@ export class RecordReader {
       cursor.open(bytes, 0, bytes.length, file.firstOrdinalOf(block));
       while (cursor.next()) {
         if (cursor.isBefore(main, sub) || file.isDropped(cursor.ordinal)) continue;
-        const record = cursor.isCompressed ? this.#expand(file, block, cursor) : bytes;
-        const start = cursor.isCompressed ? this.#expandedStart : cursor.start;
+        const record = cursor.isCompressed ? this.#decompress(file, block, cursor) : bytes;
+        const start = cursor.isCompressed ? this.#decompressedStart : cursor.start;
         if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {
           return false;
         }
@@ -136,7 +136,7 @@ export class RecordReader {
     const dictionary = Buffer.allocUnsafe(file.dictionaryBytes);
     this.#fill(file, dictionary, 0);
     if (crc32(dictionary) === file.dictionaryChecksum) return dictionary;
-    throw file.damage(this.#directory, "the dictionary does not have its checksum");
+    throw file.corruptionError(this.#directory, "the dictionary does not have its checksum");
   }
 
   isCached(file: RevisionFile, block: number): boolean {
@@ -161,11 +161,11 @@ export class RecordReader {
     if (file === undefined) return null;
     const found = this.#found;
     const next = this.#foundBlock + 1;
-    const isAtHand =
+    const isInCurrentBlock =
       file === this.#foundFile &&
       (found.isBefore(main, sub) || (found.main === main && found.sub === sub)) &&
       (next === file.blockCount || file.beginsAfter(next, main, sub));
-    if (!isAtHand) {
+    if (!isInCurrentBlock) {
       const block = file.blockOf(main, sub);
       if (file.isDead(block)) return null;
       this.#load(file, block);
@@ -203,14 +203,14 @@ export class RecordReader {
     if (this.isCached(file, block)) return (open.cachedUntil[block]! - sizeBytes) % cacheBytes;
     // The system provides this memory only as it is written.
     if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
-    const roomBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
-    if (sizeBytes > roomBytes) this.#cacheEnd += roomBytes;
+    const capacityBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
+    if (sizeBytes > capacityBytes) this.#cacheEnd += capacityBytes;
     const start = this.#cacheEnd % cacheBytes;
     this.#cacheEnd += sizeBytes;
     const bytes = this.#cache.subarray(start, start + sizeBytes);
     const startedMs = this.#clock.monotonicMs();
     this.#fill(file, bytes, file.offsetOf(block), block);
-    this.waits.read(sizeBytes, this.#clock.monotonicMs() - startedMs);
+    this.slowReads.read(sizeBytes, this.#clock.monotonicMs() - startedMs);
     this.#checked(file, block, bytes);
     open.cachedUntil[block] = this.#cacheEnd;
     return start;
@@ -218,7 +218,7 @@ export class RecordReader {
 
   #checked(file: RevisionFile, block: number, bytes: Uint8Array): Uint8Array {
     if (isIntact(bytes, file.id, file.offsetOf(block))) return bytes;
-    throw file.damage(this.#directory, "a block does not have its checksum", block);
+    throw file.corruptionError(this.#directory, "a block does not have its checksum", block);
   }
 
   #fill(file: RevisionFile, into: Uint8Array, offset: number, block?: number): void {
@@ -226,18 +226,19 @@ export class RecordReader {
     try {
       readBytes = this.#opened(file).handle.read(into, into.length, offset);
     } catch (error) {
-      throw this.#asDamage(error, file, block);
+      throw this.#asCorruption(error, file, block);
     }
-    if (readBytes < into.length) throw file.damage(this.#directory, "the file is cut short", block);
+    if (readBytes < into.length) throw file.corruptionError(this.#directory, "the file is cut short", block);
   }
 
-  #expand(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
+  #decompress(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
     const open = this.#opened(file);
     // The dictionary of the last file may have grown.
-    if (open.expander?.recordStart !== file.dictionaryBytes) open.expander = new Expander(this.dictionaryOf(file));
-    this.#expandedStart = open.expander.recordStart;
-    const record = open.expander.expand(bytes, start, end, sizeBytes);
-    if (record === null) throw file.damage(this.#directory, "a record cannot be expanded", block);
+    if (open.decompressor?.recordStart !== file.dictionaryBytes)
+      open.decompressor = new Decompressor(this.dictionaryOf(file));
+    this.#decompressedStart = open.decompressor.recordStart;
+    const record = open.decompressor.decompress(bytes, start, end, sizeBytes);
+    if (record === null) throw file.corruptionError(this.#directory, "a record cannot be expanded", block);
     return record;
   }
 
@@ -247,16 +248,16 @@ export class RecordReader {
     if (this.#open.size >= this.#openFilesMax) this.release(this.#open.keys().next().value!);
     try {
       const handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
-      open = { handle, expander: null, cachedUntil: new Float64Array(0) };
+      open = { handle, decompressor: null, cachedUntil: new Float64Array(0) };
     } catch (error) {
-      throw this.#asDamage(error, file);
+      throw this.#asCorruption(error, file);
     }
     this.#open.set(file, open);
     return open;
   }
 
-  #asDamage(error: unknown, file: RevisionFile, block?: number): unknown {
+  #asCorruption(error: unknown, file: RevisionFile, block?: number): unknown {
     const { code, message } = error as { code?: unknown; message: string };
-    return LOST.includes(code) ? file.damage(this.#directory, message, block) : error;
+    return DATA_LOSS_CODES.includes(code) ? file.corruptionError(this.#directory, message, block) : error;
   }
 }

@@ -14,7 +14,7 @@ import {
   type RecordPosition,
   type RecordRange,
   revisionsOf,
-  StorageDamagedError,
+  StorageCorruptError,
 } from "../backend/storage.ts";
 import { BLOCK_RECORDS_MAX } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
@@ -46,9 +46,9 @@ export class RevisionFile {
   /** A bit for each record, by its ordinal; set if it is dropped. Missing bytes are zero. */
   #dropped = new Uint8Array(0);
   /** The manifest has this many blocks, and all of `#dropped` outside these bytes. */
-  #notedBlocks = 0;
-  #unnotedStart: number = Number.POSITIVE_INFINITY;
-  #unnotedEnd = 0;
+  #persistedBlocks = 0;
+  #dirtyStart: number = Number.POSITIVE_INFINITY;
+  #dirtyEnd = 0;
 
   constructor(id: number) {
     this.id = id;
@@ -73,7 +73,7 @@ export class RevisionFile {
 
   /** Whether the manifest lacks a change. */
   get isChanged(): boolean {
-    return this.#notedBlocks < this.blockCount || this.#unnotedEnd > 0;
+    return this.#persistedBlocks < this.blockCount || this.#dirtyEnd > 0;
   }
 
   /** Where a block begins; `blockCount` gives the end of the last one. */
@@ -125,10 +125,10 @@ export class RevisionFile {
   }
 
   /** The error for a block that cannot be read; without `block` for the whole file. */
-  damage(directory: string, detail: string, block?: number): StorageDamagedError {
+  corruptionError(directory: string, detail: string, block?: number): StorageCorruptError {
     const records = this.rangeOf(block);
     const offset = block === undefined ? 0 : this.offsetOf(block);
-    const error = new StorageDamagedError(`${directory}/${this.name}`, offset, detail, revisionsOf(records));
+    const error = new StorageCorruptError(`${directory}/${this.name}`, offset, detail, revisionsOf(records));
     error.records = records;
     return error;
   }
@@ -163,8 +163,8 @@ export class RevisionFile {
     this.#reserveDropped(at + 1);
     this.#dropped[at]! |= 1 << (ordinal & 7);
     this.droppedBytes += RECORD_OVERHEAD_BYTES + sizeBytes;
-    this.#unnotedStart = Math.min(this.#unnotedStart, at);
-    this.#unnotedEnd = Math.max(this.#unnotedEnd, at + 1);
+    this.#dirtyStart = Math.min(this.#dirtyStart, at);
+    this.#dirtyEnd = Math.max(this.#dirtyEnd, at + 1);
   }
 
   /**
@@ -187,14 +187,14 @@ export class RevisionFile {
 
   /** Writes what the manifest lacks, and takes it as noted. */
   writeChange(writer: Writer): void {
-    this.#write(writer, this.#notedBlocks, Math.min(this.#unnotedStart, this.#unnotedEnd), this.#unnotedEnd);
-    this.#notedBlocks = this.blockCount;
-    this.#unnotedStart = Number.POSITIVE_INFINITY;
-    this.#unnotedEnd = 0;
+    this.#write(writer, this.#persistedBlocks, Math.min(this.#dirtyStart, this.#dirtyEnd), this.#dirtyEnd);
+    this.#persistedBlocks = this.blockCount;
+    this.#dirtyStart = Number.POSITIVE_INFINITY;
+    this.#dirtyEnd = 0;
   }
 
   /** Writes everything, as a change of an empty file. */
-  writeWhole(writer: Writer): void {
+  writeFull(writer: Writer): void {
     this.#write(writer, 0, 0, this.#dropped.length);
   }
 
@@ -217,7 +217,7 @@ export class RevisionFile {
     writer.raw(this.#dropped, droppedStart, droppedEnd);
   }
 
-  /** Takes over what {@link writeChange} or {@link writeWhole} wrote. Throws the reader's errors. */
+  /** Takes over what {@link writeChange} or {@link writeFull} wrote. Throws the reader's errors. */
   readChange(reader: Reader): void {
     this.dictionaryBytes = reader.uint64();
     this.dictionaryChecksum = reader.uint64();
@@ -234,7 +234,7 @@ export class RevisionFile {
       if (recordCount > BLOCK_RECORDS_MAX) throw new MalformedMessage("a block of too many records", reader.position);
       this.addBlock(main, sub, storedBytes, recordCount);
     }
-    this.#notedBlocks = this.blockCount;
+    this.#persistedBlocks = this.blockCount;
     const droppedStart = reader.uint64();
     const dropped = reader.bytes();
     if (droppedStart + dropped.length > this.#allDroppedBytes) {

@@ -32,7 +32,7 @@ snapshotSuite("RevisionStorage with small files", () => {
     readFile: (path) => (disk.exists(path) ? Buffer.from(disk.contents(path)) : null),
     writeFile: (path, bytes) => writeFile(storages, path, bytes),
     readSnapshot: (path) => storages.readSnapshot(path, `/made/${count++}`),
-    made: () => disk.readDirectory("/made"),
+    createdDatabases: () => disk.readDirectory("/made"),
   };
 });
 
@@ -124,7 +124,7 @@ test("starts and rests leave no small files, and the manifest does not grow with
       batchOf([[`${main}/0`, "the same in every record of this test"]], [`meta index=${"9".repeat(200)}`]),
     );
     await storages.idle();
-    if (main % 7 === 0) storage.rest();
+    if (main % 7 === 0) storage.releaseIdleResources();
     if (main % 50 !== 0) continue;
     await close(storage);
     storage = storages.open();
@@ -306,8 +306,8 @@ test("a caller of an earlier release is told that a commit without space has fai
   await close(storage);
   assert.ok(result !== undefined && result.kind !== "failed");
   const setup = { directory: DIRECTORY, manifestBytes: result.manifestBytes, fileBytes: 16 * 1024 };
-  const answer = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup).answer(...request);
-  assert.equal(answer.kind === "failed" && answer.problem.code, "ENOSPC");
+  const response = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup).handle(...request);
+  assert.equal(response.kind === "failed" && response.problem.code, "ENOSPC");
 });
 
 test("a sync that lacks space is never tried again", async () => {
@@ -448,11 +448,11 @@ test("a database whose disk has room for half as much again goes on for ever, an
   const storage = storages.open();
   const live = mains(2, 10_002);
   await fill(storage, 2, 10_002);
-  const roomBytes = 1.5 * storage.diskBytes();
+  const capacityBytes = 1.5 * storage.diskBytes();
   const rng = new Rng(1);
   for (let from = 10_002; from < 40_000; from += 500) {
     await fill(storage, from, from + 500);
-    storages.freeBytes = roomBytes - storage.diskBytes();
+    storages.freeBytes = capacityBytes - storage.diskBytes();
     assert.ok(storages.freeBytes > 0);
     await drop(
       storage,

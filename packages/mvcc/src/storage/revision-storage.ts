@@ -18,17 +18,17 @@
  */
 import { assert, type Log, silentLog } from "@quorate/platform";
 import {
-  type DatabaseCut,
   DefragmentError,
   type RecordSpan,
   type RecordVisitor,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
   SnapshotError,
+  type SnapshotInfo,
   type SnapshotOptions,
   type SnapshotTask,
   type Storage,
   type StorageBatch,
-  StorageDamagedError,
+  StorageCorruptError,
   StorageFailedError,
   StorageFullError,
   type Table,
@@ -41,9 +41,9 @@ import { Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
 import {
   OutOfSpace,
-  type Problem,
-  problemOf,
-  type StorageMachine,
+  type SerializedError,
+  type StoragePlatform,
+  serializeError,
   unlessFull,
   type WriterReport,
   type WriterRequest,
@@ -51,7 +51,7 @@ import {
 } from "./thread-protocol.ts";
 
 export interface RevisionStorageOptions {
-  readonly machine: StorageMachine;
+  readonly platform: StoragePlatform;
   /** Created if missing; its parent must exist. */
   readonly directory: string;
   /** Memory for blocks that were read, taken as it is used. Default 16 MiB. The system's own cache lies behind it. */
@@ -63,15 +63,15 @@ export interface RevisionStorageOptions {
   /** Hears why space does not come back, and that the manifest was made anew. Default: silent. */
   readonly log?: Log;
   /** Told of damage that is found after opening, by whoever, before the read throws or the work fails. It must not call the storage. */
-  readonly onDamage?: (error: StorageDamagedError) => void;
+  readonly onCorruption?: (error: StorageCorruptError) => void;
 }
 
 const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
 /** The size of an empty database of etcd's. */
 const EMPTY_BYTES = 20_480;
 /** A disk on which the manifest rots again and again is not trusted any longer. */
-const RENEWALS_MAX = 3;
-const CANCELLED: Problem = { detail: "the storage is being closed", code: "ECANCELED" };
+const MANIFEST_REWRITES_MAX = 3;
+const CANCELLED: SerializedError = { detail: "the storage is being closed", code: "ECANCELED" };
 
 type Done = (error: Error | null) => void;
 
@@ -85,7 +85,7 @@ interface Snapshot {
   readonly kind: "snapshot";
   readonly path: string;
   readonly options: SnapshotOptions;
-  readonly done: (error: Error | null, cut: DatabaseCut | null) => void;
+  readonly done: (error: Error | null, cut: SnapshotInfo | null) => void;
   running: SnapshotTask | null;
   isCancelled: boolean;
 }
@@ -103,18 +103,18 @@ export class RevisionStorage implements Storage {
   #writer: WriterThread | null = null;
   /** The writer has a request, or is being ended. */
   #isBusy = false;
-  #isUntidy = false;
+  #needsReclaim = false;
   /** A step of tidying goes before the next commit, or commits without a pause would never let one in. */
-  #isTidyingsTurn = false;
+  #isReclaimNext = false;
   #commit: { readonly batch: StorageBatch; readonly done: Done } | null = null;
   /** In order of arrival; the first is under way or about to be. */
-  readonly #upkeep: (Defragmentation | Snapshot)[] = [];
+  readonly #maintenanceQueue: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
   /** A thread could not read the manifest. Its work waits until the catalog here has been written in its place. */
-  #isManifestRotten = false;
-  #renewalsLeft = RENEWALS_MAX;
+  #isManifestCorrupt = false;
+  #manifestRewritesLeft = MANIFEST_REWRITES_MAX;
   /** The log has been told that tidying lacks something, and no file has gone since. */
-  #isShortageTold = false;
+  #isShortageLogged = false;
   #isClosing = false;
   #closed: Done | null = null;
 
@@ -123,8 +123,8 @@ export class RevisionStorage implements Storage {
    * @throws StorageVersionError if another format wrote it, StorageDamagedError, or the disk's error.
    */
   constructor(options: RevisionStorageOptions) {
-    const { machine, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
-    const { disk, clock, openFilesMax } = machine;
+    const { platform, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
+    const { disk, clock, openFilesMax } = platform;
     const { catalog, sizeBytes } = openDirectory(disk, directory);
     this.#options = options;
     this.#log = options.log ?? silentLog;
@@ -136,21 +136,21 @@ export class RevisionStorage implements Storage {
 
   /**
    * Builds a database from a snapshot of either form, in a directory that must not exist yet, and opens it. The file is not changed.
-   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotDamagedError} or a SnapshotError, and then
+   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotCorruptError} or a SnapshotError, and then
    * nothing unfinished is left. A crash on the way leaves a directory that opens as an empty database: applied index 0.
    */
   static readSnapshot(
     options: RevisionStorageOptions & { readonly path: string },
     done: (error: Error | null, storage: RevisionStorage | null) => void,
   ): SnapshotTask {
-    const { machine, path, directory, fileBytes = FILE_BYTES } = options;
-    return machine.startTask({ kind: "read", path, directory, fileBytes }, (outcome) => {
+    const { platform, path, directory, fileBytes = FILE_BYTES } = options;
+    return platform.startTask({ kind: "read", path, directory, fileBytes }, (outcome) => {
       if (outcome.kind === "failed") return done(snapshotError("read", path, outcome.problem), null);
       let storage: RevisionStorage;
       try {
         storage = new RevisionStorage(options);
       } catch (error) {
-        return done(snapshotError("read", path, problemOf(error)), null);
+        return done(snapshotError("read", path, serializeError(error)), null);
       }
       done(null, storage);
     });
@@ -174,7 +174,7 @@ export class RevisionStorage implements Storage {
   }
 
   shouldFetch(): boolean {
-    return this.#reader.waits.shouldFetch();
+    return this.#reader.slowReads.shouldFetch();
   }
 
   fetchRecord(main: number, sub: number, done: () => void): boolean {
@@ -182,9 +182,9 @@ export class RevisionStorage implements Storage {
     if (file === undefined) return false;
     const block = file.blockOf(main, sub);
     if (this.#reader.isCached(file, block)) return false;
-    const { machine, directory } = this.#options;
+    const { platform, directory } = this.#options;
     const offset = file.offsetOf(block);
-    machine.fetch(`${directory}/${file.name}`, offset, file.offsetOf(block + 1) - offset, done);
+    platform.fetch(`${directory}/${file.name}`, offset, file.offsetOf(block + 1) - offset, done);
     return true;
   }
 
@@ -224,28 +224,28 @@ export class RevisionStorage implements Storage {
     assert(!this.#isClosing, "nothing is asked of a closed storage");
     assert(this.#commit === null, "one commit at a time");
     this.#commit = { batch, done };
-    this.#goOn();
+    this.#advance();
   }
 
   defragment(done: Done): void {
     assert(!this.#isClosing, "nothing is asked of a closed storage");
-    const shared = this.#upkeep.find((each) => each.kind === "defragmentation");
-    if (shared === undefined) this.#upkeep.push({ kind: "defragmentation", callers: [done], isBegun: false });
+    const shared = this.#maintenanceQueue.find((each) => each.kind === "defragmentation");
+    if (shared === undefined) this.#maintenanceQueue.push({ kind: "defragmentation", callers: [done], isBegun: false });
     else shared.callers.push(done);
-    this.#goOn();
+    this.#advance();
   }
 
   writeSnapshot(path: string, done: Snapshot["done"], options: SnapshotOptions = {}): SnapshotTask {
     assert(!this.#isClosing, "nothing is asked of a closed storage");
     const snapshot: Snapshot = { kind: "snapshot", path, options, done, running: null, isCancelled: false };
-    this.#upkeep.push(snapshot);
-    this.#goOn();
+    this.#maintenanceQueue.push(snapshot);
+    this.#advance();
     return { cancel: () => cancel(snapshot) };
   }
 
   /** Ends the writer's thread, unless it has work. */
-  rest(): void {
-    const hasWork = this.#isBusy || this.#isUntidy || this.#upkeep.length > 0;
+  releaseIdleResources(): void {
+    const hasWork = this.#isBusy || this.#needsReclaim || this.#maintenanceQueue.length > 0;
     if (!hasWork && !this.#isClosing) this.#endWriter();
   }
 
@@ -253,27 +253,27 @@ export class RevisionStorage implements Storage {
     assert(!this.#isClosing, "the storage is closed once");
     this.#isClosing = true;
     this.#closed = done;
-    for (const each of this.#upkeep) if (each.kind === "snapshot") cancel(each);
-    this.#goOn();
+    for (const each of this.#maintenanceQueue) if (each.kind === "snapshot") cancel(each);
+    this.#advance();
   }
 
   /** Begins whatever is next. Every change of state ends with this. */
-  #goOn(): void {
+  #advance(): void {
     if (this.#isBusy) return;
-    if (this.#isManifestRotten) {
-      if (this.#upkeep[0]?.kind === "snapshot" && this.#upkeep[0].running !== null) return;
+    if (this.#isManifestCorrupt) {
+      if (this.#maintenanceQueue[0]?.kind === "snapshot" && this.#maintenanceQueue[0].running !== null) return;
       if (this.#writer !== null) return this.#endWriter();
-      const shortage = this.#renewManifest();
+      const shortage = this.#rewriteManifest();
       if (shortage !== null) return this.#rejectNext(shortage);
     }
-    const upkeep = this.#upkeep[0];
-    if (upkeep?.kind === "snapshot" && upkeep.running === null) this.#beginSnapshot(upkeep);
-    const mayTidy = upkeep?.kind !== "snapshot" && !this.#isClosing && this.#failure === null;
-    const wantsTidying = mayTidy && (this.#isUntidy || upkeep !== undefined);
-    if (this.#commit !== null && !(wantsTidying && this.#isTidyingsTurn)) this.#beginCommit(this.#commit.batch);
-    else if (wantsTidying) this.#tidy(upkeep ?? null);
-    else if (upkeep?.kind === "defragmentation") this.#without(() => this.#endDefragmentation(CANCELLED));
-    else if (upkeep === undefined && this.#closed !== null) this.#close(this.#closed);
+    const maintenance = this.#maintenanceQueue[0];
+    if (maintenance?.kind === "snapshot" && maintenance.running === null) this.#beginSnapshot(maintenance);
+    const mayReclaim = maintenance?.kind !== "snapshot" && !this.#isClosing && this.#failure === null;
+    const wantsReclaim = mayReclaim && (this.#needsReclaim || maintenance !== undefined);
+    if (this.#commit !== null && !(wantsReclaim && this.#isReclaimNext)) this.#beginCommit(this.#commit.batch);
+    else if (wantsReclaim) this.#reclaim(maintenance ?? null);
+    else if (maintenance?.kind === "defragmentation") this.#runWithoutWriter(() => this.#endDefragmentation(CANCELLED));
+    else if (maintenance === undefined && this.#closed !== null) this.#close(this.#closed);
   }
 
   #beginCommit(batch: StorageBatch): void {
@@ -281,48 +281,48 @@ export class RevisionStorage implements Storage {
       const { done } = this.#commit!;
       const obstacle = report?.obstacle ?? null;
       this.#commit = null;
-      this.#isTidyingsTurn = true;
+      this.#isReclaimNext = true;
       done(obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code));
     };
     const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
-    if (isEmpty || this.#failure !== null) this.#without(end);
-    else this.#ask({ kind: "commit", batch }, end);
+    if (isEmpty || this.#failure !== null) this.#runWithoutWriter(end);
+    else this.#send({ kind: "commit", batch }, end);
   }
 
-  #tidy(defragmentation: Defragmentation | null): void {
+  #reclaim(defragmentation: Defragmentation | null): void {
     const kind = defragmentation?.isBegun === false ? "defragment" : "tidy";
     if (defragmentation !== null) defragmentation.isBegun = true;
-    this.#isTidyingsTurn = false;
-    this.#ask({ kind }, (report) => {
+    this.#isReclaimNext = false;
+    this.#send({ kind }, (report) => {
       if (defragmentation !== null && report?.isDefragmenting !== true)
         this.#endDefragmentation(report?.obstacle ?? null);
     });
   }
 
-  #endDefragmentation(obstacle: Problem | null): void {
-    const { callers } = this.#upkeep.shift() as Defragmentation;
+  #endDefragmentation(obstacle: SerializedError | null): void {
+    const { callers } = this.#maintenanceQueue.shift() as Defragmentation;
     const error = this.#failure ?? (obstacle === null ? null : new DefragmentError(obstacle.detail, obstacle.code));
     for (const done of callers) done(error);
   }
 
   #beginSnapshot(snapshot: Snapshot): void {
-    const { machine, directory, reserveBytes = null } = this.#options;
+    const { platform, directory, reserveBytes = null } = this.#options;
     const { path } = snapshot;
     const { form = "bbolt", lifetime = "durable", rows = [] } = snapshot.options;
     const manifestBytes = this.#manifestBytes;
     const task = { kind: "write", path, form, lifetime, rows, directory, manifestBytes, reserveBytes } as const;
-    snapshot.running = machine.startTask(task, (outcome) => {
-      if (outcome.kind === "failed" && this.#noticesRottenManifest(outcome.problem)) {
+    snapshot.running = platform.startTask(task, (outcome) => {
+      if (outcome.kind === "failed" && this.#detectCorruptManifest(outcome.problem)) {
         snapshot.running = null;
-        return this.#goOn();
+        return this.#advance();
       }
-      this.#upkeep.shift();
+      this.#maintenanceQueue.shift();
       if (outcome.kind === "done") snapshot.done(null, outcome.cut);
       else {
         this.#report(outcome.problem);
         snapshot.done(snapshotError("write", path, outcome.problem), null);
       }
-      this.#goOn();
+      this.#advance();
     });
     if (snapshot.isCancelled) snapshot.running.cancel();
   }
@@ -331,35 +331,35 @@ export class RevisionStorage implements Storage {
     if (this.#writer !== null) return this.#endWriter();
     this.#closed = null;
     this.#reader.close();
-    this.#options.machine.later(() => closed(null));
+    this.#options.platform.later(() => closed(null));
   }
 
-  /** `answered` gets null if the request has failed, and the storage with it. */
-  #ask(request: WriterRequest, answered: (report: WriterReport | null) => void): void {
-    const { machine, directory, fileBytes = FILE_BYTES } = this.#options;
-    this.#writer ??= machine.startWriter({
+  /** `onResponse` gets null if the request has failed, and the storage with it. */
+  #send(request: WriterRequest, onResponse: (report: WriterReport | null) => void): void {
+    const { platform, directory, fileBytes = FILE_BYTES } = this.#options;
+    this.#writer ??= platform.startWriter({
       directory,
       manifestBytes: this.#manifestBytes,
       fileBytes,
       retriesCommits: true,
     });
     this.#isBusy = true;
-    this.#writer.ask(request, (answer) => {
-      if (answer.kind === "failed" && this.#noticesRottenManifest(answer.problem)) return this.#resume(() => {});
-      if (answer.kind === "done") this.#follow(answer, request);
+    this.#writer.send(request, (response) => {
+      if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});
+      if (response.kind === "done") this.#applyReport(response, request);
       else {
         const operation = request.kind === "commit" ? "commit" : "give space back";
-        this.#failure = new StorageFailedError(operation, answer.problem.detail, answer.problem.code);
-        this.#report(answer.problem);
+        this.#failure = new StorageFailedError(operation, response.problem.detail, response.problem.code);
+        this.#report(response.problem);
       }
-      this.#resume(() => answered(answer.kind === "done" ? answer : null));
+      this.#resume(() => onResponse(response.kind === "done" ? response : null));
     });
   }
 
   /** Takes a turn like a request, without the writer. */
-  #without(then: () => void): void {
+  #runWithoutWriter(then: () => void): void {
     this.#isBusy = true;
-    this.#options.machine.later(() => this.#resume(then));
+    this.#options.platform.later(() => this.#resume(then));
   }
 
   #endWriter(): void {
@@ -373,69 +373,69 @@ export class RevisionStorage implements Storage {
   #resume(then: () => void): void {
     this.#isBusy = false;
     then();
-    this.#goOn();
+    this.#advance();
   }
 
-  #follow({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport, { kind }: WriterRequest): void {
+  #applyReport({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport, { kind }: WriterRequest): void {
     for (const file of edit === null ? [] : this.#catalog.apply(edit)) {
       this.#reader.release(file);
-      this.#isShortageTold = false;
+      this.#isShortageLogged = false;
     }
     if (section !== null) this.#catalog.tables = new Tables(section);
     this.#manifestBytes = manifestBytes;
-    this.#isUntidy = isUntidy;
+    this.#needsReclaim = isUntidy;
     this.#measure();
     if (obstacle === null || kind === "commit") return;
     this.#report(obstacle);
-    if (obstacle.damage !== undefined || this.#isShortageTold) return;
-    this.#isShortageTold = true;
+    if (obstacle.damage !== undefined || this.#isShortageLogged) return;
+    this.#isShortageLogged = true;
     this.#log.warn("the space of compacted revisions does not come back", { error: obstacle.detail });
   }
 
-  /** True if the problem is one that {@link #renewManifest} ends. A thread reads the manifest before it changes anything. */
-  #noticesRottenManifest({ damage, detail }: Problem): boolean {
+  /** True if the problem is one that {@link #rewriteManifest} ends. A thread reads the manifest before it changes anything. */
+  #detectCorruptManifest({ damage, detail }: SerializedError): boolean {
     if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
-    if (!this.#isManifestRotten && this.#renewalsLeft-- <= 0) return false;
+    if (!this.#isManifestCorrupt && this.#manifestRewritesLeft-- <= 0) return false;
     this.#log.warn("the database's manifest is damaged, and is written anew from memory", { error: detail });
-    this.#isManifestRotten = true;
+    this.#isManifestCorrupt = true;
     return true;
   }
 
   /** Returns the problem if the volume is full. That must not fail the storage: only the catalog here can replace the manifest. */
-  #renewManifest(): Problem | null {
-    const { machine, directory } = this.#options;
+  #rewriteManifest(): SerializedError | null {
+    const { platform, directory } = this.#options;
     const catalog = this.#catalog;
     // The next writer knows nothing of a defragmentation that the last one had begun.
-    for (const each of this.#upkeep) if (each.kind === "defragmentation") each.isBegun = false;
+    for (const each of this.#maintenanceQueue) if (each.kind === "defragmentation") each.isBegun = false;
     try {
       const edit = catalog.toEdit(catalog.tables.toSection());
-      const sizeBytes = unlessFull(() => writeNewManifest(machine.disk, directory, edit));
-      putNewManifestInPlace(machine.disk, directory);
+      const sizeBytes = unlessFull(() => writeNewManifest(platform.disk, directory, edit));
+      putNewManifestInPlace(platform.disk, directory);
       this.#manifestBytes = sizeBytes;
     } catch (error) {
-      const problem = problemOf(error);
+      const problem = serializeError(error);
       if (error instanceof OutOfSpace) return problem;
       this.#failure = new StorageFailedError("write its manifest anew", problem.detail, problem.code);
     }
-    this.#isManifestRotten = false;
+    this.#isManifestCorrupt = false;
     return null;
   }
 
   /** Rejects the commit, or else the first snapshot or defragmentation, while the volume has no space for a new manifest. */
-  #rejectNext(shortage: Problem): void {
+  #rejectNext(shortage: SerializedError): void {
     const commit = this.#commit;
-    const upkeep = this.#upkeep[0];
+    const maintenance = this.#maintenanceQueue[0];
     if (commit !== null) {
-      this.#without(() => {
+      this.#runWithoutWriter(() => {
         this.#commit = null;
         commit.done(new StorageFullError(shortage.detail, shortage.code));
       });
-    } else if (upkeep?.kind === "snapshot") {
-      this.#without(() => {
-        this.#upkeep.shift();
-        upkeep.done(snapshotError("write", upkeep.path, shortage), null);
+    } else if (maintenance?.kind === "snapshot") {
+      this.#runWithoutWriter(() => {
+        this.#maintenanceQueue.shift();
+        maintenance.done(snapshotError("write", maintenance.path, shortage), null);
       });
-    } else if (upkeep !== undefined) this.#without(() => this.#endDefragmentation(shortage));
+    } else if (maintenance !== undefined) this.#runWithoutWriter(() => this.#endDefragmentation(shortage));
     else if (this.#closed !== null) this.#close(this.#closed);
   }
 
@@ -445,12 +445,12 @@ export class RevisionStorage implements Storage {
     this.#droppedBytes = this.#catalog.total("droppedBytes");
   }
 
-  #report({ damage }: Problem): void {
-    if (damage !== undefined) this.#reported(new StorageDamagedError(...damage));
+  #report({ damage }: SerializedError): void {
+    if (damage !== undefined) this.#reported(new StorageCorruptError(...damage));
   }
 
   #reported(error: unknown): unknown {
-    if (error instanceof StorageDamagedError) this.#options.onDamage?.(error);
+    if (error instanceof StorageCorruptError) this.#options.onCorruption?.(error);
     return error;
   }
 }
@@ -460,9 +460,9 @@ function cancel(snapshot: Snapshot): void {
   snapshot.running?.cancel();
 }
 
-function snapshotError(operation: "read" | "write", path: string, problem: Problem): Error {
-  if (problem.snapshotDamage !== undefined) return new SnapshotDamagedError(...problem.snapshotDamage);
+function snapshotError(operation: "read" | "write", path: string, problem: SerializedError): Error {
+  if (problem.snapshotDamage !== undefined) return new SnapshotCorruptError(...problem.snapshotDamage);
   const error = new SnapshotError(operation, path, problem.detail, problem.code);
-  if (problem.damage !== undefined) error.cause = new StorageDamagedError(...problem.damage);
+  if (problem.damage !== undefined) error.cause = new StorageCorruptError(...problem.damage);
   return error;
 }

@@ -2,21 +2,21 @@
 import type { Disk } from "@quorate/platform";
 import { runTask } from "./snapshot-tasks.ts";
 import { StorageWriter } from "./storage-writer.ts";
-import type { StorageMachine } from "./thread-protocol.ts";
+import type { StoragePlatform } from "./thread-protocol.ts";
 
-export interface OneThreadOptions {
+export interface SingleThreadOptions {
   readonly disk: Disk;
   /** Calls `run` later, or never if the simulated process ends first. */
   readonly schedule: (run: () => void) => void;
   /** Default: there is always room. */
   readonly freeBytes?: () => number;
   /** Default: reads take no time. */
-  readonly clock?: StorageMachine["clock"];
+  readonly clock?: StoragePlatform["clock"];
 }
 
 /** Work and its answer are scheduled apart, so that a crash can come between them. */
-export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptions): StorageMachine {
-  const machine: StorageMachine = {
+export function singleThreadPlatform({ disk, schedule, freeBytes, clock }: SingleThreadOptions): StoragePlatform {
+  const platform: StoragePlatform = {
     disk,
     freeBytes: freeBytes ?? (() => Number.POSITIVE_INFINITY),
     clock: clock ?? { monotonicMs: () => 0 },
@@ -24,15 +24,15 @@ export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptio
     openFilesMax: 3,
     later: schedule,
     startWriter: (setup) => {
-      const writer = new StorageWriter(machine, setup);
+      const writer = new StorageWriter(platform, setup);
       return {
-        ask: (request, answered) => inSteps(() => writer.answer(request), answered),
+        send: (request, onResponse) => inSteps(() => writer.handle(request), onResponse),
         end: (done) => inSteps(() => writer.close(), done),
       };
     },
     startTask: (task, done) => {
       let isCancelled = false;
-      inSteps(() => runTask(machine, task, () => isCancelled), done);
+      inSteps(() => runTask(platform, task, () => isCancelled), done);
       return {
         cancel: () => {
           isCancelled = true;
@@ -46,5 +46,5 @@ export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptio
       schedule(() => done(result));
     });
   }
-  return machine;
+  return platform;
 }

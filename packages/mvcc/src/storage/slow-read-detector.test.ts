@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DiskWaits } from "./slow-read-detector.ts";
+import { SlowReadDetector } from "./slow-read-detector.ts";
 
 /** Counts how many of 100,000 reads hold the thread, and how many are fetched. `isSlow` says which would wait for the disk. */
 function outcomeOf(isSlow: (i: number) => boolean): { heldCount: number; fetchedCount: number } {
-  const waits = new DiskWaits();
+  const waits = new SlowReadDetector();
   const outcome = { heldCount: 0, fetchedCount: 0 };
   for (let i = 0; i < 100_000; i++) {
     const isFetched = waits.shouldFetch();

@@ -12,10 +12,10 @@ const COPIED_BYTES_PER_MS = 500_000;
 const FETCHES_MIN = 4;
 const FETCHES_MAX = 1024;
 /** A slow read within this many after a stretch has come soon. */
-const SOON_READS = 32;
+const RECENT_READS = 32;
 
-export class DiskWaits {
-  #stretch = 0;
+export class SlowReadDetector {
+  #burstLength = 0;
   #fetchesLeft = 0;
   #quickReads = 0;
 
@@ -33,9 +33,9 @@ export class DiskWaits {
       return;
     }
     // The read that follows a fetch is quick.
-    const isSoon = this.#quickReads <= this.#stretch + SOON_READS;
-    this.#stretch = isSoon ? Math.min(Math.max(2 * this.#stretch, FETCHES_MIN), FETCHES_MAX) : 0;
-    this.#fetchesLeft = this.#stretch;
+    const isRecent = this.#quickReads <= this.#burstLength + RECENT_READS;
+    this.#burstLength = isRecent ? Math.min(Math.max(2 * this.#burstLength, FETCHES_MIN), FETCHES_MAX) : 0;
+    this.#fetchesLeft = this.#burstLength;
     this.#quickReads = 0;
   }
 }

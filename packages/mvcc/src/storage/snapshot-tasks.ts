@@ -7,50 +7,50 @@
  */
 import type { DiskFile } from "@quorate/platform";
 import {
-  cutOf,
   type ProgressCheck,
   readDatabase,
   SnapshotCancelled,
   type SnapshotContents,
+  snapshotInfoOf,
   writeDatabase,
 } from "../backend/snapshot-file.ts";
-import type { DatabaseCut } from "../backend/storage.ts";
+import type { SnapshotInfo } from "../backend/storage.ts";
 import { fillFrom } from "./database-builder.ts";
 import { buildDirectory, parentOf } from "./database-directory.ts";
 import { readManifest, withFile } from "./manifest.ts";
 import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
 import { RecordReader } from "./record-reader.ts";
-import { checkSpace, problemOf, type StorageDisk, type Task, type TaskOutcome } from "./thread-protocol.ts";
+import { checkSpace, type StorageDisk, serializeError, type Task, type TaskOutcome } from "./thread-protocol.ts";
 
 type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
 
 /** Bytes between two looks at the free space, and between two syncs of a durable snapshot, which keep the disk's queue short. */
-const STRETCH_BYTES = 8 * 1024 * 1024;
+const CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
 /** Bytes to leave free while a snapshot is written, and while a database is built. Volumes below 2 GiB leave less, in proportion. */
 const SNAPSHOT_RESERVE_BYTES = 256 * 1024 * 1024;
 const BUILDING_RESERVE_BYTES = 32 * 1024 * 1024;
 const LARGE_VOLUME_BYTES = 2 * 1024 ** 3;
 
 /** Asks `isCancelled` about each millisecond. Throws only broken invariants. */
-export function runTask(machine: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
+export function runTask(platform: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
   const checkCancelled = (): void => {
     if (isCancelled()) throw new SnapshotCancelled();
   };
   try {
     checkCancelled();
-    if (task.kind === "write") return { kind: "done", cut: writeSnapshot(machine, task, checkCancelled) };
-    readSnapshot(machine, task, checkCancelled);
+    if (task.kind === "write") return { kind: "done", cut: writeSnapshot(platform, task, checkCancelled) };
+    readSnapshot(platform, task, checkCancelled);
     return { kind: "done", cut: null };
   } catch (error) {
-    return { kind: "failed", problem: problemOf(error) };
+    return { kind: "failed", problem: serializeError(error) };
   }
 }
 
-function writeSnapshot(machine: StorageDisk, task: TaskOf<"write">, checkCancelled: () => void): DatabaseCut {
-  const { disk } = machine;
+function writeSnapshot(platform: StorageDisk, task: TaskOf<"write">, checkCancelled: () => void): SnapshotInfo {
+  const { disk } = platform;
   const file = disk.open(task.path, "create");
   try {
-    const cut = withFile(file, () => writeInto(file, machine, task, checkCancelled));
+    const cut = withFile(file, () => writeInto(file, platform, task, checkCancelled));
     if (task.lifetime === "durable") disk.syncDirectory(parentOf(task.path));
     return cut;
   } catch (error) {
@@ -61,21 +61,21 @@ function writeSnapshot(machine: StorageDisk, task: TaskOf<"write">, checkCancell
 
 function writeInto(
   file: DiskFile,
-  machine: StorageDisk,
+  platform: StorageDisk,
   task: TaskOf<"write">,
   checkCancelled: () => void,
-): DatabaseCut {
-  const { disk } = machine;
+): SnapshotInfo {
+  const { disk } = platform;
   const { directory, form, lifetime } = task;
-  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(machine, parentOf(task.path));
+  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(platform, parentOf(task.path));
   const { catalog } = readManifest(disk, directory, task.manifestBytes);
-  const checkRoom = (neededBytes: number): void =>
-    checkSpace(machine, parentOf(task.path), { purpose: "a snapshot", neededBytes, reserveBytes });
+  const checkFreeSpace = (neededBytes: number): void =>
+    checkSpace(platform, parentOf(task.path), { purpose: "a snapshot", neededBytes, reserveBytes });
   const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
-  checkRoom(catalog.tables.sizeBytes + (form === "files" ? catalog.total("diskBytes") : liveBytes));
-  const check = inStretches(checkCancelled, () => {
+  checkFreeSpace(catalog.tables.sizeBytes + (form === "files" ? catalog.total("diskBytes") : liveBytes));
+  const check = periodicCheck(checkCancelled, () => {
     if (lifetime === "durable") file.sync();
-    checkRoom(STRETCH_BYTES);
+    checkFreeSpace(CHECK_INTERVAL_BYTES);
   });
   const reader = new RecordReader({ disk, directory, catalog });
   const contents: SnapshotContents = {
@@ -96,7 +96,7 @@ function writeInto(
   try {
     const cut =
       form === "files"
-        ? cutOf(contents, catalog.files.at(-1)?.lastMain ?? 0, packFiles(catalog, reader, file, check))
+        ? snapshotInfoOf(contents, catalog.files.at(-1)?.lastMain ?? 0, packFiles(catalog, reader, file, check))
         : writeDatabase(contents, file, check);
     if (lifetime === "durable") file.sync();
     return cut;
@@ -105,12 +105,12 @@ function writeInto(
   }
 }
 
-function readSnapshot(machine: StorageDisk, task: TaskOf<"read">, checkCancelled: () => void): void {
-  const { disk } = machine;
+function readSnapshot(platform: StorageDisk, task: TaskOf<"read">, checkCancelled: () => void): void {
+  const { disk } = platform;
   const { path, directory, fileBytes } = task;
-  const reserveBytes = BUILDING_RESERVE_BYTES * shareOf(machine, parentOf(directory));
-  const room = { purpose: "the database", neededBytes: STRETCH_BYTES, reserveBytes };
-  const check = inStretches(checkCancelled, () => checkSpace(machine, directory, room));
+  const reserveBytes = BUILDING_RESERVE_BYTES * shareOf(platform, parentOf(directory));
+  const spaceNeeded = { purpose: "the database", neededBytes: CHECK_INTERVAL_BYTES, reserveBytes };
+  const check = periodicCheck(checkCancelled, () => checkSpace(platform, directory, spaceNeeded));
   withFile(disk.open(path, "read"), (file) => {
     if (isPacked(file)) return buildDirectory(disk, directory, unpackFiles(disk, directory, file, check));
     let doneBytes = 0;
@@ -133,11 +133,11 @@ function shareOf({ disk }: StorageDisk, directory: string): number {
 }
 
 /** A check that calls `always` each time, and `sometimes` after each stretch. */
-function inStretches(always: () => void, sometimes: () => void): ProgressCheck {
+function periodicCheck(always: () => void, sometimes: () => void): ProgressCheck {
   let lastBytes = 0;
   return (doneBytes) => {
     always();
-    if (doneBytes - lastBytes < STRETCH_BYTES) return;
+    if (doneBytes - lastBytes < CHECK_INTERVAL_BYTES) return;
     lastBytes = doneBytes;
     sometimes();
   };

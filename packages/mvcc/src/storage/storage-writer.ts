@@ -18,9 +18,9 @@
  *    reads its catalog from the manifest again, as after a crash, so a later commit writes every byte of its batch.
  */
 import type { DiskFile } from "@quorate/platform";
-import { DropList } from "../backend/compacted-revision-list.ts";
+import { CompactedRevisionList } from "../backend/compacted-revision-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
-import { isInRange, type StorageBatch, StorageDamagedError, type UnreadableDrop } from "../backend/storage.ts";
+import { isInRange, type StorageBatch, StorageCorruptError, type UnreadableDrop } from "../backend/storage.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./file-rewrite.ts";
@@ -39,13 +39,13 @@ import type { RevisionFile } from "./revision-file.ts";
 import {
   checkSpace,
   OutOfSpace,
-  type Problem,
-  problemOf,
+  type SerializedError,
   type StorageDisk,
+  serializeError,
   unlessFull,
-  type WriterAnswer,
   type WriterReport,
   type WriterRequest,
+  type WriterResponse,
   type WriterSetup,
 } from "./thread-protocol.ts";
 
@@ -59,42 +59,42 @@ const SMALL_COMMIT_SHARE = 1 / 128;
 /** A commit that did not fit is tried again when it has shrunk or space was freed, and at every so-manyth request: quotas do not show. */
 const BLIND_RETRY_REQUESTS = 30;
 /** Errors after which the same may succeed later. */
-const SHORTAGES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
+const RESOURCE_ERROR_CODES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
 
 /** Answers the requests of one storage. It opens the database at the first. */
 export class StorageWriter {
-  readonly #machine: StorageDisk;
+  readonly #platform: StorageDisk;
   readonly #setup: WriterSetup;
-  #database: WrittenDatabase | null = null;
+  #database: WritableDatabase | null = null;
   /** The last commit, if it did not fit. */
   #rejected: Rejection | null = null;
 
-  constructor(machine: StorageDisk, setup: WriterSetup) {
-    this.#machine = machine;
+  constructor(platform: StorageDisk, setup: WriterSetup) {
+    this.#platform = platform;
     this.#setup = setup;
   }
 
   /** Throws only broken invariants. */
-  answer(request: WriterRequest): WriterAnswer {
+  handle(request: WriterRequest): WriterResponse {
     try {
-      this.#database ??= new WrittenDatabase(this.#machine, this.#setup);
-      return this.#answer(this.#database, request);
+      this.#database ??= new WritableDatabase(this.#platform, this.#setup);
+      return this.#handle(this.#database, request);
     } catch (error) {
-      return { kind: "failed", problem: problemOf(error) };
+      return { kind: "failed", problem: serializeError(error) };
     }
   }
 
-  #answer(database: WrittenDatabase, request: WriterRequest): WriterReport {
+  #handle(database: WritableDatabase, request: WriterRequest): WriterReport {
     const rejected = this.#rejected;
-    if (request.kind === "commit" && rejected !== null && this.#isHopeless(request.batch, rejected)) {
+    if (request.kind === "commit" && rejected !== null && this.#shouldSkipRetry(request.batch, rejected)) {
       return database.report({ obstacle: rejected.problem });
     }
     try {
       if (request.kind === "commit") this.#rejected = null;
-      return database.answer(request);
+      return database.handle(request);
     } catch (error) {
       if (!(error instanceof OutOfSpace) || (request.kind === "commit" && !this.#setup.retriesCommits)) throw error;
-      const problem = problemOf(error);
+      const problem = serializeError(error);
       this.#database = null;
       this.#database = database.rollBack(request.kind === "commit");
       if (request.kind === "commit") {
@@ -105,14 +105,14 @@ export class StorageWriter {
   }
 
   /** Trying a large batch writes until the volume is nearly full, which is not worth doing every second. */
-  #isHopeless(batch: StorageBatch, rejected: Rejection): boolean {
+  #shouldSkipRetry(batch: StorageBatch, rejected: Rejection): boolean {
     const smallBytes = this.#setup.fileBytes * SMALL_COMMIT_SHARE;
     if (rejected.sizeBytes <= smallBytes || ++rejected.count >= BLIND_RETRY_REQUESTS) return false;
     return this.#freeBytes() <= rejected.freeBytes && keptBytesOf(batch) >= rejected.sizeBytes;
   }
 
   #freeBytes(): number {
-    return this.#machine.disk.spaceOf(this.#setup.directory).writableBytes;
+    return this.#platform.disk.spaceOf(this.#setup.directory).writableBytes;
   }
 
   /** Never throws: everything committed is durable already, and the next start removes what is left over. */
@@ -120,13 +120,13 @@ export class StorageWriter {
     try {
       this.#database?.close();
     } catch (error) {
-      problemOf(error);
+      serializeError(error);
     }
   }
 }
 
 interface Rejection {
-  readonly problem: Problem;
+  readonly problem: SerializedError;
   /** The size of the batch's records, and what the volume had free. */
   readonly sizeBytes: number;
   readonly freeBytes: number;
@@ -141,8 +141,8 @@ interface NewManifest {
   readonly sizeBytes: number;
 }
 
-class WrittenDatabase {
-  readonly #machine: StorageDisk;
+class WritableDatabase {
+  readonly #platform: StorageDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
   readonly #catalog: Catalog;
@@ -151,23 +151,23 @@ class WrittenDatabase {
   #manifest: DiskFile;
   #manifestBytes: number;
   /** The manifest's size when it had one edit. */
-  #wholeBytes: number;
+  #baseManifestBytes: number;
   #rewrite: Rewrite | null = null;
   /** Files that the manifest has given up. */
   readonly #obsolete: RevisionFile[] = [];
   /** Files that could not be read. They stay as they are. */
-  readonly #damaged = new Set<RevisionFile>();
+  readonly #corruptFiles = new Set<RevisionFile>();
   /** A defragmentation rewrites the files with lower ids, so that it ends whatever is dropped meanwhile. 0 if there is none. */
   #defragmentedId = 0;
   /** Tidying has met a shortage, and waits for the next commit. */
-  #isShort = false;
+  #isOutOfResources = false;
   /** Size of the records of the last commit. The step after it copies as much: tidying keeps pace with any load. */
   #committedBytes = 0;
 
-  constructor(machine: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
-    const { disk } = machine;
+  constructor(platform: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
+    const { disk } = platform;
     const { catalog, firstEnd } = readManifest(disk, directory, manifestBytes);
-    this.#machine = machine;
+    this.#platform = platform;
     this.#directory = directory;
     this.#fileBytes = fileBytes;
     this.#catalog = catalog;
@@ -175,32 +175,32 @@ class WrittenDatabase {
     this.#appender = new Appender(disk, directory, catalog, fileBytes);
     this.#manifest = disk.open(`${directory}/${MANIFEST}`, "write");
     this.#manifestBytes = manifestBytes;
-    this.#wholeBytes = firstEnd;
+    this.#baseManifestBytes = firstEnd;
   }
 
-  answer(request: WriterRequest): WriterReport {
+  handle(request: WriterRequest): WriterReport {
     if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
-    this.#isShort = false;
-    const change = request.kind === "commit" ? this.#commit(request.batch) : this.#tidy();
+    this.#isOutOfResources = false;
+    const change = request.kind === "commit" ? this.#commit(request.batch) : this.#reclaim();
     return this.report(change);
   }
 
   /** Closes this after {@link OutOfSpace}, and opens the database as its manifest has it. Tidying goes on unless it was what failed. */
-  rollBack(isCommit: boolean): WrittenDatabase {
+  rollBack(isCommit: boolean): WritableDatabase {
     // The torn edit goes first, and durably: it names files that are removed below.
     this.#manifest.truncate(this.#manifestBytes);
     this.close();
     const setup = { directory: this.#directory, manifestBytes: this.#manifestBytes, fileBytes: this.#fileBytes };
-    const database = new WrittenDatabase(this.#machine, setup);
-    removeUncommitted(this.#machine.disk, this.#directory, database.#catalog);
+    const database = new WritableDatabase(this.#platform, setup);
+    removeUncommitted(this.#platform.disk, this.#directory, database.#catalog);
     if (isCommit) database.#defragmentedId = this.#defragmentedId;
-    else database.#isShort = true;
+    else database.#isOutOfResources = true;
     return database;
   }
 
   report(change: Change): WriterReport {
     const isDefragmenting = this.#defragmentedId > 0;
-    const isUntidy = this.#obsolete.length > 0 || isDefragmenting || (!this.#isShort && this.#hasWork());
+    const isUntidy = this.#obsolete.length > 0 || isDefragmenting || (!this.#isOutOfResources && this.#hasWork());
     const manifestBytes = this.#manifestBytes;
     return {
       kind: "done",
@@ -231,7 +231,7 @@ class WrittenDatabase {
     unlessFull(() => this.#append(batch));
     for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
     this.#drop(batch.drops);
-    return this.#note([], sectionOf(batch.changes));
+    return this.#persistEdit([], sectionOf(batch.changes));
   }
 
   #append(batch: StorageBatch): void {
@@ -244,7 +244,7 @@ class WrittenDatabase {
       const sizeBytes = frames.sizeBytes(at);
       this.#committedBytes += FRAME_HEADER_BYTES + sizeBytes;
       if (this.#committedBytes > checkAtBytes) {
-        const spareBytes = this.#machine.disk.spaceOf(this.#directory).writableBytes - smallBytes - sizeBytes;
+        const spareBytes = this.#platform.disk.spaceOf(this.#directory).writableBytes - smallBytes - sizeBytes;
         if (spareBytes < 0) throw new OutOfSpace(`no space left in ${this.#directory}`);
         checkAtBytes = this.#committedBytes + Math.max(smallBytes, spareBytes) / 2;
       }
@@ -258,12 +258,12 @@ class WrittenDatabase {
     const last = this.#catalog.files.at(-1);
     if (this.#appender.file !== null || last === undefined) return;
     if (last.sizeBytes >= sealedBytesOf(this.#catalog, this.#fileBytes)) return;
-    if (this.#rewrite?.sources.includes(last) || this.#damaged.has(last)) return;
+    if (this.#rewrite?.sources.includes(last) || this.#corruptFiles.has(last)) return;
     try {
       this.#appender.resume(this.#reader.dictionaryOf(last));
     } catch (error) {
       // New records go into a file of their own. Whoever reads this one reports it.
-      if (!(error instanceof StorageDamagedError)) throw error;
+      if (!(error instanceof StorageCorruptError)) throw error;
     }
   }
 
@@ -289,11 +289,11 @@ class WrittenDatabase {
     if (this.#rewrite?.sources.includes(file)) this.#abandonRewrite();
     if (this.#appender.file === file) this.#appender.close();
     file.dropBlocksIn(records);
-    this.#damaged.delete(file);
+    this.#corruptFiles.delete(file);
   }
 
   /** Makes the changes of the catalog durable. `removed` were taken out of it. */
-  #note(removed: readonly RevisionFile[], section?: Uint8Array): Change {
+  #persistEdit(removed: readonly RevisionFile[], section?: Uint8Array): Change {
     const edit = this.#catalog.takeEdit(removed, section);
     this.#manifestBytes = appendEdit(this.#manifest, this.#manifestBytes, edit);
     for (const file of removed) this.#reader.release(file);
@@ -306,7 +306,7 @@ class WrittenDatabase {
     return this.#rewrite !== null || hasDeadFile || this.#toRewrite().length > 0 || this.#isManifestLong();
   }
 
-  #tidy(): Change {
+  #reclaim(): Change {
     // Deleting takes time by the size, so a step does it for about one full file.
     for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0; ) {
       if (leftBytes <= 0) return {};
@@ -314,7 +314,7 @@ class WrittenDatabase {
       this.#delete(file);
       leftBytes -= file.diskBytes;
     }
-    if (this.#rewrite === null && this.#catalog.files.some(isDead)) return this.#giveUpDeadFiles();
+    if (this.#rewrite === null && this.#catalog.files.some(isDead)) return this.#retireDeadFiles();
     let manifest: NewManifest | null = null;
     try {
       this.#rewrite ??= this.#beginRewrite();
@@ -323,22 +323,22 @@ class WrittenDatabase {
       if (this.#rewrite === null) manifest = this.#writeNewManifest();
       else if (this.#rewrite.step(budgetBytes)) return {};
     } catch (error) {
-      return { obstacle: this.#giveUp(error) };
+      return { obstacle: this.#abortReclaim(error) };
     }
     if (this.#rewrite !== null) return this.#finishRewrite(this.#rewrite);
     return manifest === null ? {} : this.#replaceManifest(manifest);
   }
 
-  #giveUpDeadFiles(): Change {
+  #retireDeadFiles(): Change {
     const { files } = this.#catalog;
     const dead = files.filter(isDead);
     if (dead.includes(this.#appender.file!)) this.#appender.close();
     for (const file of dead) files.splice(files.indexOf(file), 1);
-    return this.#note(dead);
+    return this.#persistEdit(dead);
   }
 
   #toRewrite(): RevisionFile[] {
-    const files = this.#catalog.files.filter((file) => !this.#damaged.has(file));
+    const files = this.#catalog.files.filter((file) => !this.#corruptFiles.has(file));
     const older = emptiestOf(
       files.filter((file) => file.id < this.#defragmentedId),
       true,
@@ -351,13 +351,13 @@ class WrittenDatabase {
     const files = this.#toRewrite();
     if (files[0] === undefined) return null;
     const sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
-    let sources = withNeighbours(this.#catalog.files, files[0], sealedBytes, (other) => !this.#damaged.has(other));
-    if (this.#machine.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
+    let sources = withNeighbours(this.#catalog.files, files[0], sealedBytes, (other) => !this.#corruptFiles.has(other));
+    if (this.#platform.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
       sources = files.sort((one, other) => neededBytesOf([one]) - neededBytesOf([other])).slice(0, 1);
     }
     this.#checkSpace("rewriting a file", neededBytesOf(sources));
     if (sources.includes(this.#appender.file!)) this.#appender.close();
-    return new Rewrite(this.#machine.disk, this.#directory, this.#reader, sources, this.#catalog.newFile());
+    return new Rewrite(this.#platform.disk, this.#directory, this.#reader, sources, this.#catalog.newFile());
   }
 
   #finishRewrite({ sources, file, drops }: Rewrite): Change {
@@ -365,19 +365,19 @@ class WrittenDatabase {
     this.#rewrite = null;
     const { files } = this.#catalog;
     const hasRecords = file.blockCount > 0;
-    if (hasRecords) this.#machine.disk.syncDirectory(this.#directory);
+    if (hasRecords) this.#platform.disk.syncDirectory(this.#directory);
     else this.#obsolete.push(file);
     files.splice(files.indexOf(sources[0]!), sources.length, ...(hasRecords ? [file] : []));
     this.#drop(drops);
-    return this.#note(sources);
+    return this.#persistEdit(sources);
   }
 
   /** Throws the error on unless tidying can do without the step that met it. */
-  #giveUp(error: unknown): Problem {
-    const problem = problemOf(error);
-    if (problem.damage === undefined && !SHORTAGES.includes(problem.code)) throw error;
-    if (problem.damage === undefined) this.#isShort = true;
-    else this.#damaged.add(this.#rewrite!.source!);
+  #abortReclaim(error: unknown): SerializedError {
+    const problem = serializeError(error);
+    if (problem.damage === undefined && !RESOURCE_ERROR_CODES.includes(problem.code)) throw error;
+    if (problem.damage === undefined) this.#isOutOfResources = true;
+    else this.#corruptFiles.add(this.#rewrite!.source!);
     this.#abandonRewrite();
     this.#delete({ name: NEW_MANIFEST });
     this.#defragmentedId = 0;
@@ -393,8 +393,8 @@ class WrittenDatabase {
   }
 
   #isManifestLong(): boolean {
-    const toleratedBytes = Math.max(this.#wholeBytes / 4, this.#fileBytes * MANIFEST_GROWTH_SHARE);
-    return this.#manifestBytes - this.#wholeBytes > toleratedBytes;
+    const toleratedBytes = Math.max(this.#baseManifestBytes / 4, this.#fileBytes * MANIFEST_GROWTH_SHARE);
+    return this.#manifestBytes - this.#baseManifestBytes > toleratedBytes;
   }
 
   /** The last step of a defragmentation. Null if it is not due. */
@@ -404,16 +404,19 @@ class WrittenDatabase {
     if (!isDue) return null;
     this.#checkSpace("a new manifest", this.#manifestBytes);
     const section = this.#catalog.tables.toSection();
-    return { section, sizeBytes: writeNewManifest(this.#machine.disk, this.#directory, this.#catalog.toEdit(section)) };
+    return {
+      section,
+      sizeBytes: writeNewManifest(this.#platform.disk, this.#directory, this.#catalog.toEdit(section)),
+    };
   }
 
   #replaceManifest({ section, sizeBytes }: NewManifest): Change {
-    const { disk } = this.#machine;
+    const { disk } = this.#platform;
     putNewManifestInPlace(disk, this.#directory);
     this.#manifest.close();
     this.#manifest = disk.open(`${this.#directory}/${MANIFEST}`, "write");
     this.#manifestBytes = sizeBytes;
-    this.#wholeBytes = sizeBytes;
+    this.#baseManifestBytes = sizeBytes;
     this.#catalog.tables = new Tables(section);
     return { section };
   }
@@ -421,16 +424,16 @@ class WrittenDatabase {
   #checkSpace(purpose: string, neededBytes: number): void {
     const reserveBytes = Math.min(neededBytes, this.#fileBytes * RESERVE_SHARE);
     // Root may use what the file system keeps back: this work gives more than it takes.
-    const { disk, freeBytes } = this.#machine;
+    const { disk, freeBytes } = this.#platform;
     const space = disk.spaceOf(this.#directory);
-    const keptBackBytes = space.writableBytes > space.freeBytes ? space.writableBytes - space.freeBytes : 0;
-    const machine = { disk, freeBytes: (directory: string) => freeBytes(directory) + keptBackBytes };
-    checkSpace(machine, this.#directory, { purpose, neededBytes, reserveBytes });
+    const reservedBlockBytes = space.writableBytes > space.freeBytes ? space.writableBytes - space.freeBytes : 0;
+    const platform = { disk, freeBytes: (directory: string) => freeBytes(directory) + reservedBlockBytes };
+    checkSpace(platform, this.#directory, { purpose, neededBytes, reserveBytes });
   }
 
   #delete(file: Pick<RevisionFile, "name">): void {
     const path = `${this.#directory}/${file.name}`;
-    if (this.#machine.disk.exists(path)) this.#machine.disk.remove(path);
+    if (this.#platform.disk.exists(path)) this.#platform.disk.remove(path);
   }
 }
 
@@ -439,7 +442,7 @@ class WrittenDatabase {
  * volume has no space for.
  */
 function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameView, at: number) => void): void {
-  let dropped: DropList | null = null;
+  let dropped: CompactedRevisionList | null = null;
   for (const { shared, start, end } of regions) {
     const frames = new FrameView(shared);
     dropped ??= dropsFrom(frames.main(start), drops);
@@ -449,8 +452,8 @@ function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameV
   }
 }
 
-function dropsFrom(main: number, drops: ArrayLike<number>): DropList {
-  const list = new DropList();
+function dropsFrom(main: number, drops: ArrayLike<number>): CompactedRevisionList {
+  const list = new CompactedRevisionList();
   for (let i = 0; i < drops.length; i += 2) {
     if (drops[i]! >= main) list.add(drops[i]!, drops[i + 1]! >>> 1, (drops[i + 1]! & 1) === 1);
   }

@@ -4,15 +4,15 @@
  */
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
-  type DatabaseCut,
   type RevisionRange,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
   type SnapshotForm,
+  type SnapshotInfo,
   type SnapshotLifetime,
   type SnapshotRow,
   type SnapshotTask,
   type StorageBatch,
-  StorageDamagedError,
+  StorageCorruptError,
 } from "../backend/storage.ts";
 
 export interface StorageDisk {
@@ -21,7 +21,7 @@ export interface StorageDisk {
   freeBytes(directory: string): number;
 }
 
-export interface StorageMachine extends StorageDisk {
+export interface StoragePlatform extends StorageDisk {
   /** Makes a StorageWriter (storage-writer.ts). */
   startWriter(setup: WriterSetup): WriterThread;
   /** Calls `runTask` (snapshot-tasks.ts). `done` is never called synchronously, and only when the task has closed its files. */
@@ -37,7 +37,7 @@ export interface StorageMachine extends StorageDisk {
 
 export interface WriterThread {
   /** One request at a time. Each gets one answer, never synchronously; "failed" if the thread has died. */
-  ask(request: WriterRequest, answered: (answer: WriterAnswer) => void): void;
+  send(request: WriterRequest, onResponse: (response: WriterResponse) => void): void;
   /** Closes the writer while no request is under way. `done` is never called synchronously. */
   end(done: () => void): void;
 }
@@ -61,7 +61,7 @@ export type WriterRequest =
   /** The next steps give back even what is not worth it. */
   | { readonly kind: "defragment" };
 
-export type WriterAnswer = WriterReport | { readonly kind: "failed"; readonly problem: Problem };
+export type WriterResponse = WriterReport | { readonly kind: "failed"; readonly problem: SerializedError };
 
 export interface WriterReport {
   readonly kind: "done";
@@ -74,7 +74,7 @@ export interface WriterReport {
   readonly isUntidy: boolean;
   readonly isDefragmenting: boolean;
   /** Why this request gave up: a commit for lack of space, or a step of tidying and a defragmentation with it. The database is as it was. */
-  readonly obstacle: Problem | null;
+  readonly obstacle: SerializedError | null;
 }
 
 export type Task =
@@ -99,11 +99,11 @@ export type Task =
     };
 
 export type TaskOutcome =
-  | { readonly kind: "done"; readonly cut: DatabaseCut | null }
-  | { readonly kind: "failed"; readonly problem: Problem };
+  | { readonly kind: "done"; readonly cut: SnapshotInfo | null }
+  | { readonly kind: "failed"; readonly problem: SerializedError };
 
 /** An error as it crosses between threads, which keep neither its class nor its fields. */
-export interface Problem {
+export interface SerializedError {
   readonly detail: string;
   /** The operating system's name for it, or "ECANCELED"; "" if it has none. */
   readonly code: string;
@@ -114,15 +114,15 @@ export interface Problem {
 }
 
 /** Throws a broken invariant on, which ends the thread and then the process. */
-export function problemOf(error: unknown): Problem {
+export function serializeError(error: unknown): SerializedError {
   throwIfBroken(error);
   if (!(error instanceof Error)) return { detail: String(error), code: "" };
   const problem = { detail: error.message, code: "code" in error && typeof error.code === "string" ? error.code : "" };
-  if (error instanceof StorageDamagedError) {
+  if (error instanceof StorageCorruptError) {
     return { ...problem, damage: [error.path, error.offset, error.detail, error.revisions] };
   }
-  if (!(error instanceof SnapshotDamagedError)) return problem;
-  return { ...problem, snapshotDamage: [error.path, error.place, error.detail] };
+  if (!(error instanceof SnapshotCorruptError)) return problem;
+  return { ...problem, snapshotDamage: [error.path, error.location, error.detail] };
 }
 
 /**

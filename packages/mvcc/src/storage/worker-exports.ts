@@ -1,13 +1,13 @@
 /** What a storage's threads run. They import this instead of the whole package, which would take them longer to start. */
 
 // The conversion from an earlier format needs these.
-export { isHistoryKey, readHistoryKey } from "../backend/revision-key.ts";
+export { isRevisionKey, readRevisionKey } from "../backend/revision-key.ts";
 export type { SnapshotTarget } from "../backend/snapshot-file.ts";
-export { StorageDamagedError, TABLES } from "../backend/storage.ts";
+export { StorageCorruptError, TABLES } from "../backend/storage.ts";
 export { fillFrom, readDirectoryInto } from "./database-builder.ts";
 export { FORMAT, fillDirectory, formatOf, isDatabaseFile, writeFormat } from "./database-directory.ts";
 export { withFile } from "./manifest.ts";
 export { runTask } from "./snapshot-tasks.ts";
 export { StorageWriter } from "./storage-writer.ts";
-export type { StorageDisk, Task, TaskOutcome, WriterAnswer, WriterRequest, WriterSetup } from "./thread-protocol.ts";
-export { type Problem, problemOf } from "./thread-protocol.ts";
+export type { StorageDisk, Task, TaskOutcome, WriterRequest, WriterResponse, WriterSetup } from "./thread-protocol.ts";
+export { type SerializedError, serializeError } from "./thread-protocol.ts";

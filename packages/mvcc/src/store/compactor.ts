@@ -23,11 +23,11 @@
  * backend the applied index again, so they must come between entries.
  */
 import { assert, quoted } from "@quorate/platform";
-import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/revision-key.ts";
-import type { StampSweep } from "../backend/revision-metadata.ts";
-import { type RecordVisitor, type Storage, StorageDamagedError } from "../backend/storage.ts";
+import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
+import type { MetadataSweep } from "../backend/revision-metadata.ts";
+import { type RecordVisitor, type Storage, StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { KeptAt } from "../key-index/old-revision-cache.ts";
+import type { CompactionFilter } from "../key-index/old-revision-cache.ts";
 import { NeededRecordSearch } from "./corrupt-records.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
 import { RecordView } from "./key-value.ts";
@@ -128,7 +128,7 @@ export class Compactor {
   }
 
   /** Whether a pin keeps what can be read at `revision`: a pin at that revision or at an older one. */
-  isHolding(revision: number): boolean {
+  isPinned(revision: number): boolean {
     for (const pinned of this.#pins.keys()) if (pinned <= revision) return true;
     return false;
   }
@@ -143,7 +143,7 @@ export class Compactor {
    * Whether the next job has to wait for a reader. A job that has started never has to: pins made since are at newer
    * revisions.
    */
-  get isHeld(): boolean {
+  get isBlockedByPin(): boolean {
     const job = this.#jobs[0];
     if (job === undefined) return false;
     for (const pinned of this.#pins.keys()) if (pinned < job.revision) return true;
@@ -156,7 +156,7 @@ export class Compactor {
    */
   step(budget: number): boolean {
     const job = this.#jobs[0];
-    if (job === undefined || job.isStuck || this.isHeld) return false;
+    if (job === undefined || job.isStuck || this.isBlockedByPin) return false;
     const { index, backend, counts } = this.#state;
     job.sweep ??= this.#sweepOf(job);
     if (job.cursor === 0) counts.recordSlices++;
@@ -166,13 +166,13 @@ export class Compactor {
     }
     if (job.cursor === -1) this.#finish(job);
     backend.applied(backend.appliedIndex, backend.appliedTerm);
-    if (job.sweep.obstacle !== null) {
+    if (job.sweep.blockingError !== null) {
       job.isStuck = true;
-      if (this.#jobs.length === 1) throw job.sweep.obstacle;
+      if (this.#jobs.length === 1) throw job.sweep.blockingError;
       this.#joinJobs();
     }
     if (job.cursor === -1) for (const waiter of job.waiters) waiter.compacted();
-    return this.#jobs.length > 0 && !this.isHeld;
+    return this.#jobs.length > 0 && !this.isBlockedByPin;
   }
 
   #sweepOf({ revision, previous }: Job): RecordSweep {
@@ -223,15 +223,15 @@ class Job {
 
 /** A compacted revision is stored in the table "meta" as the history key of its first change, as in etcd. */
 function encodeRevision(revision: number): Uint8Array {
-  const bytes = new Uint8Array(HISTORY_KEY_BYTES);
-  writeHistoryKey(bytes, 0, revision, 0, false);
+  const bytes = new Uint8Array(REVISION_KEY_BYTES);
+  writeRevisionKey(bytes, 0, revision, 0, false);
   return bytes;
 }
 
 function decodeRevision(bytes: Uint8Array): number {
-  assert(bytes.length === HISTORY_KEY_BYTES, "a noted revision has 17 bytes");
+  assert(bytes.length === REVISION_KEY_BYTES, "a noted revision has 17 bytes");
   const revision: Revision = { main: 0, sub: 0, isTombstone: false };
-  readHistoryKey(bytes, 0, bytes.length, revision);
+  readRevisionKey(bytes, 0, bytes.length, revision);
   assert(Number.isSafeInteger(revision.main), "a noted revision is below 2^53");
   return revision.main;
 }
@@ -252,16 +252,16 @@ class RecordSweep implements RecordVisitor {
   /** Null if no hash is taken, or records had to be left out of it. */
   hashing: KvHashing | null;
   /** Why the sweep cannot go on; null while it can. */
-  obstacle: StorageDamagedError | null = null;
+  blockingError: StorageCorruptError | null = null;
   /** The scan has come to records that cannot be read, and waits for the search. */
-  #corrupt: { readonly error: StorageDamagedError; readonly search: NeededRecordSearch } | null = null;
+  #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
   readonly #state: StoreState;
   readonly #revision: number;
-  readonly #kept: KeptAt;
-  readonly #stamps: StampSweep;
+  readonly #kept: CompactionFilter;
+  readonly #metadataSweep: MetadataSweep;
   readonly #view = new RecordView();
   /** The records to drop after this slice's scan: main, sub, and 1 for a tombstone, one after the other. */
-  readonly #doomed: number[] = [];
+  readonly #toDelete: number[] = [];
   #nextMain = 0;
   #nextSub = 0;
   #left = 0;
@@ -270,28 +270,28 @@ class RecordSweep implements RecordVisitor {
   constructor(state: StoreState, revision: number, hashing: KvHashing | null) {
     this.#state = state;
     this.#revision = revision;
-    this.#kept = state.index.keptAt(revision);
-    this.#stamps = state.backend.stamps.sweep(revision);
+    this.#kept = state.index.compactionFilter(revision);
+    this.#metadataSweep = state.backend.revisionMetadata.sweep(revision);
     this.hashing = hashing;
   }
 
   /** Goes through about `budget` records, or fewer large ones; false when there are no more. */
   step(budget: number): boolean {
     if (this.#isDone) return false;
-    if (this.#corrupt !== null) return this.#passCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
+    if (this.#corrupt !== null) return this.#skipCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
     if (this.hashing?.prepare(budget)) return true;
     const { backend, counts } = this.#state;
     const kept = this.#kept;
     // `walked` counts from the beginning of the sweep, and only the nodes of this slice are to count.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
     this.#scan();
-    const doomed = this.#doomed;
-    for (let i = 0; i < doomed.length; i += 3) backend.drop(doomed[i]!, doomed[i + 1]!, doomed[i + 2] === 1);
-    counts.compactedRecords += doomed.length / 3;
-    doomed.length = 0;
+    const toDelete = this.#toDelete;
+    for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
+    counts.compactedRecords += toDelete.length / 3;
+    toDelete.length = 0;
     // If there is time left, the scan has come to the last record or past the revision.
-    this.#isDone = this.#hasTime() && this.#corrupt === null && this.obstacle === null;
-    if (this.#isDone) this.#stamps.finish();
+    this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
+    if (this.#isDone) this.#metadataSweep.finish();
     return !this.#isDone;
   }
 
@@ -299,16 +299,16 @@ class RecordSweep implements RecordVisitor {
     try {
       this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
     } catch (error) {
-      if (!(error instanceof StorageDamagedError)) throw error;
+      if (!(error instanceof StorageCorruptError)) throw error;
       const { records } = error;
-      if (records === null) this.obstacle = error;
+      if (records === null) this.blockingError = error;
       else if (records.from.main <= this.#revision) {
         this.#corrupt = { error, search: new NeededRecordSearch(this.#state, records, this.#revision, this.#kept) };
       }
     }
   }
 
-  #passCorrupt(error: StorageDamagedError, search: NeededRecordSearch, budget: number): true {
+  #skipCorrupt(error: StorageCorruptError, search: NeededRecordSearch, budget: number): true {
     if (search.step(budget * NODES_PER_RECORD)) return true;
     const { backend, log } = this.#state;
     const { range, keyCount, keys } = search;
@@ -318,7 +318,7 @@ class RecordSweep implements RecordVisitor {
         "a compaction needs corrupt records; overwrite or delete their keys, and compact at a later revision",
         fields,
       );
-      this.obstacle = error;
+      this.blockingError = error;
       return true;
     }
     log.warn("a compaction drops corrupt records, none of which it needs", { error });
@@ -335,8 +335,8 @@ class RecordSweep implements RecordVisitor {
     if (main > this.#revision) return false;
     if (this.hashing !== null) this.#left -= this.hashing.take(main, sub, isTombstone, bytes, start, end);
     const isKept = this.#keeps(main, sub, isTombstone, bytes, start, end);
-    if (!isKept) this.#doomed.push(main, sub, isTombstone ? 1 : 0);
-    this.#stamps.visit(main, isKept);
+    if (!isKept) this.#toDelete.push(main, sub, isTombstone ? 1 : 0);
+    this.#metadataSweep.visit(main, isKept);
     this.#nextMain = main;
     this.#nextSub = sub + 1;
     this.#left -= 1 + (end - start) / BYTES_PER_RECORD;

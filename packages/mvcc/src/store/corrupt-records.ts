@@ -4,7 +4,7 @@
  */
 import { isInRange, type RecordRange } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { KeptAt } from "../key-index/old-revision-cache.ts";
+import type { CompactionFilter } from "../key-index/old-revision-cache.ts";
 import type { StoreState } from "./state.ts";
 
 /** So many keys are named in the log. */
@@ -20,10 +20,10 @@ export class NeededRecordSearch {
   readonly keys: Uint8Array[] = [];
   readonly #state: StoreState;
   readonly #revision: number;
-  readonly #kept: KeptAt;
+  readonly #kept: CompactionFilter;
   #cursor = 0;
 
-  constructor(state: StoreState, range: RecordRange, revision: number, kept: KeptAt) {
+  constructor(state: StoreState, range: RecordRange, revision: number, kept: CompactionFilter) {
     this.range = range;
     this.#state = state;
     this.#revision = revision;

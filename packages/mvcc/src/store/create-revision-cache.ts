@@ -17,15 +17,15 @@ import { RangeWalk } from "./range-walk.ts";
 import type { RangeInput } from "./requests.ts";
 
 /** An order is learnt when a request without it has looked at this many keys. */
-export const LEARNT_MIN = 256;
+export const BUILD_KEYS_MIN = 256;
 /**
  * Most places in all orders together, at some 40 bytes each; beyond it the orders go that were not asked for longest.
  */
-const PLACES_MAX = 100_000;
+const ENTRIES_MAX = 100_000;
 /** Memory for an order without keys, in places. */
-const PLACES_PER_ORDER = 16;
+const ENTRIES_PER_ORDER = 16;
 /** Most keys of an order when it is learnt, so that several orders have room; it may grow beyond later. */
-const LEARNT_MAX: number = PLACES_MAX / 4;
+const BUILD_KEYS_MAX: number = ENTRIES_MAX / 4;
 /** Longer prefixes, and those with more slashes, cannot be known, so that the cost of a change has a bound. */
 const PREFIX_BYTES_MAX = 1024;
 const SLASHES_MAX = 16;
@@ -35,13 +35,13 @@ const SLASH = 0x2f;
 const HASH_START: number = 0x811c9dc5 | 0;
 const HASH_FACTOR = 0x01000193;
 
-export class CreationOrders {
+export class CreateRevisionCache {
   readonly #index: KeyIndex;
   /**
    * Orders by the hash of their prefixes; of two with equal hashes the newer stays. Sorted by use, the last used last.
    */
   readonly #orders = new Map<number, CreationOrder>();
-  #placeCount = 0;
+  #entryCount = 0;
 
   constructor(index: KeyIndex) {
     this.#index = index;
@@ -52,14 +52,14 @@ export class CreationOrders {
     return this.#orders.size === 0;
   }
 
-  /** Answers a range that passed {@link isForOrder}, at `revision`; null if no known order can. */
+  /** Answers a range that passed {@link isCacheableRange}, at `revision`; null if no known order can. */
   find({ key, sortOrder, maxCreateRevision }: RangeInput, revision: number): FoundByCreation | null {
     const hash = hashOf(key);
     const order = this.#orders.get(hash);
     if (order === undefined || !isPrefixOf(order.prefix, key, key.length)) return null;
     this.#orders.delete(hash);
     this.#orders.set(hash, order);
-    if (!order.isOf(revision)) return null;
+    if (!order.isValidAt(revision)) return null;
     return order.find(
       sortOrder === SortOrder.DESCEND,
       maxCreateRevision === 0 ? Number.POSITIVE_INFINITY : maxCreateRevision,
@@ -70,12 +70,12 @@ export class CreationOrders {
    * Goes on learning the order of a prefix, if that has begun, for about as long as looking at `budget` keys takes.
    * Returns how much of the budget was used.
    */
-  learn(prefix: Uint8Array, budget: number): number {
+  build(prefix: Uint8Array, budget: number): number {
     const order = this.#orders.get(hashOf(prefix));
     if (order === undefined || !isPrefixOf(order.prefix, prefix, prefix.length)) return 0;
-    const before = order.placeCount;
-    const used = order.learn(budget);
-    this.#grown(order.placeCount - before);
+    const before = order.entryCount;
+    const used = order.build(budget);
+    this.#grown(order.entryCount - before);
     return used;
   }
 
@@ -86,10 +86,10 @@ export class CreationOrders {
   begin(prefix: Uint8Array, count: number, revision: number): void {
     const hash = hashOf(prefix);
     const other = this.#orders.get(hash);
-    if (count > LEARNT_MAX || (other !== undefined && isPrefixOf(other.prefix, prefix, prefix.length))) return;
-    if (other !== undefined) this.#forget(hash, other);
+    if (count > BUILD_KEYS_MAX || (other !== undefined && isPrefixOf(other.prefix, prefix, prefix.length))) return;
+    if (other !== undefined) this.#evict(hash, other);
     this.#orders.set(hash, new CreationOrder(this.#index, prefix, endOf(prefix), revision));
-    this.#grown(PLACES_PER_ORDER);
+    this.#grown(ENTRIES_PER_ORDER);
   }
 
   /** Tells of a key that the change at `revision` created. */
@@ -114,25 +114,25 @@ export class CreationOrders {
       slashes++;
       const order = this.#orders.get(hash);
       if (order === undefined || !isPrefixOf(order.prefix, key, i + 1)) continue;
-      const before = order.placeCount;
+      const before = order.entryCount;
       if (slot === NONE) order.deleted(key, created, revision);
       else order.created(key, slot, revision);
-      this.#grown(order.placeCount - before);
+      this.#grown(order.entryCount - before);
     }
   }
 
-  #grown(places: number): void {
-    this.#placeCount += places;
-    if (this.#placeCount <= PLACES_MAX) return;
+  #grown(entries: number): void {
+    this.#entryCount += entries;
+    if (this.#entryCount <= ENTRIES_MAX) return;
     for (const [hash, order] of this.#orders) {
-      this.#forget(hash, order);
-      if (this.#placeCount <= PLACES_MAX) return;
+      this.#evict(hash, order);
+      if (this.#entryCount <= ENTRIES_MAX) return;
     }
   }
 
-  #forget(hash: number, order: CreationOrder): void {
+  #evict(hash: number, order: CreationOrder): void {
     this.#orders.delete(hash);
-    this.#placeCount -= order.placeCount + PLACES_PER_ORDER;
+    this.#entryCount -= order.entryCount + ENTRIES_PER_ORDER;
   }
 }
 
@@ -140,7 +140,7 @@ export class CreationOrders {
  * Whether a range asks for one key by its creation, under a whole prefix that ends in a slash: only such ranges can be
  * answered from an order.
  */
-export function isForOrder(range: RangeInput): boolean {
+export function isCacheableRange(range: RangeInput): boolean {
   return (
     range.limit === 1 &&
     range.sortTarget === SortTarget.CREATE &&
@@ -194,7 +194,7 @@ interface FoundByCreation {
 }
 
 /** With fewer places the empty ones are not removed. */
-const TIDIED_MIN = 64;
+const PRUNED_MIN = 64;
 
 /**
  * The keys under one prefix in the order of their creation. It finds the oldest key, and the newest one created up to a
@@ -217,7 +217,7 @@ class CreationOrder {
   /** The order is valid for reads from this revision on: no key has been created or deleted since. */
   #validFrom: number;
   /** Null once the order is learnt. */
-  #learning: Learning | null;
+  #builder: OrderBuilder | null;
 
   // Indexed by place.
   #created: number[] = [];
@@ -228,7 +228,7 @@ class CreationOrder {
   /** The first place that has keys, or the end. */
   #first = 0;
   #count = 0;
-  #emptyPlaces = 0;
+  #emptyEntries = 0;
 
   /**
    * The order covers the keys from `prefix` on and before `end`, both of which are kept. `revision` is that of the newest change in the
@@ -237,43 +237,43 @@ class CreationOrder {
   constructor(index: KeyIndex, prefix: Uint8Array, end: Uint8Array, revision: number) {
     this.prefix = prefix;
     this.#validFrom = revision;
-    this.#learning = new Learning(index, prefix, end);
+    this.#builder = new OrderBuilder(index, prefix, end);
   }
 
   /** Memory in use, in places: those of the order, or the notes from which they will be made. */
-  get placeCount(): number {
-    return this.#learning?.noteCount ?? this.#created.length;
+  get entryCount(): number {
+    return this.#builder?.entryCount ?? this.#created.length;
   }
 
   /** Whether the order is learnt and valid for a read at `revision`. */
-  isOf(revision: number): boolean {
-    return this.#learning === null && revision >= this.#validFrom;
+  isValidAt(revision: number): boolean {
+    return this.#builder === null && revision >= this.#validFrom;
   }
 
   /** Goes on learning for about as long as looking at `budget` keys takes; returns how much of it was used. */
-  learn(budget: number): number {
-    const learning = this.#learning;
-    if (learning === null || budget <= 0) return 0;
-    if (!learning.step(budget)) {
-      this.#learning = null;
-      const { orders, slots, length } = learning.rows;
+  build(budget: number): number {
+    const builder = this.#builder;
+    if (builder === null || budget <= 0) return 0;
+    if (!builder.step(budget)) {
+      this.#builder = null;
+      const { orders, slots, length } = builder.rows;
       for (let i = 0; i < length; i++) this.#add(slots[i]!, orders[i]!);
-      for (const created of learning.deleted) this.#remove(created);
+      for (const created of builder.deleted) this.#remove(created);
     }
-    return budget - learning.left;
+    return budget - builder.left;
   }
 
   created(key: Uint8Array, slot: number, revision: number): void {
     this.#validFrom = revision;
-    if (this.#learning === null) this.#add(slot, revision);
-    else if (this.#learning.hasSeen(key)) this.#learning.rows.add(revision, 0, slot);
+    if (this.#builder === null) this.#add(slot, revision);
+    else if (this.#builder.hasSeen(key)) this.#builder.rows.add(revision, 0, slot);
   }
 
   /** Tells of the deletion, at `revision`, of a key that was created at `created`. */
   deleted(key: Uint8Array, created: number, revision: number): void {
     this.#validFrom = revision;
-    if (this.#learning === null) this.#remove(created);
-    else if (this.#learning.hasSeen(key)) this.#learning.deleted.push(created);
+    if (this.#builder === null) this.#remove(created);
+    else if (this.#builder.hasSeen(key)) this.#builder.deleted.push(created);
   }
 
   /**
@@ -290,11 +290,11 @@ class CreationOrder {
 
   /** Adds a key that was created after all others, or together with the last of them. */
   #add(slot: number, created: number): void {
-    const place = this.#created.length;
+    const entry = this.#created.length;
     this.#count++;
-    if (this.#created[place - 1] === created && this.#hasKeys(place - 1)) {
-      this.#slots[place - 1] = NONE;
-      this.#keyCounts[place - 1]!++;
+    if (this.#created[entry - 1] === created && this.#hasKeys(entry - 1)) {
+      this.#slots[entry - 1] = NONE;
+      this.#keyCounts[entry - 1]!++;
     } else this.#push(created, slot, 1);
   }
 
@@ -306,18 +306,18 @@ class CreationOrder {
   }
 
   #remove(created: number): void {
-    const place = this.#lastUpTo(created);
+    const entry = this.#lastUpTo(created);
     this.#count--;
-    if (--this.#keyCounts[place]! > 0) return;
-    this.#nearest[place] = place - 1;
-    this.#emptyPlaces++;
+    if (--this.#keyCounts[entry]! > 0) return;
+    this.#nearest[entry] = entry - 1;
+    this.#emptyEntries++;
     const end = this.#created.length;
     while (this.#first < end && !this.#hasKeys(this.#first)) this.#first++;
-    if (end >= TIDIED_MIN && this.#emptyPlaces * 2 > end) this.#tidy();
+    if (end >= PRUNED_MIN && this.#emptyEntries * 2 > end) this.#prune();
   }
 
-  #hasKeys(place: number): boolean {
-    return this.#keyCounts[place]! > 0;
+  #hasKeys(entry: number): boolean {
+    return this.#keyCounts[entry]! > 0;
   }
 
   /** The last place of a revision up to `maxCreated`, whether its keys still exist or not; -1 if there is none. */
@@ -333,11 +333,11 @@ class CreationOrder {
   }
 
   /** The last place up to this one that has keys; -1 if there is none. Shortens the way for the next search. */
-  #nearestTo(place: number): number {
+  #nearestTo(entry: number): number {
     const nearest = this.#nearest;
-    let found = place;
+    let found = entry;
     while (found >= 0 && nearest[found] !== found) found = nearest[found]!;
-    for (let at = place; at > found; ) {
+    for (let at = entry; at > found; ) {
       const next = nearest[at]!;
       nearest[at] = found;
       at = next;
@@ -346,7 +346,7 @@ class CreationOrder {
   }
 
   /** Removes the places that have no keys. */
-  #tidy(): void {
+  #prune(): void {
     const created = this.#created;
     const slots = this.#slots;
     const keyCounts = this.#keyCounts;
@@ -355,13 +355,13 @@ class CreationOrder {
     this.#keyCounts = [];
     this.#nearest = [];
     this.#first = 0;
-    this.#emptyPlaces = 0;
+    this.#emptyEntries = 0;
     for (let i = 0; i < created.length; i++) if (keyCounts[i]! > 0) this.#push(created[i]!, slots[i]!, keyCounts[i]!);
   }
 }
 
 /** Looks at all keys, then sorts them. */
-class Learning extends RangeWalk {
+class OrderBuilder extends RangeWalk {
   /**
    * The keys, sorted by creation in the end. Keys created after all had been looked at come after the others, where
    * they belong.
@@ -372,7 +372,7 @@ class Learning extends RangeWalk {
   /** Null while keys are looked at. */
   #sort: RowSort | null = null;
 
-  get noteCount(): number {
+  get entryCount(): number {
     return this.rows.length + this.deleted.length;
   }
 

@@ -20,7 +20,7 @@
  * looks at keys until it finds one that is kept, and may pass millions of deleted ones.
  */
 import { crc32c } from "@quorate/crc32c";
-import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/revision-key.ts";
+import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
 import { type RecordVisitor, type Storage, TABLES, type Table } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
@@ -54,7 +54,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   #search: KeptSearch | null;
   #isFiltering = false;
   readonly #view = new RecordView();
-  readonly #historyKey = new Uint8Array(HISTORY_KEY_BYTES + 1);
+  readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #hash: number;
   /** Budget for looking back in keys' histories, in keys looked at ({@link ChainWalk}). */
   left = 0;
@@ -140,8 +140,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
     if (this.reached !== NONE) return false;
     if (!counts) return true;
-    const length = writeHistoryKey(this.#historyKey, 0, main, sub, isTombstone);
-    this.#hash = crc32c(this.#historyKey, this.#hash, 0, length);
+    const length = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
+    this.#hash = crc32c(this.#revisionKey, this.#hash, 0, length);
     this.#hash = crc32c(bytes, this.#hash, start, end);
     return true;
   }
@@ -227,7 +227,7 @@ export class CompactionHashes {
 const COMPACTION_HASHES_MAX = 10;
 
 const RECORDS = "key";
-const LEFT_OUT = ["consistent_index", "term", "storageVersion"];
+const EXCLUDED_META_KEYS = ["consistent_index", "term", "storageVersion"];
 
 /**
  * Hash: one number over everything in storage, as etcd computes it over its file. It is for people who compare members
@@ -245,7 +245,7 @@ export class TablesHashing implements RecordVisitor {
   readonly #storage: Storage;
   /** All tables in the order of their names; the records are one of them. */
   readonly #names: readonly (Table | typeof RECORDS)[] = [...TABLES, RECORDS as typeof RECORDS].sort();
-  readonly #historyKey = new Uint8Array(HISTORY_KEY_BYTES + 1);
+  readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #at = 0;
   #hash = 0;
   #nextMain = 0;
@@ -281,8 +281,8 @@ export class TablesHashing implements RecordVisitor {
 
   /** Called by the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    const length = writeHistoryKey(this.#historyKey, 0, main, sub, isTombstone);
-    this.#hash = crc32c(this.#historyKey, this.#hash, 0, length);
+    const length = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
+    this.#hash = crc32c(this.#revisionKey, this.#hash, 0, length);
     this.#hash = crc32c(bytes, this.#hash, start, end);
     this.#nextMain = main;
     this.#nextSub = sub + 1;
@@ -292,7 +292,7 @@ export class TablesHashing implements RecordVisitor {
 
   #takeTable(table: Table): void {
     this.#storage.scan(table, (key, value) => {
-      if (table === "meta" && LEFT_OUT.includes(Buffer.from(key).toString())) return;
+      if (table === "meta" && EXCLUDED_META_KEYS.includes(Buffer.from(key).toString())) return;
       this.#hash = crc32c(key, this.#hash);
       // An alarm's value is Quorate's note of who raised it, which other members of the cluster may lack.
       if (table !== "alarm") this.#hash = crc32c(value, this.#hash);

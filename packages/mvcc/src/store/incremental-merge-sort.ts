@@ -69,7 +69,7 @@ export class RowSort {
    * goes.
    */
   #leftCount = 0;
-  #isLeftAside = false;
+  #isLeftCopied = false;
   #nextLeft = 0;
   #nextRight = 0;
   #nextOut = 0;
@@ -91,7 +91,7 @@ export class RowSort {
     while (left > 0 && this.#stage !== "done") {
       switch (this.#stage) {
         case "looking":
-          left -= this.#look(left);
+          left -= this.#detectPresorted(left);
           break;
         case "reversing":
           left -= this.#reverse(left);
@@ -107,7 +107,7 @@ export class RowSort {
   }
 
   /** Rows are often sorted already, or exactly the other way round, when keys were written in order. */
-  #look(budget: number): number {
+  #detectPresorted(budget: number): number {
     const { orders } = this.#rows;
     const start = this.#at;
     const stop = Math.min(this.#to, start + budget);
@@ -162,34 +162,34 @@ export class RowSort {
       return 1;
     }
     const { orders } = this.#rows;
-    if (!this.#isLeftAside) {
+    if (!this.#isLeftCopied) {
       if (this.#leftCount === 0 && orders[middle - 1]! <= orders[middle]!) {
         this.#at = middle + this.#width;
         return 1;
       }
-      return this.#putAside(budget);
+      return this.#copyLeft(budget);
     }
     const end = Math.min(this.#to, middle + this.#width);
     const start = this.#nextOut;
     this.#mergeRows(end, budget);
     if (this.#nextLeft === this.#leftCount) {
-      this.#isLeftAside = false;
+      this.#isLeftCopied = false;
       this.#leftCount = 0;
       this.#at = middle + this.#width;
     }
     return this.#nextOut - start + 1;
   }
 
-  #putAside(budget: number): number {
+  #copyLeft(budget: number): number {
     const count = Math.min(budget, this.#width - this.#leftCount);
     const { orders, nodes, slots } = this.#rows;
-    const aside = this.#left;
-    aside.length = this.#leftCount;
+    const leftCopy = this.#left;
+    leftCopy.length = this.#leftCount;
     const start = this.#at + this.#leftCount;
-    for (let i = start; i < start + count; i++) aside.add(orders[i]!, nodes[i]!, slots[i]!);
+    for (let i = start; i < start + count; i++) leftCopy.add(orders[i]!, nodes[i]!, slots[i]!);
     this.#leftCount += count;
     if (this.#leftCount === this.#width) {
-      this.#isLeftAside = true;
+      this.#isLeftCopied = true;
       this.#nextLeft = 0;
       this.#nextRight = this.#at + this.#width;
       this.#nextOut = this.#at;

@@ -222,7 +222,7 @@ test("a checkpoint that does not fit is said to be unused, and the store opens w
   const it = history();
   const good = checkpointOf(it.store, 50);
   const expected = decodeAll(it.store.range(range("\0", "\0")).records);
-  const refused = (checkpoint: Uint8Array, of: TestStore = it) => {
+  const rejection = (checkpoint: Uint8Array, of: TestStore = it) => {
     const warnings: string[] = [];
     const store = open(of, reader(checkpoint), warnings);
     assert.equal(warnings.length, 1, "one warning");
@@ -239,17 +239,17 @@ test("a checkpoint that does not fit is said to be unused, and the store opens w
     good.subarray(0, -1),
     ...[0, 9, 13, 30, 35, 42, 60, 300].map(altered),
   ]) {
-    assert.deepEqual(decodeAll(refused(bad).range(range("\0", "\0")).records), expected);
+    assert.deepEqual(decodeAll(rejection(bad).range(range("\0", "\0")).records), expected);
   }
 
   const ahead = it.reopen();
   ahead.put("k1", "not flushed");
-  refused(checkpointOf(ahead.store, 50));
+  rejection(checkpointOf(ahead.store, 50));
 
   const other = new TestStore();
   for (let i = 0; i < 300; i++) other.put("k", `other ${i}`);
   other.flush();
-  refused(good, other);
+  rejection(good, other);
 
   const compacted = it.reopen();
   compacted.delete("k1");
@@ -257,7 +257,7 @@ test("a checkpoint that does not fit is said to be unused, and the store opens w
   compacted.store.compact(compacted.store.revision);
   compacted.compactAll();
   compacted.flush();
-  const store = refused(good, compacted);
+  const store = rejection(good, compacted);
   assert.equal(store.index.find(Buffer.from("k1"), 0, 2), 0xffff_ffff);
 });
 

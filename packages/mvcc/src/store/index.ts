@@ -21,7 +21,7 @@ export {
   KeyNotFoundError,
   LeaseNotFoundError,
 } from "./requests.ts";
-export { type LeaseBook, noLeases } from "./state.ts";
+export { type LeaseRegistry, noLeases } from "./state.ts";
 export { type HashTask, Store, type StoreOpening, type StoreOptions } from "./store.ts";
 export { type DeleteRangeResult, isShortTxn, type OpResult, type PutResult, type TxnResult } from "./txn.ts";
 export {

@@ -49,9 +49,9 @@ class Life {
       else if (kind < 8) this.#it.store.compactionStep(1 + this.#rng.below(40));
       else if (kind < 9) this.#it.flush();
       else if (kind < 11) this.#begin();
-      else this.#goOn(1 + this.#rng.below(12));
+      else this.#advance(1 + this.#rng.below(12));
     }
-    while (this.#readings.length > 0) this.#goOn(3);
+    while (this.#readings.length > 0) this.#advance(3);
     this.#it.compactAll();
     assert.equal(this.#it.store.pendingCompactions, 0, "nothing is pinned any more");
   }
@@ -101,7 +101,7 @@ class Life {
   }
 
   /** Takes a step of some reads, so that several are under way at once. */
-  #goOn(budget: number): void {
+  #advance(budget: number): void {
     const at = this.#rng.below(Math.max(1, this.#readings.length));
     const reading = this.#readings[at];
     if (reading === undefined) return;

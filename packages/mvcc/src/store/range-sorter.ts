@@ -17,15 +17,15 @@ import type { StoreState } from "./state.ts";
 /** Memory for a row: 16 bytes, and half as much again for the rows that a merge copies aside. */
 const SORTED_ROW_BYTES = 24;
 /** Rows to gather at least before they are sorted, however small the limit is. */
-const GATHERED_MIN = 4096;
+const BUFFERED_ROWS_MIN = 4096;
 
-export class RowOrder {
+export class RangeSorter {
   readonly rows: Rows = new Rows();
   readonly #state: StoreState;
   readonly #target: number;
   readonly #direction: number;
   readonly #limit: number;
-  readonly #gatheredMax: number;
+  readonly #bufferedRowsMax: number;
   readonly #sort: RowSort;
   readonly #values: ValueOrder | null;
   #stage: "gathering" | "sorting" | "values" = "gathering";
@@ -39,17 +39,17 @@ export class RowOrder {
     // Rows with equal orders stay in key order in both directions, as etcd has it for results of ordinary size.
     this.#direction = order === SortOrder.DESCEND ? -1 : 1;
     this.#limit = limit;
-    this.#gatheredMax = Math.max(limit * 2, GATHERED_MIN);
+    this.#bufferedRowsMax = Math.max(limit * 2, BUFFERED_ROWS_MIN);
     this.#sort = new RowSort(this.rows);
     this.#values = target === SortTarget.VALUE ? new ValueOrder(state, this.rows, this.#direction) : null;
   }
 
   /** Whether the rows must be settled before more are added. */
   get isFull(): boolean {
-    return this.rows.length >= this.#gatheredMax;
+    return this.rows.length >= this.#bufferedRowsMax;
   }
 
-  get heldBytes(): number {
+  get memoryBytes(): number {
     return this.rows.length * SORTED_ROW_BYTES;
   }
 
@@ -71,7 +71,7 @@ export class RowOrder {
    * Sorts the rows and drops those beyond the limit, for about as long as looking at `budget` keys takes; false when it
    * is done.
    */
-  settle(budget: number): boolean {
+  sortAndTruncate(budget: number): boolean {
     const rowBudget = budget * ROWS_PER_KEY;
     if (this.#stage === "gathering") {
       this.#stage = "sorting";
@@ -79,14 +79,14 @@ export class RowOrder {
     }
     if (this.#stage === "sorting") {
       if (this.#sort.step(rowBudget)) return true;
-      if (this.#values === null) return this.#cut();
+      if (this.#values === null) return this.#truncate();
       this.#stage = "values";
       this.#values.begin();
     }
-    return this.#values!.step(rowBudget) || this.#cut();
+    return this.#values!.step(rowBudget) || this.#truncate();
   }
 
-  #cut(): false {
+  #truncate(): false {
     this.#stage = "gathering";
     const { rows } = this;
     if (rows.length >= this.#limit) {

@@ -10,7 +10,7 @@ import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { compareKeys, isSingleKey, upperBound } from "./requests.ts";
 
 /** A budget that no walk uses up in one step. It is a small integer, because V8 counts those fastest. */
-export const ENDLESS: number = 2 ** 30;
+export const UNLIMITED_BUDGET: number = 2 ** 30;
 
 /** With these two a walk covers all keys. */
 const FIRST_KEY = NO_BYTES;
@@ -37,7 +37,7 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
 
   /** Begins a step of about `budget` keys; what is not used up is in `left` afterwards. */
   protected allow(budget: number): void {
-    this.left = budget >= ENDLESS ? ENDLESS : Math.ceil(budget) | 0;
+    this.left = budget >= UNLIMITED_BUDGET ? UNLIMITED_BUDGET : Math.ceil(budget) | 0;
   }
 
   /** Must not modify the index. False ends the walk, for good unless it comes from {@link pause}. */

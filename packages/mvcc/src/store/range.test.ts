@@ -152,10 +152,10 @@ test("a revision below zero means now, one beyond now and one below the compacte
   assert.equal(it.store.range(range("a", "", { revision: -1 })).count, 1);
   assert.throws(() => it.store.range(range("a", "", { revision: 7 })), FutureRevisionError);
   it.store.compact(4);
-  const refused = (error: unknown) => error instanceof CompactedError && error.compactRevision === 4;
-  assert.throws(() => it.store.range(range("a", "", { revision: 3 })), refused);
-  assert.throws(() => it.store.range(range("a", "", { revision: 3, countOnly: true })), refused);
-  assert.throws(() => it.get("a", 3), refused);
+  const rejection = (error: unknown) => error instanceof CompactedError && error.compactRevision === 4;
+  assert.throws(() => it.store.range(range("a", "", { revision: 3 })), rejection);
+  assert.throws(() => it.store.range(range("a", "", { revision: 3, countOnly: true })), rejection);
+  assert.throws(() => it.get("a", 3), rejection);
   assert.throws(() => it.get("a", 7), FutureRevisionError);
   assert.equal(it.get("a", 4)?.value, "9");
 });

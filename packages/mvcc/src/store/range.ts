@@ -16,9 +16,9 @@ import { SortOrder, SortTarget } from "@quorate/api";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { readingCost } from "./compare.ts";
-import { isForOrder, LEARNT_MIN } from "./create-revision-cache.ts";
-import { RowOrder } from "./range-sorter.ts";
-import { ENDLESS, RangeWalk } from "./range-walk.ts";
+import { BUILD_KEYS_MIN, isCacheableRange } from "./create-revision-cache.ts";
+import { RangeSorter } from "./range-sorter.ts";
+import { RangeWalk, UNLIMITED_BUDGET } from "./range-walk.ts";
 import { NODE_BYTES, RecordList } from "./record-list.ts";
 import { CompactedError, FutureRevisionError, isSingleKey, type RangeInput } from "./requests.ts";
 import type { StoreState } from "./state.ts";
@@ -48,15 +48,15 @@ export class RangeResult {
  */
 export function evaluateRange(state: StoreState, current: number, range: RangeInput): RangeResult {
   const scan = new RangeScan(state, current, readRevision(state, current, range.revision), range);
-  while (scan.step(ENDLESS)) {
+  while (scan.step(UNLIMITED_BUDGET)) {
     // The scan pauses where it has to sort.
   }
   return scan.result;
 }
 
-/** The revision that a request for `asked` reads: 0 or less means now. Throws as {@link checkRevision}. */
-export function readRevision(state: StoreState, current: number, asked: number): number {
-  const revision = asked <= 0 ? current : asked;
+/** The revision that a request for `requested` reads: 0 or less means now. Throws as {@link checkRevision}. */
+export function readRevision(state: StoreState, current: number, requested: number): number {
+  const revision = requested <= 0 ? current : requested;
   checkRevision(revision, current, state.compactRevision);
   return revision;
 }
@@ -86,8 +86,8 @@ export class RangeScan extends RangeWalk {
   /** The slot of each node's key; null if the answer shows whole records. */
   readonly #slots: NodeList | null;
   /** Sorts the keys; null if the answer has the order of the index. */
-  readonly #order: RowOrder | null;
-  /** A copy of the range's prefix if a known creation order could answer it ({@link isForOrder}); else null. */
+  readonly #sorter: RangeSorter | null;
+  /** A copy of the range's prefix if a known creation order could answer it ({@link isCacheableRange}); else null. */
   readonly #prefix: Uint8Array | null;
   #isBegun = false;
   #isWalking = true;
@@ -114,8 +114,8 @@ export class RangeScan extends RangeWalk {
     this.#isKeysOnly = range.keysOnly;
     this.#keptMax = keptMax(range);
     const isSorted = !range.countOnly && !isInKeyOrder(range);
-    this.#order = isSorted ? new RowOrder(state, range.sortTarget, range.sortOrder, limitOf(range)) : null;
-    this.#prefix = isSorted && isForOrder(range) ? new Uint8Array(range.key) : null;
+    this.#sorter = isSorted ? new RangeSorter(state, range.sortTarget, range.sortOrder, limitOf(range)) : null;
+    this.#prefix = isSorted && isCacheableRange(range) ? new Uint8Array(range.key) : null;
     const capacity = isSorted || isSingleKey(range.rangeEnd) ? 1 : Math.min(this.#keptMax, FIRST_CAPACITY);
     this.#nodes = new NodeList(capacity);
     this.#slots = range.keysOnly && !isSorted ? new NodeList(capacity) : null;
@@ -127,22 +127,22 @@ export class RangeScan extends RangeWalk {
     if (this.#prefix === null) return this.#scan();
     if (!this.#isBegun) {
       this.#isBegun = true;
-      if (this.#isKnown()) return false;
+      if (this.#readFromCache()) return false;
     }
     const allowed = this.left;
-    const goesOn = this.#scan();
-    this.#learn(this.#prefix, allowed - this.left, goesOn);
-    return goesOn;
+    const hasMore = this.#scan();
+    this.#buildOrder(this.#prefix, allowed - this.left, hasMore);
+    return hasMore;
   }
 
   /** Takes the answer from a known creation order; false if none can give it. */
-  #isKnown(): boolean {
-    const found = this.#state.creations.find(this.#range, this.readRevision);
+  #readFromCache(): boolean {
+    const found = this.#state.createRevisionCache.find(this.#range, this.readRevision);
     if (found === null) return false;
     this.left--;
     this.#count = found.count;
     if (found.slot === NONE) return true;
-    this.#order!.add(this.index.nodeAt(found.slot, this.readRevision), found.slot);
+    this.#sorter!.add(this.index.nodeAt(found.slot, this.readRevision), found.slot);
     this.#passed = found.more ? 2 : 1;
     return true;
   }
@@ -151,34 +151,34 @@ export class RangeScan extends RangeWalk {
    * Learns the creation order of the prefix, so that the next such request need not look at all its keys. This step has
    * done `work`, and as much again may be spent on learning.
    */
-  #learn(prefix: Uint8Array, work: number, goesOn: boolean): void {
-    const { backend, creations, revision } = this.#state;
+  #buildOrder(prefix: Uint8Array, work: number, hasMore: boolean): void {
+    const { backend, createRevisionCache: creations, revision } = this.#state;
     this.#workDone += work;
-    if (!goesOn && this.#workDone >= LEARNT_MIN) {
-      creations.begin(prefix, this.#count, backend.isHeld ? revision + 1 : revision);
+    if (!hasMore && this.#workDone >= BUILD_KEYS_MIN) {
+      creations.begin(prefix, this.#count, backend.isTxnOpen ? revision + 1 : revision);
     }
-    this.left -= creations.learn(prefix, work);
+    this.left -= creations.build(prefix, work);
   }
 
   #scan(): boolean {
     while (this.left > 0) {
       if (this.#isSorting) {
-        if (this.#order!.settle(this.left)) return true;
+        if (this.#sorter!.sortAndTruncate(this.left)) return true;
         this.#isSorting = false;
         if (!this.#isWalking) return false;
         this.left--;
       } else {
         this.#isWalking = this.walk();
-        if (this.#order === null) return this.#isWalking;
-        this.#isSorting = !this.#isWalking || this.#order.isFull;
+        if (this.#sorter === null) return this.#isWalking;
+        this.#isSorting = !this.#isWalking || this.#sorter.isFull;
       }
     }
     return true;
   }
 
   /** Memory that the keys found so far take. */
-  get heldBytes(): number {
-    if (this.#order !== null) return this.#order.heldBytes;
+  get memoryBytes(): number {
+    if (this.#sorter !== null) return this.#sorter.memoryBytes;
     return this.#nodes.length * NODE_BYTES * (this.#slots === null ? 1 : 2);
   }
 
@@ -187,8 +187,8 @@ export class RangeScan extends RangeWalk {
     const { keysOnly, countOnly } = this.#range;
     let nodes = this.#nodes;
     let slots = this.#slots;
-    if (this.#order !== null) {
-      const { rows } = this.#order;
+    if (this.#sorter !== null) {
+      const { rows } = this.#sorter;
       nodes = NodeList.of(rows.nodes, rows.length);
       slots = keysOnly ? NodeList.of(rows.slots, rows.length) : null;
     }
@@ -212,10 +212,10 @@ export class RangeScan extends RangeWalk {
       this.#count++;
       return this.#isCounted;
     }
-    if (this.#order !== null) {
-      if (this.#order.isFull) return this.pause(slot);
-      this.#order.add(node, slot);
-      this.left -= this.#order.costOf(node);
+    if (this.#sorter !== null) {
+      if (this.#sorter.isFull) return this.pause(slot);
+      this.#sorter.add(node, slot);
+      this.left -= this.#sorter.costOf(node);
     } else {
       this.#nodes.push(node);
       this.#slots?.push(slot);

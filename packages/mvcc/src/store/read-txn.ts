@@ -83,9 +83,10 @@ export class ReadTxn {
   }
 
   /** Memory that the results found so far take. */
-  get heldBytes(): number {
+  get memoryBytes(): number {
     let total = 0;
-    for (let i = 0; i <= this.#nextRange && i < (this.#ranges?.length ?? 0); i++) total += this.#ranges![i]!.heldBytes;
+    for (let i = 0; i <= this.#nextRange && i < (this.#ranges?.length ?? 0); i++)
+      total += this.#ranges![i]!.memoryBytes;
     return total;
   }
 

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryImage } from "../backend/memory-storage.ts";
-import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/revision-key.ts";
+import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
 import { Rng } from "../backend/testing/records.ts";
 import type { CheckpointTask } from "./index-restore.ts";
 import type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
@@ -104,8 +104,8 @@ class Life {
     const image = new MemoryImage();
     if (this.#firstRevision > 1) {
       // All that tells a store of its revision here is the note of a compaction.
-      const note = Buffer.alloc(HISTORY_KEY_BYTES);
-      writeHistoryKey(note, 0, this.#firstRevision, 0, false);
+      const note = Buffer.alloc(REVISION_KEY_BYTES);
+      writeRevisionKey(note, 0, this.#firstRevision, 0, false);
       image.table("meta").set(Buffer.from("scheduledCompactRev").toString("hex"), note);
       image.table("meta").set(Buffer.from("finishedCompactRev").toString("hex"), note);
       this.#naive.compactRevision = this.#firstRevision;
@@ -130,7 +130,7 @@ class Life {
     this.#crash();
     this.#it.compactAll(3);
     this.#check();
-    this.#compareWithOneLife();
+    this.#compareWithUninterruptedRun();
   }
 
   #apply(entry: Entry): void {
@@ -156,10 +156,10 @@ class Life {
       return;
     }
     const revision = this.#readableRevision();
-    const asked = { ...EVERYTHING, revision, keysOnly: this.#rng.below(4) === 0 };
-    const { records } = store.range(asked);
+    const requested = { ...EVERYTHING, revision, keysOnly: this.#rng.below(4) === 0 };
+    const { records } = store.range(requested);
     store.pin(revision);
-    this.#readings.push({ records, revision, expected: this.#naive.range(asked).kvs });
+    this.#readings.push({ records, revision, expected: this.#naive.range(requested).kvs });
   }
 
   #hash(): void {
@@ -215,7 +215,7 @@ class Life {
   }
 
   /** What is stored is what a member stores that applied the same entries and never crashed. */
-  #compareWithOneLife(): void {
+  #compareWithUninterruptedRun(): void {
     const { compactRevision } = this.#naive;
     const other = this.#newStore();
     this.#naive.compactRevision = compactRevision;

@@ -10,7 +10,7 @@ import { ServerProcess } from "../../../../tests/harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "../../../../tests/harness/programs.ts";
 import { storageMachine } from "../../../server/src/storage/storage-threads.ts";
 import { Backend } from "../backend/backend.ts";
-import type { DatabaseCut, Storage } from "../backend/storage.ts";
+import type { SnapshotInfo, Storage } from "../backend/storage.ts";
 import { RevisionStorage } from "../storage/revision-storage.ts";
 import { Store } from "./store.ts";
 import { deleteRange, op, put, TestLeases, txn } from "./testing/harness.ts";
@@ -56,7 +56,7 @@ function flush(it: Opened): Promise<void> {
   return settled((done) => it.backend.flush(done));
 }
 
-function writeSnapshot(storage: Storage, path: string): Promise<DatabaseCut> {
+function writeSnapshot(storage: Storage, path: string): Promise<SnapshotInfo> {
   return new Promise((resolve, reject) => {
     storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)));
   });
@@ -64,7 +64,7 @@ function writeSnapshot(storage: Storage, path: string): Promise<DatabaseCut> {
 
 function readSnapshot(path: string, directory: string): Promise<RevisionStorage> {
   return new Promise((resolve, reject) => {
-    RevisionStorage.readSnapshot({ machine: storageMachine(), path, directory }, (error, storage) =>
+    RevisionStorage.readSnapshot({ platform: storageMachine(), path, directory }, (error, storage) =>
       error === null ? resolve(storage!) : reject(error),
     );
   });
@@ -108,7 +108,9 @@ async function history(storage: Storage): Promise<Opened> {
 
 test("a store over a snapshot of another is that store", async () => {
   await inDirectory(async (directory) => {
-    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
+    const it = await history(
+      new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") }),
+    );
     const path = join(directory, "snapshot");
     const cut = await writeSnapshot(it.storage, path);
     const copy = openOver(await readSnapshot(path, join(directory, "copy")));
@@ -162,7 +164,9 @@ test("a real etcd restored from our snapshot has our hash, and goes on", {
   skip: without("etcd", "etcdctl", SNAPSHOT_TOOL),
 }, async () => {
   await inDirectory(async (directory) => {
-    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
+    const it = await history(
+      new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") }),
+    );
     while (it.store.compactionStep(100)) {
       // etcd finishes a pending compaction in its own time.
     }
@@ -196,7 +200,9 @@ test("a revision raised by etcd's restore gives the hash that etcd gives", {
 }, async () => {
   // covers: SN-11 (etcd#16029)
   await inDirectory(async (directory) => {
-    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
+    const it = await history(
+      new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") }),
+    );
     await writeSnapshot(it.storage, join(directory, "snapshot"));
     const { revision } = it.store;
     await settled((done) => it.storage.close(done));

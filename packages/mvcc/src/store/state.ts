@@ -12,7 +12,7 @@ import { assert, copyBytes, type Log } from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
 import { RecordSpan } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
-import { CreationOrders } from "./create-revision-cache.ts";
+import { CreateRevisionCache } from "./create-revision-cache.ts";
 import { RecordView } from "./key-value.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 
@@ -40,12 +40,12 @@ export class OperationCounts {
 export class StoreState {
   readonly index: KeyIndex;
   readonly backend: Backend;
-  readonly leases: LeaseBook;
+  readonly leases: LeaseRegistry;
   readonly log: Log;
   readonly counts: OperationCounts = new OperationCounts();
   readonly bumps: RevisionBumps = new RevisionBumps();
   /** Told of every key that is created or deleted, once the store is open. */
-  readonly creations: CreationOrders;
+  readonly createRevisionCache: CreateRevisionCache;
   /** Main revision of the newest complete write transaction. */
   revision: number = FIRST_REVISION;
   /**
@@ -58,12 +58,12 @@ export class StoreState {
   readonly #span = new RecordSpan();
   readonly #view = new RecordView();
 
-  constructor(index: KeyIndex, backend: Backend, leases: LeaseBook, log: Log) {
+  constructor(index: KeyIndex, backend: Backend, leases: LeaseRegistry, log: Log) {
     this.index = index;
     this.backend = backend;
     this.leases = leases;
     this.log = log;
-    this.creations = new CreationOrders(index);
+    this.createRevisionCache = new CreateRevisionCache(index);
   }
 
   /**
@@ -117,7 +117,7 @@ export class StoreState {
  * while an entry is applied, in the same order on every member, so implementations must be as deterministic as the
  * store.
  */
-export interface LeaseBook {
+export interface LeaseRegistry {
   /** A lease that expired but is not revoked yet still exists. */
   exists(lease: bigint): boolean;
   /** The key is borrowed until return. Only called for a lease that exists; a key is attached to at most one. */
@@ -129,7 +129,7 @@ export interface LeaseBook {
 }
 
 /** A book without leases, for tools that only look at data. */
-export const noLeases: LeaseBook = {
+export const noLeases: LeaseRegistry = {
   exists: () => false,
   attach: () => {},
   detach: () => {},

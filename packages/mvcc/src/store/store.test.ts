@@ -19,7 +19,7 @@ const ENDS = ["", "", "", "\0", "b", "c", "z", "\xff", "aa", "a\0"] as const;
 const LEASES = [7n, -3n, 2n ** 62n + 1n] as const;
 
 /** Every choice of a run comes from its seed. */
-class Chance {
+class TestRandom {
   #state: number;
   constructor(seed: number) {
     this.#state = seed * 2654435761 + 1;
@@ -40,10 +40,10 @@ class Chance {
 }
 
 class Requests {
-  readonly #chance: Chance;
+  readonly #chance: TestRandom;
   readonly #naive: NaiveStore;
 
-  constructor(chance: Chance, naive: NaiveStore) {
+  constructor(chance: TestRandom, naive: NaiveStore) {
     this.#chance = chance;
     this.#naive = naive;
   }
@@ -245,7 +245,7 @@ function listenTo(it: TestStore, naive: NaiveStore): { check(): void } {
 }
 
 function run(seed: number, steps: number): void {
-  const chance = new Chance(seed);
+  const chance = new TestRandom(seed);
   const naive = new NaiveStore(LEASES);
   const requests = new Requests(chance, naive);
   let it = new TestStore({
@@ -372,7 +372,7 @@ function run(seed: number, steps: number): void {
   checkEverything(it.reopen(), naive);
 }
 
-function takeCheckpoint(store: Store, chance: Chance): Uint8Array[] | null {
+function takeCheckpoint(store: Store, chance: TestRandom): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   const task = store.startCheckpoint((chunk) => chunks.push(Uint8Array.from(chunk)));
   if (task === null) return null;

@@ -53,7 +53,7 @@ import {
 import { ReadTxn } from "./read-txn.ts";
 import type { DeleteRangeInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
-import type { LeaseBook } from "./state.ts";
+import type { LeaseRegistry } from "./state.ts";
 import { type OperationCounts, StoreState } from "./state.ts";
 import { type DeleteRangeResult, Executor, type PutResult, type TxnResult } from "./txn.ts";
 import { type CommitListener, WriteTxn } from "./write-txn.ts";
@@ -62,7 +62,7 @@ export interface StoreOptions {
   /** Newly made over its storage: nothing is waiting to be flushed. */
   backend: Backend;
   /** Its leases are restored, but no keys are attached to them yet. */
-  leases: LeaseBook;
+  leases: LeaseRegistry;
   log: Log;
   /**
    * Reads a checkpoint of the index. Default: none, and the index is rebuilt from all records. A checkpoint that does
@@ -264,7 +264,7 @@ export class Store {
    * even if that revision has been compacted since.
    */
   startNextRange(range: RangeInput, isCounted: boolean): RangeScan {
-    assert(this.#compactor.isHolding(range.revision), "the revision is pinned");
+    assert(this.#compactor.isPinned(range.revision), "the revision is pinned");
     return new RangeScan(this.#state, this.#state.revision, range.revision, range, isCounted);
   }
 
@@ -280,7 +280,7 @@ export class Store {
    */
   pin(revision: number): void {
     const { revision: current } = this.#state;
-    if (revision > current || !this.#compactor.isHolding(revision)) this.#state.checkReadable(revision);
+    if (revision > current || !this.#compactor.isPinned(revision)) this.#state.checkReadable(revision);
     this.#compactor.pin(revision);
   }
 
@@ -309,7 +309,7 @@ export class Store {
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub = 0): void {
     const { compactRevision } = this.#state;
-    if (revision < compactRevision && !this.#compactor.isHolding(revision)) {
+    if (revision < compactRevision && !this.#compactor.isPinned(revision)) {
       throw new CompactedError(revision, compactRevision);
     }
     const { backend, bumps } = this.#state;
@@ -323,7 +323,7 @@ export class Store {
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean {
     const state = this.#state;
-    if (revision - 1 < state.compactRevision && !this.#compactor.isHolding(revision - 1)) return false;
+    if (revision - 1 < state.compactRevision && !this.#compactor.isPinned(revision - 1)) return false;
     const slot = state.index.find(key, keyStart, keyEnd);
     const node = slot === NONE ? NONE : state.index.nodeAt(slot, revision - 1);
     if (node === NONE) return false;

@@ -41,16 +41,16 @@ export interface OpVisitor {
 
 /** Visits every compare and operation of a txn, nested ones included; false if the visitor ended it. */
 export function walkOps(root: TxnInput, visitor: OpVisitor): boolean {
-  const outer: Place[] = [];
+  const outer: WalkPosition[] = [];
   let txn = root;
   let at = 0;
   if (!visitCompares(txn, visitor)) return false;
   for (;;) {
     const op = opAt(txn, at++);
     if (op === undefined) {
-      const place = outer.pop();
-      if (place === undefined) return true;
-      ({ txn, at } = place);
+      const position = outer.pop();
+      if (position === undefined) return true;
+      ({ txn, at } = position);
     } else if (op.kind === "txn") {
       if (visitor.txn?.(op.request) === false) return false;
       outer.push({ txn, at });
@@ -64,7 +64,7 @@ export function walkOps(root: TxnInput, visitor: OpVisitor): boolean {
 }
 
 /** The position in a txn at which the walk goes on after a nested txn. */
-interface Place {
+interface WalkPosition {
   readonly txn: TxnInput;
   readonly at: number;
 }
@@ -128,17 +128,17 @@ function putCost(keyLength: number, valueLength: number): number {
  */
 export function txnCost(txn: TxnInput): number {
   const nested = nestedIn(txn);
-  if (nested.length === 0) return dearerBranch(txn, NO_COSTS);
+  if (nested.length === 0) return costlierBranch(txn, NO_COSTS);
   const costs = new Map<TxnInput, number>();
-  for (let i = nested.length - 1; i >= 0; i--) costs.set(nested[i]!, dearerBranch(nested[i]!, costs));
-  return dearerBranch(txn, costs);
+  for (let i = nested.length - 1; i >= 0; i--) costs.set(nested[i]!, costlierBranch(nested[i]!, costs));
+  return costlierBranch(txn, costs);
 }
 
 /** Costs of the txns that are nested in the one being looked at. */
 type Costs = ReadonlyMap<TxnInput, number>;
 const NO_COSTS: Costs = new Map();
 
-function dearerBranch(txn: TxnInput, costs: Costs): number {
+function costlierBranch(txn: TxnInput, costs: Costs): number {
   return Math.max(branchCost(txn.success, costs), branchCost(txn.failure, costs));
 }
 
@@ -156,24 +156,24 @@ function branchCost(branch: readonly OpInput[], costs: Costs): number {
  * left of `maxOperations`, after their longest lists, which also bounds the depth.
  */
 function checkShape(root: TxnInput, maxOperations: number): void {
-  const outer: (Place & { readonly budget: number })[] = [];
+  const outer: (WalkPosition & { readonly budget: number })[] = [];
   let txn = root;
   let at = 0;
   let budget = budgetInside(txn, maxOperations);
   for (;;) {
     const op = opAt(txn, at++);
     if (op === undefined) {
-      const place = outer.pop();
-      if (place === undefined) return;
-      ({ txn, at, budget } = place);
+      const position = outer.pop();
+      if (position === undefined) return;
+      ({ txn, at, budget } = position);
     } else if (op.kind === "txn") {
       outer.push({ txn, at, budget });
       txn = op.request;
       at = 0;
       budget = budgetInside(txn, budget);
     } else {
-      const refused = refusalOf(op);
-      if (refused !== null) throw new ApiError(refused);
+      const rejection = validationErrorOf(op);
+      if (rejection !== null) throw new ApiError(rejection);
     }
   }
 }
@@ -187,7 +187,7 @@ function budgetInside({ compare, success, failure }: TxnInput, maxOperations: nu
 }
 
 /** The error that refuses the operation when it is a request of its own; null if it is well formed. */
-function refusalOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | null {
+function validationErrorOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | null {
   switch (op.kind) {
     case "range":
       return checkRange(op.request.key.length, op.request);
@@ -223,15 +223,15 @@ function refusalOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | null {
 type Write = Extract<OpInput, { readonly kind: "put" | "deleteRange" }>;
 
 export function writesTwice(branch: readonly OpInput[]): boolean {
-  if (isHarmless(branch)) return false;
-  const { writes, turnedPlaces } = inOrder(branch);
+  if (isTrivial(branch)) return false;
+  const { writes, swappedPositions } = inOrder(branch);
   /** The turned places of each key's last put and first delete. */
   const puts = new Map<string, number>();
   const deletes = new Map<string, number>();
   let rangeCount = 0;
-  for (let place = 0; place < writes.length; place++) {
-    const { kind, request } = writes[place]!;
-    const turned = turnedPlaces[place]!;
+  for (let position = 0; position < writes.length; position++) {
+    const { kind, request } = writes[position]!;
+    const swapped = swappedPositions[position]!;
     if (kind === "deleteRange" && !isSingleKey(request.rangeEnd)) {
       rangeCount++;
       continue;
@@ -239,19 +239,19 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
     const key = textOf(request.key);
     const deleted = deletes.get(key);
     if (kind === "deleteRange") {
-      if (deleted === undefined || turned < deleted) deletes.set(key, turned);
+      if (deleted === undefined || swapped < deleted) deletes.set(key, swapped);
       continue;
     }
     // Puts of a key that do not conflict have descending turned places.
     const put = puts.get(key);
-    if ((put !== undefined && put < turned) || (deleted !== undefined && deleted < turned)) return true;
-    puts.set(key, turned);
+    if ((put !== undefined && put < swapped) || (deleted !== undefined && deleted < swapped)) return true;
+    puts.set(key, swapped);
   }
-  return rangeCount > 0 && puts.size > 0 && putsIntoRanges(writes, turnedPlaces, [...puts.keys()].sort());
+  return rangeCount > 0 && puts.size > 0 && putsIntoRanges(writes, swappedPositions, [...puts.keys()].sort());
 }
 
 /** Whether a branch has at most one write and no nested txn, as most have. */
-function isHarmless(branch: readonly OpInput[]): boolean {
+function isTrivial(branch: readonly OpInput[]): boolean {
   let writeCount = 0;
   for (let i = 0; i < branch.length; i++) {
     const { kind } = branch[i]!;
@@ -269,7 +269,7 @@ interface Branches {
 }
 
 /** The position in a branch at which the walk goes on after a nested txn, and the places of that txn's writes. */
-interface BranchPlace {
+interface BranchPosition {
   readonly branch: readonly OpInput[];
   readonly at: number;
   readonly txn: TxnInput;
@@ -279,10 +279,13 @@ interface BranchPlace {
 }
 
 /** All writes in the order of their places, and the turned place of each. */
-function inOrder(root: readonly OpInput[]): { readonly writes: readonly Write[]; readonly turnedPlaces: Int32Array } {
+function inOrder(root: readonly OpInput[]): {
+  readonly writes: readonly Write[];
+  readonly swappedPositions: Int32Array;
+} {
   const writes: Write[] = [];
   const txns: Branches[] = [];
-  const outer: BranchPlace[] = [];
+  const outer: BranchPosition[] = [];
   let branch = root;
   let at = 0;
   for (;;) {
@@ -290,16 +293,16 @@ function inOrder(root: readonly OpInput[]): { readonly writes: readonly Write[];
     const op = branch[at++];
     if (op === undefined) {
       addAll(writes, branch, "put");
-      const place = outer.at(-1);
-      if (place === undefined) return { writes, turnedPlaces: turned(writes.length, txns) };
-      if (place.middle < 0) {
-        place.middle = writes.length;
-        branch = place.txn.failure;
+      const position = outer.at(-1);
+      if (position === undefined) return { writes, swappedPositions: swapped(writes.length, txns) };
+      if (position.middle < 0) {
+        position.middle = writes.length;
+        branch = position.txn.failure;
         at = 0;
       } else {
-        txns.push({ start: place.start, middle: place.middle, end: writes.length });
+        txns.push({ start: position.start, middle: position.middle, end: writes.length });
         outer.pop();
-        ({ branch, at } = place);
+        ({ branch, at } = position);
       }
     } else if (op.kind === "txn") {
       outer.push({ branch, at, txn: op.request, start: writes.length, middle: -1 });
@@ -314,20 +317,20 @@ function addAll(writes: Write[], branch: readonly OpInput[], kind: Write["kind"]
 }
 
 /** The turned places of `count` writes: the success and failure branches of each txn have changed places. */
-function turned(count: number, txns: readonly Branches[]): Int32Array {
+function swapped(count: number, txns: readonly Branches[]): Int32Array {
   // First the difference between each write's shift and that of the write before it; then, summed up, the places.
-  const places = new Int32Array(count + 1);
+  const positions = new Int32Array(count + 1);
   for (const { start, middle, end } of txns) {
-    places[start]! += end - middle;
-    places[middle]! -= end - start;
-    places[end]! += middle - start;
+    positions[start]! += end - middle;
+    positions[middle]! -= end - start;
+    positions[end]! += middle - start;
   }
   let shift = 0;
-  for (let place = 0; place < count; place++) {
-    shift += places[place]!;
-    places[place] = place + shift;
+  for (let position = 0; position < count; position++) {
+    shift += positions[position]!;
+    positions[position] = position + shift;
   }
-  return places;
+  return positions;
 }
 
 /**
@@ -335,22 +338,22 @@ function turned(count: number, txns: readonly Branches[]): Int32Array {
  * the leaves of a tree (a heap in `firstDelete`) whose nodes hold the smallest turned place of a delete that covers all
  * keys below them.
  */
-function putsIntoRanges(writes: readonly Write[], turnedPlaces: Int32Array, keys: readonly string[]): boolean {
+function putsIntoRanges(writes: readonly Write[], swappedPositions: Int32Array, keys: readonly string[]): boolean {
   const count = keys.length;
   const firstDelete = new Int32Array(2 * count).fill(writes.length);
-  for (let place = 0; place < writes.length; place++) {
-    const { kind, request } = writes[place]!;
-    const turned = turnedPlaces[place]!;
+  for (let position = 0; position < writes.length; position++) {
+    const { kind, request } = writes[position]!;
+    const swapped = swappedPositions[position]!;
     if (kind === "put") {
       for (let node = count + firstNotBefore(keys, textOf(request.key)); node > 0; node >>>= 1) {
-        if (firstDelete[node]! < turned) return true;
+        if (firstDelete[node]! < swapped) return true;
       }
     } else if (holdsKeys(request)) {
       let start = count + firstNotBefore(keys, textOf(request.key));
       let end = count + firstNotBefore(keys, textOf(request.rangeEnd));
       for (; start < end; start >>>= 1, end >>>= 1) {
-        if ((start & 1) === 1) lower(firstDelete, start++, turned);
-        if ((end & 1) === 1) lower(firstDelete, --end, turned);
+        if ((start & 1) === 1) lower(firstDelete, start++, swapped);
+        if ((end & 1) === 1) lower(firstDelete, --end, swapped);
       }
     }
   }
@@ -362,8 +365,8 @@ function holdsKeys({ key, rangeEnd }: DeleteRangeInput): boolean {
   return !isSingleKey(rangeEnd) && compareKeys(key, rangeEnd) < 0;
 }
 
-function lower(places: Int32Array, node: number, place: number): void {
-  if (place < places[node]!) places[node] = place;
+function lower(positions: Int32Array, node: number, position: number): void {
+  if (position < positions[node]!) positions[node] = position;
 }
 
 function firstNotBefore(keys: readonly string[], key: string): number {

@@ -18,7 +18,7 @@ import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { CompareScan } from "./compare.ts";
 import { evaluateRange, type RangeResult, RangeScan, readRevision } from "./range.ts";
-import { ENDLESS } from "./range-walk.ts";
+import { UNLIMITED_BUDGET } from "./range-walk.ts";
 import { RecordList } from "./record-list.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
 import { compareKeys, isSingleKey, KeyNotFoundError, LeaseNotFoundError, upperBound } from "./requests.ts";
@@ -134,10 +134,10 @@ export class Executor {
     for (;;) {
       const op = ops[at++];
       if (op === undefined) {
-        const place = outer.pop();
-        if (place === undefined) return { succeeded, steps };
+        const position = outer.pop();
+        if (position === undefined) return { succeeded, steps };
         steps.push(END);
-        ({ ops, at } = place);
+        ({ ops, at } = position);
       } else if (op.kind === "txn") {
         outer.push({ ops, at });
         const holds = yield* this.#allHold(op.request.compare, pace);
@@ -157,14 +157,14 @@ export class Executor {
 
   *#holds(compare: CompareInput, pace: Pace): Paced<boolean> {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
-    while (scan.step(pace.left * LOOKS_PER_KEY)) yield;
-    pace.left = scan.left / LOOKS_PER_KEY;
+    while (scan.step(pace.left * VISITS_PER_KEY)) yield;
+    pace.left = scan.left / VISITS_PER_KEY;
     return scan.holds;
   }
 
   #holdsNow(compare: CompareInput): boolean {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
-    while (scan.step(ENDLESS)) {
+    while (scan.step(UNLIMITED_BUDGET)) {
       // A single key takes one step.
     }
     this.#write.copied(scan.readBytes);
@@ -182,7 +182,7 @@ export class Executor {
         this.#checkPut(step.request);
         if (keepsOld(step.request) && isDeletedBy(earlier, step.request.key)) throw new KeyNotFoundError();
       } else if (step.kind === "deleteRange") {
-        noteDelete(earlier, step.request);
+        recordDelete(earlier, step.request);
       }
     }
   }
@@ -235,9 +235,9 @@ export class Executor {
   *#executeRange(range: RangeInput, pace: Pace): Paced<RangeResult> {
     const { revision } = this.#write;
     const scan = new RangeScan(this.#state, revision, readRevision(this.#state, revision, range.revision), range);
-    while (scan.step(pace.left * LOOKS_PER_KEY)) yield;
-    pace.left = scan.left / LOOKS_PER_KEY;
-    return this.#answered(scan.result);
+    while (scan.step(pace.left * VISITS_PER_KEY)) yield;
+    pace.left = scan.left / VISITS_PER_KEY;
+    return this.#chargeResult(scan.result);
   }
 
   #executeShortOp(op: OpInput, respond: boolean): OpResult {
@@ -245,7 +245,7 @@ export class Executor {
     let responsePut: PutResult | null = null;
     let responseDeleteRange: DeleteRangeResult | null = null;
     if (op.kind === "range") {
-      if (respond) responseRange = this.#answered(evaluateRange(this.#state, this.#write.revision, op.request));
+      if (respond) responseRange = this.#chargeResult(evaluateRange(this.#state, this.#write.revision, op.request));
     } else if (op.kind === "put") {
       responsePut = this.#executePut(op.request, respond);
     } else if (op.kind === "deleteRange") {
@@ -286,17 +286,17 @@ export class Executor {
   #listOf(node: number): RecordList {
     const nodes = new NodeList(1);
     if (node !== NONE) nodes.push(node);
-    return this.#listed(new RecordList(this.#state, nodes));
+    return this.#chargeRecords(new RecordList(this.#state, nodes));
   }
 
-  #answered(result: RangeResult): RangeResult {
-    this.#listed(result.records);
+  #chargeResult(result: RangeResult): RangeResult {
+    this.#chargeRecords(result.records);
     return result;
   }
 
   /** Counts the cost of records that are read and copied into the answer within this turn. */
-  #listed(records: RecordList): RecordList {
-    records.measure(ANSWERED_AT_ONCE_MAX);
+  #chargeRecords(records: RecordList): RecordList {
+    records.measure(INLINE_RESPONSE_RECORDS_MAX);
     this.#write.copied(2 * records.measuredBytes);
     return records;
   }
@@ -311,7 +311,7 @@ export class Executor {
     const { key, rangeEnd } = deleteRange;
     const previous = deleteRange.prevKv && respond ? new NodeList() : null;
     const deleted = yield* this.#write.deleteRange(key, rangeEnd, previous, pace);
-    const prevKvs = previous === null ? null : this.#listed(new RecordList(this.#state, previous));
+    const prevKvs = previous === null ? null : this.#chargeRecords(new RecordList(this.#state, previous));
     return { revision: this.#write.revision, deleted, prevKvs };
   }
 }
@@ -337,10 +337,10 @@ export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
 const SHORT_READS_MAX = 4;
 
 /** An answer with more records is written over several turns. */
-const ANSWERED_AT_ONCE_MAX = 1000;
+const INLINE_RESPONSE_RECORDS_MAX = 1000;
 
 /** So many keys are looked at in the time in which one is changed. */
-const LOOKS_PER_KEY = 8;
+const VISITS_PER_KEY = 8;
 
 /** Most operations of a short txn's branch. A request of the default size has room for some 50,000 puts. */
 const SHORT_OPS_MAX = 1024;
@@ -402,7 +402,7 @@ interface EarlierWrites {
   deletedFrom: Uint8Array | null;
 }
 
-function noteDelete(earlier: EarlierWrites, { key, rangeEnd }: DeleteRangeInput): void {
+function recordDelete(earlier: EarlierWrites, { key, rangeEnd }: DeleteRangeInput): void {
   const isUnbounded = !isSingleKey(rangeEnd) && upperBound(rangeEnd) === null;
   if (!isUnbounded) return;
   if (earlier.deletedFrom === null || compareKeys(key, earlier.deletedFrom) < 0) earlier.deletedFrom = key;

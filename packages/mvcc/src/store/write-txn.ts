@@ -13,7 +13,7 @@
  * Hot: bench/store.ts. One object per store, reused; a put allocates nothing unless a lease is involved.
  */
 import { assert, type Pace, type Paced } from "@quorate/platform";
-import { StorageDamagedError } from "../backend/storage.ts";
+import { StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { readingCost } from "./compare.ts";
@@ -34,7 +34,7 @@ export const LONG_VALUE_BYTES: number = 1024 * 1024;
 const COPIED_PER_KEY_BYTES = 2048;
 
 /** The place in the record log that a long value is to be copied to. */
-interface Room {
+interface ValueTarget {
   buffer: Uint8Array;
   start: number;
 }
@@ -132,7 +132,7 @@ export class WriteTxn {
   open(): void {
     assert(!this.#isOpen, "one write transaction at a time");
     this.#isOpen = true;
-    this.#state.backend.isHeld = true;
+    this.#state.backend.isTxnOpen = true;
     this.#changes.clear();
     this.#changeCount = 0;
     this.#keyCountBefore = this.#state.index.liveKeyCount;
@@ -170,17 +170,17 @@ export class WriteTxn {
    */
   *pacedPut(key: Uint8Array, value: Uint8Array, lease: bigint, pace: Pace): Paced<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
-    const room: Room = { buffer: value, start: 0 };
-    this.#put(key, 0, key.length, value, 0, value.length, lease, room);
+    const valueTarget: ValueTarget = { buffer: value, start: 0 };
+    this.#put(key, 0, key.length, value, 0, value.length, lease, valueTarget);
     for (let start = 0; start < value.length; start += LONG_VALUE_BYTES) {
       if (pace.left <= 0) yield;
       const part = value.subarray(start, start + LONG_VALUE_BYTES);
-      room.buffer.set(part, room.start + start);
+      valueTarget.buffer.set(part, valueTarget.start + start);
       pace.left -= Math.ceil(part.length / COPIED_PER_KEY_BYTES);
     }
   }
 
-  /** With `room` the value is not copied; instead `room` is pointed at the place for it. */
+  /** With `valueTarget` the value is not copied; instead `valueTarget` is pointed at the place for it. */
   #put(
     key: Uint8Array,
     keyStart: number,
@@ -189,7 +189,7 @@ export class WriteTxn {
     valueStart: number,
     valueEnd: number,
     lease: bigint,
-    room: Room | null,
+    valueTarget: ValueTarget | null,
   ): void {
     assert(this.#isOpen, "a put is within a transaction");
     assert(keyEnd > keyStart, "a key is not empty");
@@ -207,7 +207,7 @@ export class WriteTxn {
     const size = recordSize(keyEnd - keyStart, createRevision, main, version, valueEnd - valueStart, lease);
     const span = backend.reserve(main, sub, false, size);
     const { position, buffer, start } = span;
-    if (room === null) {
+    if (valueTarget === null) {
       // A request, or a turn, may bring very many values that are each just short enough to be copied at once.
       this.#copiedBytes += size;
       const end = writeRecord(
@@ -227,8 +227,8 @@ export class WriteTxn {
       assert(end === span.end, "a record fills the room made for it");
     } else {
       const valueLength = valueEnd - valueStart;
-      room.buffer = buffer;
-      room.start = writeRecordAround(
+      valueTarget.buffer = buffer;
+      valueTarget.start = writeRecordAround(
         buffer,
         start,
         key,
@@ -245,7 +245,7 @@ export class WriteTxn {
     else index.putAt(slot, main, sub, position, size, lease !== 0n);
     if (lease !== 0n) index.cacheLease(index.newest(slot), lease);
     this.#changed(slot);
-    const { creations } = this.#state;
+    const { createRevisionCache: creations } = this.#state;
     if (!isUpdate && !creations.isEmpty) creations.created(key.subarray(keyStart, keyEnd), slot, main);
     if (oldLease !== lease) this.#moveLease(key.subarray(keyStart, keyEnd), oldLease, lease);
   }
@@ -276,11 +276,11 @@ export class WriteTxn {
       this.#tombstone(slot, this.#leaseOf(slot));
       return 1;
     }
-    const doomed = new DoomedKeys(index, key, rangeEnd);
+    const toDelete = new DeleteRangeScan(index, key, rangeEnd);
     let deleted = 0;
     for (;;) {
-      const isPaused = doomed.step(pace);
-      const { nodes: slots, length } = doomed.slots;
+      const isPaused = toDelete.step(pace);
+      const { nodes: slots, length } = toDelete.slots;
       for (let i = 0; i < length; i++) {
         const slot = slots[i]!;
         previous?.push(index.newest(slot));
@@ -296,7 +296,7 @@ export class WriteTxn {
   commit(): number {
     assert(this.#isOpen, "a commit ends an open transaction");
     this.#isOpen = false;
-    this.#state.backend.isHeld = false;
+    this.#state.backend.isTxnOpen = false;
     if (this.#changeCount === 0) return this.#state.revision;
     const revision = ++this.#state.revision;
     this.#state.lastSub = this.#changeCount - 1;
@@ -325,7 +325,7 @@ export class WriteTxn {
     writeTombstone(span.buffer, span.start, key, 0, keyLength);
     index.tombstone(slot, main, sub, span.position, size);
     this.#changed(slot);
-    const { creations } = this.#state;
+    const { createRevisionCache: creations } = this.#state;
     if (!creations.isEmpty) creations.deleted(key.subarray(0, keyLength), createRevision, main);
     if (oldLease !== 0n) this.#moveLease(key.subarray(0, keyLength), oldLease, 0n);
   }
@@ -341,7 +341,7 @@ export class WriteTxn {
     } catch (error) {
       // A corrupt key can still be overwritten or deleted, which is how it is repaired.
       const { leases } = this.#state;
-      if (!(error instanceof StorageDamagedError) || leases.leaseOf === undefined) throw error;
+      if (!(error instanceof StorageCorruptError) || leases.leaseOf === undefined) throw error;
       const key = new Uint8Array(index.keyLength(slot));
       index.copyKey(slot, key, 0);
       return leases.leaseOf(key);
@@ -367,7 +367,7 @@ const KEY_BYTES_PER_STEP = 128;
  * Finds the keys that a deletion of a range has to delete, a slice at a time: those of a slice are deleted before the
  * next is looked for.
  */
-class DoomedKeys extends RangeWalk {
+class DeleteRangeScan extends RangeWalk {
   /** Index slots of the live keys that the last step has found, in ascending order of the keys. */
   readonly slots: NodeList = new NodeList();
 

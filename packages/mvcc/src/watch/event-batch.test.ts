@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventBatch } from "./event-batch.ts";
-import { BLOCK_BYTES, PACK_EVENT_COUNT, Work } from "./limits.ts";
+import { BLOCK_BYTES, PACK_EVENT_COUNT, WatchBudget } from "./limits.ts";
 import { ChangeEvent, isWanted, VARIANT_COUNT, variantOf, wantsPrevious } from "./shared-events.ts";
 import { NaiveStore, type Write } from "./testing/naive-store.ts";
 import { decodeEvent, type SeenEvent } from "./testing/recording-sink.ts";
@@ -33,7 +33,7 @@ for (const [what, keyCount, turnWork] of [
     const { store, events } = history(keyCount);
     const batch = new EventBatch(events[0]!);
     for (const event of events.slice(1)) batch.add(event);
-    const work = new Work();
+    const work = new WatchBudget();
     for (let variant = 0; variant < VARIANT_COUNT; variant++) {
       for (const revision of [1, 2, 3, 5, 6]) {
         let composed = null;
@@ -69,7 +69,7 @@ test("few events with very large values before them are put together in slices, 
   const events = deletions.map(({ revision, record }) => new ChangeEvent(revision, true, record, 0, record.length));
   const batch = new EventBatch(events[0]!);
   for (const event of events.slice(1)) batch.add(event);
-  const work = new Work();
+  const work = new WatchBudget();
   let composed = null;
   let slices = 0;
   for (; composed === null; slices++) {

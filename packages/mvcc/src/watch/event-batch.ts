@@ -12,7 +12,7 @@ import {
   PREVIOUS_WORK,
   STEP_BACK_WORK,
   STEPS_BACK_AT_ONCE_MAX,
-  type Work,
+  type WatchBudget,
 } from "./limits.ts";
 import {
   type ChangeEvent,
@@ -65,10 +65,10 @@ export class EventBatch {
    * Composes the events from `revision` on for watchers of `variant`; empty if it wants none of them. Null if the work
    * is spent before they are composed: the next call with the same arguments goes on. Hot when repeated.
    */
-  compose(revision: number, variant: number, source: WatchSource, work: Work): SharedEvents | null {
+  compose(revision: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     const events = this.#events;
     const isPacked = this.#packs !== null;
-    const from = isPacked ? Math.max(revision, this.#firstRevision) : placeOf(events, revision);
+    const from = isPacked ? Math.max(revision, this.#firstRevision) : firstIndexFrom(events, revision);
     this.#composed ??= new Array(VARIANT_COUNT).fill(null);
     this.#composedFrom ??= new Array(VARIANT_COUNT).fill(0);
     const composed = this.#composed[variant]!;
@@ -87,7 +87,7 @@ export class EventBatch {
     return fresh;
   }
 
-  #composePacked(from: number, variant: number, source: WatchSource, work: Work): SharedEvents | null {
+  #composePacked(from: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (this.#events.length > 0) this.#events = this.#pack(this.#events);
     if (!this.#unfinished?.isOf(from, variant)) this.#unfinished = new Composition(this.#packs!, from, variant);
     const fresh = this.#unfinished!.step(source, work);
@@ -104,7 +104,7 @@ export class EventBatch {
 }
 
 /** The index of the first event not before `revision`. */
-function placeOf(events: readonly ChangeEvent[], revision: number): number {
+function firstIndexFrom(events: readonly ChangeEvent[], revision: number): number {
   if (events[0]!.revision >= revision) return 0;
   let low = 0;
   let high = events.length;
@@ -122,7 +122,7 @@ function composeVariant(
   from: number,
   variant: number,
   source: WatchSource,
-  work: Work,
+  work: WatchBudget,
 ): SharedEvents | null {
   const hasPrevious = wantsPrevious(variant);
   work.spend((events.length - from) * (hasPrevious ? PREVIOUS_WORK : PLAIN_WORK));
@@ -237,7 +237,7 @@ class Composition {
   }
 
   /** Goes on until all events are composed, and returns them; null if the work is spent before. */
-  step(source: WatchSource, work: Work): SharedEvents | null {
+  step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;
     this.#blocks.push(this.#block.subarray(0, this.#used));
@@ -245,7 +245,7 @@ class Composition {
     return new SharedEvents(this.#blocks, ends, this.#firstRevision, this.#lastRevision);
   }
 
-  #encode(source: WatchSource, work: Work): boolean {
+  #encode(source: WatchSource, work: WatchBudget): boolean {
     const hasPrevious = wantsPrevious(this.#variant);
     const eventWork = hasPrevious ? PREVIOUS_WORK : PLAIN_WORK;
     for (; this.#pack < this.#packs.length; this.#pack++) {
@@ -278,16 +278,16 @@ class Composition {
     const end = ends[i]!;
     const previous = scratchPrevious;
     if (hasPrevious && previous.find(bytes, start, end, revisions[i]!, deletes[i] === 1, source)) {
-      this.#makeRoom(previous.eventSizeBytes);
+      this.#ensureCapacity(previous.eventSizeBytes);
       this.#used = previous.writeEvent(this.#block, this.#used);
       return previous.eventSizeBytes;
     }
-    this.#makeRoom(end - start);
+    this.#ensureCapacity(end - start);
     this.#used = copyBytes(bytes, start, end, this.#block, this.#used);
     return end - start;
   }
 
-  #makeRoom(sizeBytes: number): void {
+  #ensureCapacity(sizeBytes: number): void {
     if (this.#used + sizeBytes <= this.#block.length) return;
     if (this.#used > 0) this.#blocks.push(this.#block.subarray(0, this.#used));
     this.#block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, sizeBytes));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { RangeTree } from "./interval-tree.ts";
+import { IntervalTree } from "./interval-tree.ts";
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 3, max: 3 });
 const bound = fc.option(key, { nil: null });
@@ -17,7 +17,7 @@ const text = (start: Uint8Array, end: Uint8Array | null): string =>
 test("a stab finds exactly the ranges a look at all of them finds, after any changes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
-      const tree = new RangeTree<string>();
+      const tree = new IntervalTree<string>();
       const naive = new Map<string, { start: Uint8Array; end: Uint8Array | null }>();
       for (const each of steps) {
         if (each.do === "set") {
@@ -42,7 +42,7 @@ test("a stab finds exactly the ranges a look at all of them finds, after any cha
             inPieces.push(...piece);
             const last = naive.get(piece.at(-1)!)!;
             piece = [];
-            tree.stabBehind(last.start, last.end, surrounded, 1, 1 + each.key.length, piece, 2);
+            tree.stabAfter(last.start, last.end, surrounded, 1, 1 + each.key.length, piece, 2);
           }
           assert.deepEqual(inPieces, found);
         }
@@ -56,7 +56,7 @@ test("a stab finds exactly the ranges a look at all of them finds, after any cha
 });
 
 test("the tree stays shallow when ranges come in order, and when half of them go", () => {
-  const tree = new RangeTree<number>();
+  const tree = new IntervalTree<number>();
   const start = (i: number): Buffer => Buffer.from(`key${String(i).padStart(6, "0")}`);
   for (let i = 0; i < 4096; i++) tree.set(start(i), start(i + 2), i);
   assert.ok(tree.height <= 18, `height ${tree.height}`);
@@ -69,7 +69,7 @@ test("the tree stays shallow when ranges come in order, and when half of them go
 });
 
 test("setting a range again replaces its value", () => {
-  const tree = new RangeTree<number>();
+  const tree = new IntervalTree<number>();
   tree.set(Buffer.from("a"), null, 1);
   tree.set(Buffer.from("a"), null, 2);
   const found: number[] = [];

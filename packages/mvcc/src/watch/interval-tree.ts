@@ -31,7 +31,7 @@ class Node<Value> {
   }
 }
 
-export class RangeTree<Value> {
+export class IntervalTree<Value> {
   #root: Node<Value> | null = null;
   #size = 0;
 
@@ -76,7 +76,7 @@ export class RangeTree<Value> {
   }
 
   /** {@link stab} among the ranges that come after (start, end) in order; (start, end) need not be in the tree. */
-  stabBehind(
+  stabAfter(
     start: Uint8Array,
     end: Uint8Array | null,
     buffer: Uint8Array,
@@ -89,9 +89,9 @@ export class RangeTree<Value> {
     // that.
     const parents: Node<Value>[] = [];
     for (let node = this.#root; node !== null; ) {
-      const isBehind = compareRanges(start, end, node) < 0;
-      if (isBehind) parents.push(node);
-      node = isBehind ? node.left : node.right;
+      const isAfter = compareRanges(start, end, node) < 0;
+      if (isAfter) parents.push(node);
+      node = isAfter ? node.left : node.right;
     }
     for (let parent = parents.pop(); parent !== undefined && into.length < limit; parent = parents.pop()) {
       if (contains(parent, buffer, keyStart, keyEnd)) into.push(parent.value);

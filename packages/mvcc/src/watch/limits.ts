@@ -16,7 +16,7 @@ export const REPLAY_EVENTS_SIZE_BYTES: number = 64 * 1024;
 /** Watchers that one run serves: it reads the history once for all of them. */
 export const REPLAY_WATCHER_COUNT = 1000;
 
-/** Units of work ({@link Work}) in one turn: some 20 ms, so that a commit reaches ten thousand watchers in one turn. */
+/** Units of work ({@link WatchBudget}) in one turn: some 20 ms, so that a commit reaches ten thousand watchers in one turn. */
 export const TURN_WORK = 20_000;
 
 /** Cost of turning to another stream than the one served before: its connection has to be written to. */
@@ -65,10 +65,10 @@ export const STEPS_BACK_AT_ONCE_MAX = 20_000;
 export const PACK_EVENT_COUNT = 1000;
 
 /** Cost of removing a watcher whose stream has closed. */
-export const FORGET_WORK = 2;
+export const REMOVE_WORK = 2;
 
 /** Additional cost if it was the last watcher of its range, which has to be found in a tree. */
-export const FORGET_RANGE_WORK = 8;
+export const REMOVE_RANGE_WORK = 8;
 
 /**
  * Most watchers of one member, far more than any known use: a Kubernetes API server has thousands. A watcher takes
@@ -80,7 +80,7 @@ export const WATCHER_COUNT: number = 1_000_000;
  * The work that the hub may still do in this turn before it lets others have the loop. One unit is about a microsecond:
  * an event given to a watcher, or a record looked at.
  */
-export class Work {
+export class WatchBudget {
   #left = 0;
 
   get isSpent(): boolean {

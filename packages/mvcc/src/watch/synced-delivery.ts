@@ -17,24 +17,24 @@
 import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
 import { withEvent } from "./event-batch.ts";
-import { BYTES_PER_WORK, GROUP_WORK, type Work } from "./limits.ts";
+import { BYTES_PER_WORK, GROUP_WORK, type WatchBudget } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents } from "./shared-events.ts";
 import type { CommittedChanges, WatchSource } from "./store-interface.ts";
 import type { WatchGroup } from "./watcher.ts";
-import { Matching, type MatchOwner, type WatcherIndex } from "./watcher-index.ts";
-import type { Roster } from "./watcher-registry.ts";
+import { ChangeMatcher, type MatchListener, type WatcherIndex } from "./watcher-index.ts";
+import type { WatcherRegistry } from "./watcher-registry.ts";
 
-export class LiveRun implements MatchOwner {
+export class SyncedDelivery implements MatchListener {
   /** Every synced watcher has been given everything up to this revision. */
   settled: number;
   /** Everything up to this revision has been delivered or is being delivered. */
   revision: number;
   /** The store's revision. */
   newest: number;
-  readonly #roster: Roster;
-  readonly #work: Work;
+  readonly #registry: WatcherRegistry;
+  readonly #work: WatchBudget;
   readonly #revisionCount: number;
-  readonly #matching: Matching;
+  readonly #matcher: ChangeMatcher;
   readonly #scan: HistoryScan;
   #isReading = false;
   /** The revision pinned because a later one was compacted before the changes after it were delivered; 0 if none is. */
@@ -45,19 +45,19 @@ export class LiveRun implements MatchOwner {
   // Holds nothing between calls.
   readonly #span = new RecordSpan();
 
-  constructor(roster: Roster, limits: ScanLimits, work: Work, revision: number) {
-    this.#roster = roster;
+  constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, revision: number) {
+    this.#registry = registry;
     this.#revisionCount = limits.revisionCount;
     this.#work = work;
-    this.#matching = new Matching(roster.index, work, this);
-    this.#scan = new HistoryScan(roster.index, limits, work, this);
+    this.#matcher = new ChangeMatcher(registry.index, work, this);
+    this.#scan = new HistoryScan(registry.index, limits, work, this);
     this.settled = revision;
     this.revision = revision;
     this.newest = revision;
   }
 
   /** Whether there are changes that have not been delivered to all synced watchers. */
-  get isBehind(): boolean {
+  get hasPending(): boolean {
     return this.settled < this.newest;
   }
 
@@ -66,31 +66,31 @@ export class LiveRun implements MatchOwner {
    * one lookup and one copy of the record.
    */
   committed(revision: number, changes: CommittedChanges, source: WatchSource): void {
-    const wasBehind = this.isBehind;
+    const hadPending = this.hasPending;
     this.committedMany(revision);
-    if (wasBehind || !this.isBehind) return;
+    if (hadPending || !this.hasPending) return;
     if (!this.#collect(revision, changes, source)) {
       this.#release();
       return;
     }
     this.revision = revision;
     this.#begin();
-    this.#tell(source);
+    this.#deliver(source);
   }
 
   /** {@link committed} for a revision whose changes are not listed: `step` reads them from history. */
   committedMany(revision: number): void {
     assert(revision > this.newest, "revisions are committed in order");
-    const wasBehind = this.isBehind;
+    const hadPending = this.hasPending;
     this.newest = revision;
-    if (wasBehind || this.#roster.syncedCount > 0) return;
+    if (hadPending || this.#registry.syncedCount > 0) return;
     this.revision = revision;
     this.settled = revision;
   }
 
   /** Goes on with what is left to deliver, until the work is spent or the run is over. */
   step(source: WatchSource): void {
-    if (!this.isBehind) return;
+    if (!this.hasPending) return;
     if (this.settled === this.revision) {
       const first = this.revision + 1;
       this.revision = Math.min(this.newest, this.revision + this.#revisionCount);
@@ -105,7 +105,7 @@ export class LiveRun implements MatchOwner {
       this.revision = this.#scan.reached;
       this.#begin();
     }
-    this.#tell(source);
+    this.#deliver(source);
   }
 
   /**
@@ -113,7 +113,7 @@ export class LiveRun implements MatchOwner {
    * included.
    */
   compacting(revision: number, source: WatchSource): void {
-    if (!this.isBehind || this.settled >= revision || this.#pinned !== 0) return;
+    if (!this.hasPending || this.settled >= revision || this.#pinned !== 0) return;
     source.pin(this.settled);
     this.#pinned = this.settled;
   }
@@ -147,13 +147,13 @@ export class LiveRun implements MatchOwner {
    */
   #collect(revision: number, changes: CommittedChanges, source: WatchSource): boolean {
     const span = this.#span;
-    const matching = this.#matching;
+    const matcher = this.#matcher;
     const { length } = changes;
     for (let i = 0; i < length; i++) {
       if (this.#work.isSpent) return false;
       source.read(changes.node(i), span);
-      if (matching.match(revision, changes.isTombstone(i), span.buffer, span.start, span.end)) continue;
-      matching.reset();
+      if (matcher.match(revision, changes.isTombstone(i), span.buffer, span.start, span.end)) continue;
+      matcher.reset();
       return false;
     }
     return true;
@@ -161,33 +161,33 @@ export class LiveRun implements MatchOwner {
 
   #begin(): void {
     this.#at = 0;
-    this.#roster.cursor = this.#touched.length === 0 ? null : this.#touched[0]!.synced.first;
+    this.#registry.cursor = this.#touched.length === 0 ? null : this.#touched[0]!.synced.first;
   }
 
-  #tell(source: WatchSource): void {
-    const roster = this.#roster;
+  #deliver(source: WatchSource): void {
+    const registry = this.#registry;
     const work = this.#work;
     const touched = this.#touched;
     const { revision } = this;
     let composed: SharedEvents | null = null;
     while (this.#at < touched.length) {
       const batch = touched[this.#at]!.live!;
-      for (let watcher = roster.cursor; watcher !== null; watcher = roster.cursor) {
+      for (let watcher = registry.cursor; watcher !== null; watcher = registry.cursor) {
         if (work.isSpent) return;
         const events = watcher.next > revision ? NO_EVENTS : batch.compose(watcher.next, watcher.variant, source, work);
         if (events === null) return;
-        roster.cursor = watcher.after;
+        registry.cursor = watcher.after;
         if (events.count === 0) continue;
         if (events !== composed) {
           composed = events;
           work.spend(events.sizeBytes / BYTES_PER_WORK);
         }
-        if (roster.offer(watcher, revision, events)) watcher.next = revision + 1;
-        else roster.fallBehind(watcher, Math.max(watcher.next, this.settled + 1));
+        if (registry.offer(watcher, revision, events)) watcher.next = revision + 1;
+        else registry.markUnsynced(watcher, Math.max(watcher.next, this.settled + 1));
       }
       touched[this.#at++]!.live = null;
       work.spend(GROUP_WORK);
-      if (this.#at < touched.length) roster.cursor = touched[this.#at]!.synced.first;
+      if (this.#at < touched.length) registry.cursor = touched[this.#at]!.synced.first;
     }
     this.#release();
     this.settled = revision;
@@ -207,7 +207,7 @@ export class LiveRun implements MatchOwner {
     for (let i = this.#at; i < touched.length; i++) touched[i]!.live = null;
     touched.length = 0;
     this.#at = 0;
-    this.#roster.cursor = null;
+    this.#registry.cursor = null;
   }
 }
 
@@ -228,8 +228,8 @@ export interface ScanLimits {
  */
 export class HistoryScan implements RecordVisitor {
   readonly #limits: ScanLimits;
-  readonly #work: Work;
-  readonly #matching: Matching;
+  readonly #work: WatchBudget;
+  readonly #matcher: ChangeMatcher;
   /** The next change to read. */
   #main = 0;
   #sub = 0;
@@ -239,10 +239,10 @@ export class HistoryScan implements RecordVisitor {
   #eventsSizeBytes = 0;
   #isPaused = false;
 
-  constructor(index: WatcherIndex, limits: ScanLimits, work: Work, owner: MatchOwner) {
+  constructor(index: WatcherIndex, limits: ScanLimits, work: WatchBudget, listener: MatchListener) {
     this.#limits = limits;
     this.#work = work;
-    this.#matching = new Matching(index, work, owner);
+    this.#matcher = new ChangeMatcher(index, work, listener);
   }
 
   /** Prepares to read the revisions `first` to `last`, or as many of them as the limits allow. */
@@ -253,7 +253,7 @@ export class HistoryScan implements RecordVisitor {
     this.#seen = 0;
     this.#recordsSizeBytes = 0;
     this.#eventsSizeBytes = 0;
-    this.#matching.reset();
+    this.#matcher.reset();
   }
 
   /** The last revision of the run, once `read` has returned true. */
@@ -284,9 +284,9 @@ export class HistoryScan implements RecordVisitor {
       }
       this.#seen = main;
     } else if (this.#work.isSpent) return this.#pause(main, sub);
-    if (!this.#matching.match(main, isTombstone, record, start, end)) return this.#pause(main, sub);
+    if (!this.#matcher.match(main, isTombstone, record, start, end)) return this.#pause(main, sub);
     this.#recordsSizeBytes += end - start;
-    this.#eventsSizeBytes += this.#matching.eventSizeBytes;
+    this.#eventsSizeBytes += this.#matcher.eventSizeBytes;
     return true;
   }
 

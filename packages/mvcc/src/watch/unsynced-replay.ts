@@ -4,27 +4,27 @@
  * stream has drained the events are read again.
  */
 import { withEvent } from "./event-batch.ts";
-import type { Work } from "./limits.ts";
+import type { WatchBudget } from "./limits.ts";
 import { BYTES_PER_WORK } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents, wantsPrevious } from "./shared-events.ts";
 import type { WatchSource } from "./store-interface.ts";
-import type { LiveRun } from "./synced-delivery.ts";
+import type { SyncedDelivery } from "./synced-delivery.ts";
 import { HistoryScan, type ScanLimits } from "./synced-delivery.ts";
 import type { Watcher, WatchGroup } from "./watcher.ts";
-import type { MatchOwner } from "./watcher-index.ts";
+import type { MatchListener } from "./watcher-index.ts";
 import { WatcherIndex } from "./watcher-index.ts";
-import type { Roster } from "./watcher-registry.ts";
+import type { WatcherRegistry } from "./watcher-registry.ts";
 
 interface ReplayLimits extends ScanLimits {
   /** Watchers that one run serves. */
   readonly watcherCount: number;
 }
 
-export class ReplayRun implements MatchOwner {
-  readonly #roster: Roster;
-  readonly #live: LiveRun;
+export class UnsyncedReplay implements MatchListener {
+  readonly #registry: WatcherRegistry;
+  readonly #live: SyncedDelivery;
   readonly #limits: ReplayLimits;
-  readonly #work: Work;
+  readonly #work: WatchBudget;
   /** The keys and ranges of the watchers that this run serves. */
   readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
@@ -33,8 +33,8 @@ export class ReplayRun implements MatchOwner {
   readonly #chosen: Watcher[] = [];
   #at = 0;
 
-  constructor(roster: Roster, live: LiveRun, limits: ReplayLimits, work: Work) {
-    this.#roster = roster;
+  constructor(registry: WatcherRegistry, live: SyncedDelivery, limits: ReplayLimits, work: WatchBudget) {
+    this.#registry = registry;
     this.#live = live;
     this.#limits = limits;
     this.#work = work;
@@ -84,19 +84,19 @@ export class ReplayRun implements MatchOwner {
   #choose({ compactRevision }: WatchSource): void {
     const { revisionCount, watcherCount } = this.#limits;
     const { settled, revision } = this.#live;
-    const roster = this.#roster;
+    const registry = this.#registry;
     let lookedAt = 0;
     let first = 0;
     let last = 0;
-    for (let stream = roster.ready.first; stream !== null && lookedAt < watcherCount; ) {
+    for (let stream = registry.ready.first; stream !== null && lookedAt < watcherCount; ) {
       const nextStream = stream.after;
       for (let watcher = stream.unsynced.first; watcher !== null && lookedAt < watcherCount; lookedAt++) {
         const nextWatcher = watcher.after;
         if (watcher.next < compactRevision) {
-          roster.compacted(watcher);
+          registry.compacted(watcher);
           stream.sink.compacted(watcher, compactRevision);
         } else if (watcher.next > revision) {
-          roster.sync(watcher);
+          registry.sync(watcher);
         } else if (watcher.next <= settled) {
           if (first === 0) {
             first = watcher.next;
@@ -124,7 +124,7 @@ export class ReplayRun implements MatchOwner {
   }
 
   #serve(source: WatchSource): void {
-    const roster = this.#roster;
+    const registry = this.#registry;
     const chosen = this.#chosen;
     const { reached } = this.#scan;
     let composed: SharedEvents | null = null;
@@ -149,10 +149,10 @@ export class ReplayRun implements MatchOwner {
         this.#work.spend(events.sizeBytes / BYTES_PER_WORK);
       }
       // The header states the current revision although older events may still follow, as etcd's does.
-      if (events.count > 0 && !roster.offer(watcher, this.#live.newest, events)) continue;
+      if (events.count > 0 && !registry.offer(watcher, this.#live.newest, events)) continue;
       watcher.next = reached + 1;
-      if (watcher.next > this.#live.revision) roster.sync(watcher);
-      else roster.toEnd(watcher);
+      if (watcher.next > this.#live.revision) registry.sync(watcher);
+      else registry.toEnd(watcher);
     }
     this.abandon();
   }

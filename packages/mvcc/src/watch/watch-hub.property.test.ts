@@ -92,8 +92,8 @@ test("every watcher gets exactly its events, in order, each revision whole, what
       const hub = new WatchHub({ source: store, ...options });
       let streams: { stream: WatchStream; sink: RecordingSink }[] = [];
       const watched: Watched[] = [];
-      const open = (room: number): void => {
-        const sink = new RecordingSink(room);
+      const open = (capacity: number): void => {
+        const sink = new RecordingSink(capacity);
         streams.push({ stream: hub.openStream(sink), sink });
       };
       open(3);
@@ -139,7 +139,7 @@ test("every watcher gets exactly its events, in order, each revision whole, what
             break;
           case "drain":
             if (at === undefined) break;
-            at.sink.room = each.room;
+            at.sink.capacity = each.room;
             at.sink.drain(hub, at.stream);
             break;
           case "compact": {
@@ -175,7 +175,7 @@ test("every watcher gets exactly its events, in order, each revision whole, what
         for (const one of watched) assertSound(one, store);
       }
       for (const { stream, sink } of streams) {
-        sink.room = Number.POSITIVE_INFINITY;
+        sink.capacity = Number.POSITIVE_INFINITY;
         sink.drain(hub, stream);
       }
       for (let round = 0; hub.step(); round++) assert.ok(round < 10_000, "replays come to an end");

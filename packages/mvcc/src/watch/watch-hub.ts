@@ -22,24 +22,24 @@
 import { assert, Refusal } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
 import {
-  FORGET_RANGE_WORK,
-  FORGET_WORK,
+  REMOVE_RANGE_WORK,
+  REMOVE_WORK,
   REPLAY_EVENTS_SIZE_BYTES,
   REPLAY_REVISION_COUNT,
   REPLAY_SIZE_BYTES,
   REPLAY_WATCHER_COUNT,
   TURN_WORK,
   WATCHER_COUNT,
-  Work,
+  WatchBudget,
 } from "./limits.ts";
 import { variantOf } from "./shared-events.ts";
 import type { CommittedChanges, WatchSource } from "./store-interface.ts";
-import { LiveRun } from "./synced-delivery.ts";
-import { ReplayRun } from "./unsynced-replay.ts";
+import { SyncedDelivery } from "./synced-delivery.ts";
+import { UnsyncedReplay } from "./unsynced-replay.ts";
 import { Watcher, type WatcherOptions, type WatchSink, WatchStream } from "./watcher.ts";
-import { Roster } from "./watcher-registry.ts";
+import { WatcherRegistry } from "./watcher-registry.ts";
 
-/** `untoldRevisions` looks at this many watchers that are behind, and takes the others to be like them. */
+/** `undeliveredRevisions` looks at this many watchers that are behind, and takes the others to be like them. */
 const COUNTED_WATCHERS_MAX = 10_000;
 
 export interface WatchHubOptions {
@@ -62,10 +62,10 @@ export class WatchHub {
   #source: WatchSource;
   readonly #turnWork: number;
   readonly #maxWatchers: number;
-  readonly #work = new Work();
-  readonly #roster = new Roster(this.#work);
-  readonly #live: LiveRun;
-  readonly #replay: ReplayRun;
+  readonly #work = new WatchBudget();
+  readonly #registry = new WatcherRegistry(this.#work);
+  readonly #live: SyncedDelivery;
+  readonly #replay: UnsyncedReplay;
   readonly #streams = new Set<WatchStream>();
   /** Watchers of closed streams that are still to be removed, stream by stream. */
   readonly #leaving: Iterator<Watcher>[] = [];
@@ -82,14 +82,14 @@ export class WatchHub {
       eventsSizeBytes: options.replayEventsSizeBytes ?? REPLAY_EVENTS_SIZE_BYTES,
     };
     assert(limits.revisionCount >= 1 && limits.watcherCount >= 1 && this.#turnWork >= 1, "a step does something");
-    this.#live = new LiveRun(this.#roster, limits, this.#work, options.source.revision);
-    this.#replay = new ReplayRun(this.#roster, this.#live, limits, this.#work);
+    this.#live = new SyncedDelivery(this.#registry, limits, this.#work, options.source.revision);
+    this.#replay = new UnsyncedReplay(this.#registry, this.#live, limits, this.#work);
     this.#work.renew(this.#turnWork);
   }
 
   /** Watchers that are not cancelled, compacted ones included. */
   get watcherCount(): number {
-    return this.#roster.watcherCount;
+    return this.#registry.watcherCount;
   }
 
   get streamCount(): number {
@@ -98,37 +98,37 @@ export class WatchHub {
 
   /** Watchers that are behind: etcd's slow watchers. */
   get slowWatcherCount(): number {
-    return this.#roster.unsyncedCount;
+    return this.#registry.unsyncedCount;
   }
 
   /**
    * Revisions that have not been delivered to watchers, or not been searched for their events, counted once for every
    * watcher that is behind. An estimate if very many are.
    */
-  get untoldRevisions(): number {
+  get undeliveredRevisions(): number {
     const { settled, newest } = this.#live;
-    const { unsyncedCount } = this.#roster;
+    const { unsyncedCount } = this.#registry;
     if (unsyncedCount === 0) return newest - settled;
     let seen = 0;
-    let untold = 0;
+    let undelivered = 0;
     for (const { unsynced } of this.#streams) {
       for (let each = unsynced.first; each !== null && seen < COUNTED_WATCHERS_MAX; each = each.after) {
-        untold += Math.max(0, newest + 1 - each.next);
+        undelivered += Math.max(0, newest + 1 - each.next);
         seen++;
       }
       if (seen === COUNTED_WATCHERS_MAX) break;
     }
-    return newest - settled + Math.round((untold * unsyncedCount) / Math.max(1, seen));
+    return newest - settled + Math.round((undelivered * unsyncedCount) / Math.max(1, seen));
   }
 
   /** Distinct keys and ranges watched. */
   get groupCount(): number {
-    return this.#roster.index.groupCount;
+    return this.#registry.index.groupCount;
   }
 
   /** Whether {@link step} has something to do. Streams that are full do not count. */
   get needsStep(): boolean {
-    return this.#live.isBehind || this.#roster.ready.length > 0 || this.#leaving.length > 0;
+    return this.#live.hasPending || this.#registry.ready.length > 0 || this.#leaving.length > 0;
   }
 
   openStream(sink: WatchSink): WatchStream {
@@ -144,10 +144,10 @@ export class WatchHub {
     if (stream.isClosed) return;
     this.#enter();
     stream.isClosed = true;
-    if (!stream.isBlocked) this.#roster.setBlocked(stream, true);
+    if (!stream.isBlocked) this.#registry.setBlocked(stream, true);
     this.#streams.delete(stream);
     const watchers = stream.watchers.values();
-    if (!this.#forget(watchers)) this.#leaving.push(watchers);
+    if (!this.#removeWatchers(watchers)) this.#leaving.push(watchers);
     this.#leave();
   }
 
@@ -165,7 +165,7 @@ export class WatchHub {
       throw new EmptyWatcherRangeError();
     }
     if (options.id !== 0n && stream.watchers.has(options.id)) throw new DuplicateWatchIdError(options.id);
-    if (this.#roster.watcherCount >= this.#maxWatchers) throw new TooManyWatchersError(this.#maxWatchers);
+    if (this.#registry.watcherCount >= this.#maxWatchers) throw new TooManyWatchersError(this.#maxWatchers);
     this.#enter();
     const { revision, newest } = this.#live;
     const next = startRevision === 0 ? newest + 1 : startRevision;
@@ -174,12 +174,12 @@ export class WatchHub {
       options.id === 0n ? freeId(stream) : options.id,
       startRevision,
       variantOf(options.filters, options.prevKv),
-      this.#roster.index.groupOf(key, rangeEnd),
+      this.#registry.index.groupOf(key, rangeEnd),
       // A watcher that starts below the compacted revision is told so, even if that history is still pinned for others.
       next > revision && next >= this.#source.compactRevision ? "synced" : "unsynced",
       next,
     );
-    this.#roster.register(watcher);
+    this.#registry.register(watcher);
     if (!this.#hasBegun(watcher)) stream.waiting.add(watcher);
     this.#leave();
     return watcher;
@@ -189,7 +189,7 @@ export class WatchHub {
   cancel(watcher: Watcher): void {
     if (watcher.state === "cancelled" || watcher.stream.isClosed) return;
     this.#enter();
-    this.#roster.unregister(watcher);
+    this.#registry.unregister(watcher);
     watcher.stream.watchers.delete(watcher.id);
     this.#leave();
   }
@@ -263,7 +263,7 @@ export class WatchHub {
     if (work.isSpent) work.renew(this.#turnWork / 4);
     this.#replay.step(this.#source);
     if (work.isSpent) work.renew(this.#turnWork / 4);
-    while (this.#leaving.length > 0 && this.#forget(this.#leaving.at(-1)!)) this.#leaving.pop();
+    while (this.#leaving.length > 0 && this.#removeWatchers(this.#leaving.at(-1)!)) this.#leaving.pop();
     if (!this.needsStep) work.renew(this.#turnWork);
     this.#leave();
     return this.needsStep;
@@ -273,7 +273,7 @@ export class WatchHub {
   hold(stream: WatchStream): void {
     if (stream.isClosed || stream.isBlocked) return;
     this.#enter();
-    this.#roster.setBlocked(stream, true);
+    this.#registry.setBlocked(stream, true);
     this.#leave();
   }
 
@@ -281,7 +281,7 @@ export class WatchHub {
   drained(stream: WatchStream): void {
     if (stream.isClosed || !stream.isBlocked) return;
     this.#enter();
-    this.#roster.setBlocked(stream, false);
+    this.#registry.setBlocked(stream, false);
     this.#leave();
   }
 
@@ -294,7 +294,7 @@ export class WatchHub {
     const next = this.#live.settled + 1;
     for (const stream of this.#streams) {
       for (const watcher of stream.watchers.values()) {
-        if (watcher.state === "synced") this.#roster.fallBehind(watcher, Math.max(watcher.next, next));
+        if (watcher.state === "synced") this.#registry.markUnsynced(watcher, Math.max(watcher.next, next));
       }
     }
     this.#replay.abandon();
@@ -319,13 +319,13 @@ export class WatchHub {
   }
 
   /** Removes watchers until there are no more, which returns true, or until the work is spent. */
-  #forget(watchers: Iterator<Watcher>): boolean {
+  #removeWatchers(watchers: Iterator<Watcher>): boolean {
     while (!this.#work.isSpent) {
       const { done, value } = watchers.next();
       if (done === true) return true;
-      this.#roster.unregister(value);
+      this.#registry.unregister(value);
       const { watcherCount, rangeEnd } = value.group;
-      this.#work.spend(watcherCount === 0 && rangeEnd !== null ? FORGET_WORK + FORGET_RANGE_WORK : FORGET_WORK);
+      this.#work.spend(watcherCount === 0 && rangeEnd !== null ? REMOVE_WORK + REMOVE_RANGE_WORK : REMOVE_WORK);
     }
     return false;
   }
@@ -336,7 +336,7 @@ export class WatchHub {
   }
 
   #leave(): void {
-    this.#roster.assertComplete();
+    this.#registry.assertComplete();
     this.#isBusy = false;
   }
 }

@@ -36,7 +36,7 @@ test("a txn is one delivery: a put and a delete of one key, both of its revision
   it.put("a", "1");
   it.store.txn(txn([op(txn([op(put("q", "2"))])), op(txn([op(deleteRange("q"))])), op(deleteRange("a"))]));
   it.store.txn(txn([op(deleteRange("nothing"))]));
-  assert.deepEqual(sink.story(watcher), ["2 a=1", "3 q=2, 3 -q, 3 -a"]);
+  assert.deepEqual(sink.summary(watcher), ["2 a=1", "3 q=2, 3 -q, 3 -a"]);
   assert.deepEqual(
     eventsOf(sink, watcher).map((event) => event.previous),
     [null, null, null, { value: "1", revision: 2 }],

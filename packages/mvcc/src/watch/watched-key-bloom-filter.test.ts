@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { WatchedFilter } from "./watched-key-bloom-filter.ts";
+import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 
 const bytes = fc.array(fc.constantFrom(0, 1, 2, 254, 255), { minLength: 1, maxLength: 3 });
 const watched = fc.record({
@@ -17,7 +17,7 @@ test("no key that is watched is denied, whichever others have come and gone, and
       const groups = all
         .map(({ key, end, stays }) => ({ key: long(key), end: Array.isArray(end) ? long(end) : end, stays }))
         .filter(({ key, end }) => !(end instanceof Buffer) || key.compare(end) < 0);
-      const filter = new WatchedFilter();
+      const filter = new WatchedKeyBloomFilter();
       for (const { key, end } of groups) filter.count(key, end, 1);
       for (const { key, end, stays } of groups) if (!stays) filter.count(key, end, -1);
       for (const name of changed.map(long)) {
@@ -34,7 +34,7 @@ test("no key that is watched is denied, whichever others have come and gone, and
 });
 
 test("keys beside a watched key or prefix are denied, and so are these when their watchers have gone", () => {
-  const filter = new WatchedFilter();
+  const filter = new WatchedKeyBloomFilter();
   const answers = (text: string): boolean[] => {
     const place = [Buffer.from(text), 0, text.length] as const;
     return [filter.mayHaveKey(...place), filter.mayHaveRange(...place)];
@@ -46,13 +46,13 @@ test("keys beside a watched key or prefix are denied, and so are these when thei
   count(1);
   assert.deepEqual(answers("pods/a"), [true, false]);
   assert.deepEqual(answers("pods/b1"), [false, true]);
-  for (const beside of ["pods/", "pods/a1", "pods/c"]) assert.deepEqual(answers(beside), [false, false]);
+  for (const neighbor of ["pods/", "pods/a1", "pods/c"]) assert.deepEqual(answers(neighbor), [false, false]);
   count(-1);
   for (const gone of ["pods/a", "pods/b1"]) assert.deepEqual(answers(gone), [false, false]);
 });
 
 test("more ranges with one stem than a counter can count do not hide the last of them", () => {
-  const filter = new WatchedFilter();
+  const filter = new WatchedKeyBloomFilter();
   const count = (n: number, change: 1 | -1): void => filter.count(Buffer.from(`a/0${n}`), Buffer.from("a/z"), change);
   for (let n = 0; n < 600; n++) count(n, 1);
   for (let n = 599; n > 0; n--) {

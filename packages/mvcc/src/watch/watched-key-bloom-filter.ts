@@ -22,7 +22,7 @@ const HASHED_BYTES_MAX = 128;
 /** Keys and stems begin with different hashes, so that a key does not stand for the prefix of the same bytes. */
 const [KEY_SEED, STEM_SEED] = [0x2c1b_3c6d, 0x297a_2d39];
 
-export class WatchedFilter {
+export class WatchedKeyBloomFilter {
   #counters: Uint8Array = NO_BYTES;
   /** By length, the number of ranges with a stem so long. The last element is not 0. */
   readonly #stemCounts: number[] = [];
@@ -46,7 +46,7 @@ export class WatchedFilter {
 
   /** False if no single key that is counted is `buffer[start, end)`. */
   mayHaveKey(buffer: Uint8Array, start: number, end: number): boolean {
-    return this.#counters[placeOf(keyHashOf(buffer, start, end))]! > 0;
+    return this.#counters[counterIndexOf(keyHashOf(buffer, start, end))]! > 0;
   }
 
   /** False if no range that is counted contains `buffer[start, end)`. */
@@ -56,14 +56,14 @@ export class WatchedFilter {
     let hash = STEM_SEED;
     for (let length = 0; length <= longest; length++) {
       if (length > 0) hash = withByte(hash, buffer[start + length - 1]!);
-      if (counts[length]! > 0 && this.#counters[placeOf(hash)]! > 0) return true;
+      if (counts[length]! > 0 && this.#counters[counterIndexOf(hash)]! > 0) return true;
     }
     return false;
   }
 
   #change(hash: number, change: number): void {
-    const place = placeOf(hash);
-    if (this.#counters[place]! < COUNT_MAX) this.#counters[place]! += change;
+    const counterIndex = counterIndexOf(hash);
+    if (this.#counters[counterIndex]! < COUNT_MAX) this.#counters[counterIndex]! += change;
   }
 }
 
@@ -71,8 +71,8 @@ export class WatchedFilter {
 function stemLengthOf(start: Uint8Array, end: Uint8Array): number {
   let length = 0;
   while (length < start.length && start[length] === end[length]) length++;
-  const endsRightBehind = length < start.length && end.length === length + 1 && end[length] === start[length]! + 1;
-  return endsRightBehind ? length + 1 : length;
+  const isPrefixRange = length < start.length && end.length === length + 1 && end[length] === start[length]! + 1;
+  return isPrefixRange ? length + 1 : length;
 }
 
 function keyHashOf(buffer: Uint8Array, start: number, end: number): number {
@@ -90,6 +90,6 @@ function withByte(hash: number, byte: number): number {
   return Math.imul(hash ^ byte, 0x0100_0193);
 }
 
-function placeOf(hash: number): number {
+function counterIndexOf(hash: number): number {
   return Math.imul(hash ^ (hash >>> 15), 0x85eb_ca6b) >>> (32 - COUNTER_BITS);
 }

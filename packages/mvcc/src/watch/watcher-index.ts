@@ -3,20 +3,20 @@
  * nothing while it is empty.
  */
 import { SpreadMap } from "@quorate/platform";
-import { RangeTree } from "./interval-tree.ts";
+import { IntervalTree } from "./interval-tree.ts";
 import { KeyView, keyText } from "./key-bytes.ts";
-import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type Work } from "./limits.ts";
+import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type WatchBudget } from "./limits.ts";
 import { ChangeEvent } from "./shared-events.ts";
-import type { WatchedFilter } from "./watched-key-bloom-filter.ts";
+import type { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import { WatchGroup } from "./watcher.ts";
 
 export class WatcherIndex {
   readonly #keys = new SpreadMap<string, WatchGroup>();
-  readonly #ranges = new RangeTree<WatchGroup>();
-  readonly #filter: WatchedFilter | null;
+  readonly #ranges = new IntervalTree<WatchGroup>();
+  readonly #filter: WatchedKeyBloomFilter | null;
 
   /** `filter` is empty. An index that is small and short-lived does better without one. */
-  constructor(filter: WatchedFilter | null) {
+  constructor(filter: WatchedKeyBloomFilter | null) {
     this.#filter = filter;
   }
 
@@ -86,7 +86,7 @@ export class WatcherIndex {
     }
     if (this.#ranges.size === 0 || filter?.mayHaveRange(buffer, keyStart, keyEnd) === false) return;
     if (last === null || last.rangeEnd === null) this.#ranges.stab(buffer, keyStart, keyEnd, into, limit);
-    else this.#ranges.stabBehind(last.key, boundOf(last.rangeEnd), buffer, keyStart, keyEnd, into, limit);
+    else this.#ranges.stabAfter(last.key, boundOf(last.rangeEnd), buffer, keyStart, keyEnd, into, limit);
   }
 }
 
@@ -99,7 +99,7 @@ function copyOf(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }
 
-export interface MatchOwner {
+export interface MatchListener {
   /** Whether a watcher of the group waits for a change of that revision. */
   wants(group: WatchGroup, revision: number): boolean;
   /** The event matches the group. It is the same object for all groups. */
@@ -110,10 +110,10 @@ export interface MatchOwner {
  * Gives a change to every watched key or range that it matches. One key may lie in a million watched ranges, so it can
  * pause within a change.
  */
-export class Matching {
+export class ChangeMatcher {
   readonly #index: WatcherIndex;
-  readonly #owner: MatchOwner;
-  readonly #work: Work;
+  readonly #listener: MatchListener;
+  readonly #work: WatchBudget;
   readonly #key = new KeyView();
   readonly #found: WatchGroup[] = [];
   /** The last group that was given the change under way; null if none was. */
@@ -123,10 +123,10 @@ export class Matching {
   /** Size of the last change's event; 0 if no group wanted it. */
   eventSizeBytes = 0;
 
-  constructor(index: WatcherIndex, work: Work, owner: MatchOwner) {
+  constructor(index: WatcherIndex, work: WatchBudget, listener: MatchListener) {
     this.#index = index;
     this.#work = work;
-    this.#owner = owner;
+    this.#listener = listener;
   }
 
   /** Gives up the change under way. */
@@ -148,12 +148,12 @@ export class Matching {
       this.#index.find(record, key.start, key.end, found, GROUPS_AT_ONCE, this.#last);
       for (let i = 0; i < found.length; i++) {
         const group = found[i]!;
-        if (!this.#owner.wants(group, revision)) continue;
+        if (!this.#listener.wants(group, revision)) continue;
         if (this.#event === null) {
           this.#event = new ChangeEvent(revision, isDelete, record, start, end);
           this.#work.spend(1 + (end - start) / FRESH_BYTES_PER_WORK);
         }
-        this.#owner.found(group, this.#event);
+        this.#listener.found(group, this.#event);
       }
       this.#work.spend(1 + found.length * FOUND_WORK);
       if (found.length < GROUPS_AT_ONCE) break;

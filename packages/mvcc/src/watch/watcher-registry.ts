@@ -4,28 +4,28 @@
  * are made here, because a refused one changes the state of the stream.
  */
 import { assert } from "@quorate/platform";
-import type { Work } from "./limits.ts";
+import type { WatchBudget } from "./limits.ts";
 import { STREAM_WORK } from "./limits.ts";
 import type { SharedEvents } from "./shared-events.ts";
-import { WatchedFilter } from "./watched-key-bloom-filter.ts";
+import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import type { Watcher, WatchStream } from "./watcher.ts";
-import { Chain } from "./watcher.ts";
+import { LinkedList } from "./watcher.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
-export class Roster {
-  readonly index: WatcherIndex = new WatcherIndex(new WatchedFilter());
+export class WatcherRegistry {
+  readonly index: WatcherIndex = new WatcherIndex(new WatchedKeyBloomFilter());
   /** Streams that take deliveries and have unsynced watchers, in the order in which they are served. */
-  readonly ready: Chain<WatchStream> = new Chain();
+  readonly ready: LinkedList<WatchStream> = new LinkedList();
   /** The watcher that `LiveRun` serves next within its group; moved on here when that watcher leaves the chain. */
   cursor: Watcher | null = null;
   watcherCount = 0;
   syncedCount = 0;
   unsyncedCount = 0;
   compactedCount = 0;
-  readonly #work: Work;
+  readonly #work: WatchBudget;
   #servedStream: WatchStream | null = null;
 
-  constructor(work: Work) {
+  constructor(work: WatchBudget) {
     this.#work = work;
   }
 
@@ -34,12 +34,12 @@ export class Roster {
     watcher.stream.watchers.set(watcher.id, watcher);
     watcher.group.watcherCount++;
     this.watcherCount++;
-    this.#arrive(watcher);
+    this.#link(watcher);
   }
 
   /** Removes a watcher for good. The caller removes it from its stream's map. */
   unregister(watcher: Watcher): void {
-    this.#depart(watcher);
+    this.#unlink(watcher);
     watcher.stream.waiting.delete(watcher);
     if (watcher.state !== "compacted") this.#leaveGroup(watcher);
     watcher.state = "cancelled";
@@ -53,7 +53,7 @@ export class Roster {
   }
 
   /** The watcher is to go on from `next` in history. */
-  fallBehind(watcher: Watcher, next: number): void {
+  markUnsynced(watcher: Watcher, next: number): void {
     assert(watcher.state === "synced" && next >= watcher.next, "positions never move back");
     watcher.next = next;
     this.#move(watcher, "unsynced");
@@ -118,12 +118,12 @@ export class Roster {
   }
 
   #move(watcher: Watcher, state: "synced" | "unsynced" | "compacted"): void {
-    this.#depart(watcher);
+    this.#unlink(watcher);
     watcher.state = state;
-    this.#arrive(watcher);
+    this.#link(watcher);
   }
 
-  #depart(watcher: Watcher): void {
+  #unlink(watcher: Watcher): void {
     const { stream } = watcher;
     switch (watcher.state) {
       case "synced":
@@ -146,13 +146,13 @@ export class Roster {
     }
   }
 
-  #arrive(watcher: Watcher): void {
+  #link(watcher: Watcher): void {
     const { stream } = watcher;
     switch (watcher.state) {
       case "synced": {
         const { synced } = watcher.group;
-        const beside = stream.latestSynced;
-        if (beside !== null && beside.group === watcher.group) synced.addAfter(beside, watcher);
+        const neighbor = stream.latestSynced;
+        if (neighbor !== null && neighbor.group === watcher.group) synced.addAfter(neighbor, watcher);
         else synced.add(watcher);
         stream.latestSynced = watcher;
         this.syncedCount++;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Chain, type Linked } from "./watcher.ts";
+import { type Linked, LinkedList } from "./watcher.ts";
 
 /** Counts how often anybody follows or changes a link. */
 let steps = 0;
@@ -32,7 +32,7 @@ class Item implements Linked<Item> {
   }
 }
 
-function namesOf(chain: Chain<Item>): number[] {
+function namesOf(chain: LinkedList<Item>): number[] {
   const names: number[] = [];
   for (let item = chain.first; item !== null; item = item.after) names.push(item.name);
   const backwards: number[] = [];
@@ -43,7 +43,7 @@ function namesOf(chain: Chain<Item>): number[] {
 }
 
 test("items keep their order when others come between them or leave", () => {
-  const chain = new Chain<Item>();
+  const chain = new LinkedList<Item>();
   const items = Array.from({ length: 6 }, (_, i) => new Item(i));
   for (const item of items.slice(0, 4)) chain.add(item);
   chain.addAfter(items[1]!, items[4]!);
@@ -59,7 +59,7 @@ test("items keep their order when others come between them or leave", () => {
 
 test("coming and going takes as many steps in a chain of 10,000 as in one of 10", () => {
   const taken = [10, 10_000].map((length) => {
-    const chain = new Chain<Item>();
+    const chain = new LinkedList<Item>();
     const items = Array.from({ length }, (_, i) => new Item(i));
     for (const item of items) chain.add(item);
     steps = 0;

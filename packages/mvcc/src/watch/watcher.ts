@@ -31,7 +31,7 @@ export interface Linked<Item> {
  * A doubly linked list whose links are fields of its items, so that adding to it and taking out of its middle cost the
  * same however long it is. An item is in one chain at most.
  */
-export class Chain<Item extends Linked<Item>> {
+export class LinkedList<Item extends Linked<Item>> {
   first: Item | null = null;
   last: Item | null = null;
   length = 0;
@@ -46,16 +46,16 @@ export class Chain<Item extends Linked<Item>> {
     this.length++;
   }
 
-  /** Adds the item right after `place`, which is in this chain. */
-  addAfter(place: Item, item: Item): void {
-    const { after } = place;
+  /** Adds the item right after `anchor`, which is in this chain. */
+  addAfter(anchor: Item, item: Item): void {
+    const { after } = anchor;
     if (after === null) {
       this.add(item);
       return;
     }
-    item.before = place;
+    item.before = anchor;
     item.after = after;
-    place.after = item;
+    anchor.after = item;
     after.before = item;
     this.length++;
   }
@@ -109,7 +109,7 @@ export class WatchStream implements Linked<WatchStream> {
   readonly sink: WatchSink;
   readonly watchers: SpreadMap<bigint, Watcher> = new SpreadMap();
   /** Watchers that are behind, in the order in which they are served; a served one goes to the end. */
-  readonly unsynced: Chain<Watcher> = new Chain();
+  readonly unsynced: LinkedList<Watcher> = new LinkedList();
   /** Synced watchers that may not have begun: they started in the future when they were created, and may still. */
   readonly waiting: Set<Watcher> = new Set();
   compactedCount = 0;
@@ -134,7 +134,7 @@ export class WatchGroup {
   /** null: the key alone; "open": all keys from it on; otherwise the first key past the range. */
   readonly rangeEnd: Uint8Array | "open" | null;
   /** Its synced watchers. Those of one stream mostly stand together, so that each connection is written to once. */
-  readonly synced: Chain<Watcher> = new Chain();
+  readonly synced: LinkedList<Watcher> = new LinkedList();
   /** Watchers of any state that may still get events. */
   watcherCount = 0;
   /** Events that `LiveRun` has found for the synced watchers; null outside a run. */
@@ -166,7 +166,7 @@ export class Watcher implements Linked<Watcher> {
   state: WatcherState;
   next: number;
   /** For the sink to keep a number in; the hub does not use it. */
-  notes = 0;
+  sinkFlags = 0;
   /**
    * The newest revision of which its sink has taken events. It is kept apart from `next` so that an assertion can check
    * one against the other.

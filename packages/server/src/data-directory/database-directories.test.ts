@@ -28,7 +28,7 @@ async function writeSnapshot(path: string): Promise<void> {
 }
 
 async function makeSnapshot(path: string): Promise<string> {
-  const storage = new RevisionStorage({ machine: storageMachine(), directory: mkdtempSync(join(root, "source-")) });
+  const storage = new RevisionStorage({ platform: storageMachine(), directory: mkdtempSync(join(root, "source-")) });
   const backend = new Backend({ storage });
   backend.applied(9, 1);
   await ended((done) => backend.flush(done));

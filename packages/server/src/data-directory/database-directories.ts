@@ -4,7 +4,7 @@
  */
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
 import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";
-import type { Storage, StorageMachine } from "@quorate/mvcc";
+import type { Storage, StoragePlatform } from "@quorate/mvcc";
 import { assert, type Log } from "@quorate/platform";
 import { needsConversion } from "../storage/legacy-format/format-detection.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
@@ -14,12 +14,12 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   readonly #directory: string;
   readonly #snapshotDirectory: string;
   readonly #log: Log;
-  readonly #machine: StorageMachine;
+  readonly #machine: StoragePlatform;
   #outgoingCount = 0;
 
   /** Both directories must belong to this member alone. `snapshotDirectory` is made if it is missing. */
-  constructor(directory: string, snapshotDirectory: string, log: Log, machine: StorageMachine = storageMachine()) {
-    super({ machine, directory, log });
+  constructor(directory: string, snapshotDirectory: string, log: Log, machine: StoragePlatform = storageMachine()) {
+    super({ platform: machine, directory, log });
     this.#directory = directory;
     this.#snapshotDirectory = snapshotDirectory;
     this.#log = log;

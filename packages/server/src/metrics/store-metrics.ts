@@ -111,7 +111,7 @@ function watchRows({ state: { hub }, counters }: ServedMember): Row[] {
       "gauge",
       "etcd_debugging_mvcc_pending_events_total",
       "Total number of pending events to be sent.",
-      () => hub.untoldRevisions,
+      () => hub.undeliveredRevisions,
     ],
     [
       "counter",

@@ -15,7 +15,7 @@ import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-ste
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Platform, StoredLog } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
-import type { DatabaseCut } from "@quorate/mvcc";
+import type { SnapshotInfo } from "@quorate/mvcc";
 import { assert, type Disk, type Log } from "@quorate/platform";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
@@ -144,7 +144,7 @@ function entriesBetween(logStorage: StoredLog, after: Index, last: Index): Entry
   return entries;
 }
 
-function writeDatabase({ parts }: OpenedMember, path: string): Promise<DatabaseCut> {
+function writeDatabase({ parts }: OpenedMember, path: string): Promise<SnapshotInfo> {
   return new Promise((resolve, reject) => {
     parts.state.backend.storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)));
   });

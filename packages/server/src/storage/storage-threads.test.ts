@@ -24,8 +24,8 @@ import {
   commit,
   defragment,
   dropsOf,
-  readingOf,
   snapshotSuite,
+  startSnapshotRead,
   storageSuite,
 } from "@quorate/mvcc/testing";
 import { storageMachine } from "./storage-threads.ts";
@@ -38,7 +38,7 @@ const machine = storageMachine();
 const ON_LINUX = { skip: process.platform !== "linux" && "needs Linux" };
 
 function open(directory: string): RevisionStorage {
-  return new RevisionStorage({ machine, directory });
+  return new RevisionStorage({ platform: machine, directory });
 }
 
 function newDirectory(): string {
@@ -61,10 +61,13 @@ snapshotSuite("RevisionStorage in threads", () => {
     readFile: (path) => (existsSync(path) ? readFileSync(path) : null),
     writeFile: (path, bytes) => writeFileSync(path, bytes),
     readSnapshot: (path) =>
-      readingOf((done) =>
-        RevisionStorage.readSnapshot({ machine, path, directory: join(directory, "made", `${count++}`) }, done),
+      startSnapshotRead((done) =>
+        RevisionStorage.readSnapshot(
+          { platform: machine, path, directory: join(directory, "made", `${count++}`) },
+          done,
+        ),
       ),
-    made: () => readdirSync(join(directory, "made")),
+    createdDatabases: () => readdirSync(join(directory, "made")),
   };
 });
 
@@ -77,7 +80,7 @@ test("there is a thread from the first commit until a rest", async () => {
   assert.equal(threadCount(), 0);
   await commit(storage, batchOf([["2/0", "a"]]));
   assert.equal(threadCount(), 1);
-  storage.rest();
+  storage.releaseIdleResources();
   await commit(storage, batchOf([]));
   assert.equal(threadCount(), 0);
   await close(storage);

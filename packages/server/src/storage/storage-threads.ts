@@ -4,14 +4,14 @@ import * as nodeModule from "node:module";
 import { dirname } from "node:path";
 import { Worker } from "node:worker_threads";
 import {
-  type Problem,
   removeDirectory,
+  type SerializedError,
   type SnapshotTask,
-  type StorageMachine,
+  type StoragePlatform,
   type Task,
   type TaskOutcome,
-  type WriterAnswer,
   type WriterRequest,
+  type WriterResponse,
   type WriterSetup,
   type WriterThread,
 } from "@quorate/mvcc";
@@ -28,7 +28,7 @@ import type { StorageWorkerData } from "./storage-worker.ts";
 const OPEN_FILES_MIN = 16;
 
 /** @param disk for the caller's thread. Default: one like those of the other threads. */
-export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {
+export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
   const fetches = new Fetches();
   return {
@@ -46,10 +46,10 @@ export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {
 /** It keeps the process alive only while it has a request to answer, or is ending. */
 class Writer implements WriterThread {
   readonly #thread: Worker | null;
-  #answered: ((answer: WriterAnswer) => void) | null = null;
+  #answered: ((answer: WriterResponse) => void) | null = null;
   #ended: (() => void) | null = null;
   /** Why the thread is gone; null while it runs. */
-  #death: Problem | null = null;
+  #death: SerializedError | null = null;
 
   constructor(setup: WriterSetup, isSynced: boolean) {
     this.#thread = startThread("quorate-storage", { work: { kind: "writer", setup }, isSynced }, (problem) => {
@@ -57,10 +57,10 @@ class Writer implements WriterThread {
       this.#answer({ kind: "failed", problem });
       this.#ended?.();
     });
-    this.#thread?.on("message", (answer: WriterAnswer) => this.#answer(answer));
+    this.#thread?.on("message", (answer: WriterResponse) => this.#answer(answer));
   }
 
-  ask(request: WriterRequest, answered: (answer: WriterAnswer) => void): void {
+  send(request: WriterRequest, answered: (answer: WriterResponse) => void): void {
     const problem = this.#death;
     if (problem !== null) return queueMicrotask(() => answered({ kind: "failed", problem }));
     this.#answered = answered;
@@ -78,7 +78,7 @@ class Writer implements WriterThread {
     this.#thread?.postMessage(request);
   }
 
-  #answer(answer: WriterAnswer): void {
+  #answer(answer: WriterResponse): void {
     const answered = this.#answered;
     this.#answered = null;
     this.#thread?.unref();
@@ -114,7 +114,7 @@ function removeMade(task: Task, isSynced: boolean): void {
 export function startThread(
   name: string,
   workerData: StorageWorkerData,
-  ended: (problem: Problem) => void,
+  ended: (problem: SerializedError) => void,
 ): Worker | null {
   let thread: Worker;
   try {

@@ -1,9 +1,9 @@
 /** A thread of a storage: its writer, which answers requests until it is told to end, one task, or a conversion. Started by storage-threads.ts. */
 import { parentPort, workerData } from "node:worker_threads";
 import {
-  problemOf,
   runTask,
   StorageWriter,
+  serializeError,
   type Task,
   type WriterRequest,
   type WriterSetup,
@@ -38,7 +38,7 @@ if (work.kind === "task") {
     convertDirectories(machine, work.directories, (progress) => post({ kind: "progress", progress }));
     post({ kind: "end", problem: null });
   } catch (error) {
-    post({ kind: "end", problem: problemOf(error) });
+    post({ kind: "end", problem: serializeError(error) });
   }
 } else {
   const writer = new StorageWriter(machine, work.setup);
@@ -50,7 +50,7 @@ if (work.kind === "task") {
       return;
     }
     const startedMs = performance.now();
-    const answer = writer.answer(request);
+    const answer = writer.handle(request);
     if (request.kind !== "commit") Atomics.wait(never, 0, 0, Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage(answer);
   });

@@ -12,7 +12,7 @@
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { KeyValue } from "@quorate/api/messages";
 import type { AppliedState } from "@quorate/member";
-import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
+import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageCorruptError, type Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
@@ -196,7 +196,7 @@ export class EqualState implements Actor {
       this.#cluster.world.count("statesReadBack");
     } catch (error) {
       // The member has been told of the damage by this read, as by any other.
-      if (!(error instanceof StorageDamagedError)) throw error;
+      if (!(error instanceof StorageCorruptError)) throw error;
     }
   }
 

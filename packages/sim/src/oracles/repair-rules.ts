@@ -1,6 +1,6 @@
 /** The oracle that only bit rot is taken for corruption, and that a corrupt database is repaired once all is well. */
 import { isDatabaseDamage, MemberHalted } from "@quorate/member";
-import { StorageDamagedError, StorageFailedError } from "@quorate/mvcc";
+import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
@@ -51,7 +51,7 @@ export class RepairRules implements Actor {
       try {
         node.machine.storage.scanRecords(0, 0, { visit: () => true });
       } catch (error) {
-        if (!(error instanceof StorageDamagedError)) throw error;
+        if (!(error instanceof StorageCorruptError)) throw error;
       }
     }
     return this.awaitedToRest();

@@ -5,7 +5,7 @@
  * A snapshot in etcd's form has no stamps. So each one excuses, once, a database that lacks all up to some revision.
  */
 import { RaftOp, RaftRequestView } from "@quorate/api";
-import type { Stamp, Store } from "@quorate/mvcc";
+import type { RevisionMetadata, Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -57,7 +57,9 @@ export class StampRules implements Actor {
       ({ revision }) => revision > this.#firstRevision && revision <= store.revision,
     );
     const live = new Set(ledger.keysAt(store.compactRevision).map(({ modRevision }) => modRevision));
-    const stamps = new Map(backend.stamps.of(made.map(({ revision }) => revision)).map((it) => [it.revision, it]));
+    const stamps = new Map(
+      backend.revisionMetadata.of(made.map(({ revision }) => revision)).map((it) => [it.revision, it]),
+    );
     let isAnyKnown = false;
     let lastUnknown = 0;
     for (const { revision, index } of made) {
@@ -87,7 +89,7 @@ export class StampRules implements Actor {
   }
 }
 
-function textOf({ request, timeMs, user, address }: Stamp): string {
+function textOf({ request, timeMs, user, address }: RevisionMetadata): string {
   return `${request} at ${timeMs} by "${user}" from "${address}"`;
 }
 

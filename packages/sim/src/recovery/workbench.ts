@@ -4,7 +4,7 @@ import { buildMember, type Contents } from "@quorate/lifecycle/disaster-recovery
 import { applyWholeLog, type CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { type Bootstrap, type MemberOptions, openMember, type Platform as ToolWorld } from "@quorate/member";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "@quorate/member/testing";
-import { inOneThread } from "@quorate/mvcc";
+import { singleThreadPlatform } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
 import { SimProcess } from "../cluster/process.ts";
 import type { Dice } from "../world/chance.ts";
@@ -75,7 +75,7 @@ export class Workbench {
   /** Builds a member of a new cluster, and gives its files to `to`. Often the power fails as soon as the tool calls them durable. */
   async build(contents: Contents, bootstrap: Bootstrap, to: SimDisk, toPath: string = MEMBER_DIRECTORY): Promise<void> {
     const { disk } = this.#machine;
-    const storage = inOneThread({ disk, schedule: (run) => this.#process.storageDone(run) });
+    const storage = singleThreadPlatform({ disk, schedule: (run) => this.#process.storageDone(run) });
     makeDurably(disk, `${BUILT_DIRECTORY}/wal`);
     await buildMember(BUILT_DIRECTORY, `${BUILT_DIRECTORY}/wal`, contents, bootstrap, { ...this.#tools, storage });
     disk.syncDirectory(BUILT_DIRECTORY);

@@ -35,7 +35,7 @@ export function historyMethods(member: Parts): [string, Method][] {
     unary("/quorate.History/Moment", MomentRequest, (call, { timeMs }) =>
       afterRead(member, call, () => {
         const { backend, store } = member.state;
-        const moment = backend.stamps.momentOf(Math.max(1, timeMs));
+        const moment = backend.revisionMetadata.revisionsAtTime(Math.max(1, timeMs));
         const compactRevision = Math.max(0, store.compactRevision);
         answer(call, MomentResponse, { header: headerOf(member), ...moment, compactRevision });
       }),
@@ -66,7 +66,7 @@ function answerStamps(member: Parts, call: ServerCall, revisions: readonly numbe
   const { auth, backend } = member.state;
   const caller = callerOf(call);
   const seesAll = !auth.isEnabled || auth.authoriseAdmin(caller) === null;
-  const stamps = backend.stamps
+  const stamps = backend.revisionMetadata
     .of(revisions)
     .map((stamp) => (seesAll || stamp.user === caller?.user ? stamp : { ...stamp, user: "", address: "" }));
   answer(call, StampsResponse, { header: headerOf(member), stamps });

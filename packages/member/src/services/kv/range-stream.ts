@@ -125,7 +125,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
   }
 
   get heldBytes(): number {
-    return this.#scan?.heldBytes ?? this.#part?.records.heldBytes ?? 0;
+    return this.#scan?.memoryBytes ?? this.#part?.records.memoryBytes ?? 0;
   }
 
   step(): boolean {

@@ -10,7 +10,7 @@
  */
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
-import { type DatabaseCut, StorageDamagedError } from "@quorate/mvcc";
+import { type SnapshotInfo, StorageCorruptError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import type { MemberView } from "../../member-view.ts";
 import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../responses/respond.ts";
@@ -46,7 +46,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
   readonly #digest = createHash("sha256");
   readonly #startedMs: number;
   /** What the file holds; null until it is written. */
-  #cut: DatabaseCut | null = null;
+  #cut: SnapshotInfo | null = null;
   #blob = Buffer.alloc(0);
   #sentBytes = 0;
 
@@ -68,7 +68,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     this.#snapshot.release();
   }
 
-  made(cut: DatabaseCut): void {
+  made(cut: SnapshotInfo): void {
     this.#cut = cut;
     const { sizeBytes, storageVersion } = cut;
     this.#member.options.log.info("sending database snapshot to client", {
@@ -124,7 +124,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     // Storage has given the file up: the member stops, or a snapshot from the leader replaces the database.
     if (code === "ECANCELED") failWith(this.#call, this.#member.isStopping ? "Stopped" : "LeaderChanged");
     else if (error instanceof SnapshotGivenUp) this.#call.fail(StatusCode.Unavailable, `etcdserver: ${error.message}`);
-    else if (error.cause instanceof StorageDamagedError) failDamaged(this.#call, error.cause);
+    else if (error.cause instanceof StorageCorruptError) failDamaged(this.#call, error.cause);
     else if (code === "ENOSPC") this.#call.fail(StatusCode.ResourceExhausted, `etcdserver: ${error.message}`);
     else this.#call.fail(StatusCode.Unknown, `etcdserver: ${error.message}`);
     this.#member.flush();

@@ -6,7 +6,7 @@ import {
   SpaceUsageRequest,
   SpaceUsageResponse,
 } from "@quorate/api/messages";
-import { PrefixSurvey } from "@quorate/mvcc";
+import { PrefixUsageScan } from "@quorate/mvcc";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { afterRead, answer, headerOf, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
@@ -43,7 +43,7 @@ function usageOf({ space, volumes, state: { store } }: Parts): Init<SpaceUsageRe
 function survey(member: Parts, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
   const since = beginningOf(member, timeMs);
   const usage = usageOf(member);
-  const walk = new PrefixSurvey(member.state.store, prefix, since.sinceRevision);
+  const walk = new PrefixUsageScan(member.state.store, prefix, since.sinceRevision);
   runWalk(member, walk, call, (obstacle) => {
     if (obstacle === "gone") return;
     if (obstacle !== null) return failWith(call, REFUSALS[obstacle]);
@@ -56,8 +56,8 @@ function survey(member: Parts, call: ServerCall, prefix: Uint8Array, timeMs: num
 /** The state from which growth since a time is measured: the one at that time, or the oldest that is kept. */
 function beginningOf({ state }: Parts, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
   const { store, backend } = state;
-  const timeOf = (revision: number): number => backend.stamps.of([revision])[0]?.timeMs ?? 0;
-  const revisionThen = Math.max(1, backend.stamps.momentOf(timeMs).firstRevisionSince - 1);
+  const timeOf = (revision: number): number => backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
+  const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);
   const sinceRevision = Math.max(revisionThen, store.compactRevision);
   if (sinceRevision > revisionThen) return { sinceRevision, sinceMs: timeOf(sinceRevision) };
   // A revision without a time may have come before that moment as well as after it.

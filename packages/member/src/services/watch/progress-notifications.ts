@@ -68,10 +68,10 @@ export class ProgressNotifications {
     for (let i = 0; i < NOTIFIED_AT_ONCE; i++) {
       const { done, value: watcher } = watchers.next();
       if (done === true || this.#stream.isClosed) return true;
-      const isDue = (watcher.notes & (WANTS_PROGRESS | HAD_EVENTS)) === WANTS_PROGRESS;
+      const isDue = (watcher.sinkFlags & (WANTS_PROGRESS | HAD_EVENTS)) === WANTS_PROGRESS;
       const revision = isDue && this.#sender.hasRoomForProgress ? this.#member.state.hub.watcherProgress(watcher) : 0;
       if (revision > 0) this.#sender.sendProgress(watcher, revision);
-      watcher.notes &= ~HAD_EVENTS;
+      watcher.sinkFlags &= ~HAD_EVENTS;
     }
     return false;
   }

@@ -26,7 +26,7 @@ import {
   fragmentEnds,
   NO_WATCH_ID,
   type SharedEvents,
-  type StorageDamagedError,
+  type StorageCorruptError,
   TooManyWatchersError,
   type Watcher,
   WatchFilter,
@@ -203,7 +203,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         filters: filtersOf(request.filters),
         prevKv: request.prevKv,
       });
-      watcher.notes = (request.progressNotify ? WANTS_PROGRESS : 0) | (request.fragment ? WANTS_FRAGMENTS : 0);
+      watcher.sinkFlags = (request.progressNotify ? WANTS_PROGRESS : 0) | (request.fragment ? WANTS_FRAGMENTS : 0);
       this.#member.options.traffic?.watches(this.#call, watcher.group);
       this.#control(watcher.id, { created: true });
       this.#reviewFromNowOn();
@@ -240,7 +240,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /** Only a stream that is behind may need what is lost. The others are ended so that their clients go on where they were. */
-  historyLost(error: StorageDamagedError, revision: number): void {
+  historyLost(error: StorageCorruptError, revision: number): void {
     const isHit = ({ state, next }: Watcher): boolean => state === "unsynced" && next <= revision;
     if ([...this.#stream.watchers.values()].some(isHit)) failDamaged(this.#call, error);
     else failWith(this.#call, "LeaderChanged");
@@ -331,9 +331,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   /** Sends events to a watcher. Returns false if too much waits for the client; the hub then delivers them again later. */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     if (!this.#hasRoom(events.sizeBytes)) return false;
-    watcher.notes |= HAD_EVENTS;
+    watcher.sinkFlags |= HAD_EVENTS;
     this.#member.options.traffic?.watches(this.#call, watcher.group);
-    if ((watcher.notes & WANTS_FRAGMENTS) === 0 || !this.#deliverFragments(watcher, revision, events)) {
+    if ((watcher.sinkFlags & WANTS_FRAGMENTS) === 0 || !this.#deliverFragments(watcher, revision, events)) {
       this.#send(watcher, revision, events, 0, events.count, false);
     }
     if (this.#call.queuedBytes !== this.#queuedBytes) this.#account();

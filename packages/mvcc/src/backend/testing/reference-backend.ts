@@ -5,19 +5,19 @@
 import type { Table } from "../storage.ts";
 import { type Rng, recordText, revisionName } from "./records.ts";
 
-interface TwinRecord {
+interface ReferenceRecord {
   readonly main: number;
   readonly sub: number;
   readonly isTombstone: boolean;
   readonly bytes: Uint8Array;
 }
 
-type Happening =
-  | { readonly kind: "append"; readonly record: TwinRecord }
-  | { readonly kind: "drop"; readonly record: TwinRecord }
+type Operation =
+  | { readonly kind: "append"; readonly record: ReferenceRecord }
+  | { readonly kind: "drop"; readonly record: ReferenceRecord }
   | { readonly kind: "put"; readonly table: Table; readonly key: string; readonly value: string | null };
 
-export interface Mark {
+export interface HistoryPoint {
   readonly length: number;
   readonly index: number;
   readonly term: number;
@@ -26,11 +26,11 @@ export interface Mark {
   readonly sub: number;
 }
 
-export class Twin {
-  #history: Happening[] = [];
-  #records: TwinRecord[] = [];
-  #sealed: Mark = { length: 0, index: 0, term: 0, main: 1, sub: 0 };
-  #flushed: Mark = this.#sealed;
+export class ReferenceBackend {
+  #history: Operation[] = [];
+  #records: ReferenceRecord[] = [];
+  #sealed: HistoryPoint = { length: 0, index: 0, term: 0, main: 1, sub: 0 };
+  #flushed: HistoryPoint = this.#sealed;
 
   append(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array): void {
     const record = { main, sub, isTombstone, bytes };
@@ -38,7 +38,7 @@ export class Twin {
     this.#records.push(record);
   }
 
-  drop(record: TwinRecord): void {
+  drop(record: ReferenceRecord): void {
     this.#history.push({ kind: "drop", record });
     this.#records = this.#records.filter((other) => other !== record);
   }
@@ -52,27 +52,27 @@ export class Twin {
     this.#sealed = { length: this.#history.length, index, term, ...last };
   }
 
-  sealed(): Mark {
+  sealed(): HistoryPoint {
     return this.#sealed;
   }
 
-  flushed(mark: Mark): void {
-    this.#flushed = mark;
+  flushed(point: HistoryPoint): void {
+    this.#flushed = point;
   }
 
   /** Goes back to the last flushed mark, and returns it. */
-  crashed(): Mark {
+  crashed(): HistoryPoint {
     this.#history.length = this.#flushed.length;
     this.#sealed = this.#flushed;
     this.#records = [];
-    for (const happening of this.#history) {
-      if (happening.kind === "append") this.#records.push(happening.record);
-      else if (happening.kind === "drop") this.#records = this.#records.filter((other) => other !== happening.record);
+    for (const operation of this.#history) {
+      if (operation.kind === "append") this.#records.push(operation.record);
+      else if (operation.kind === "drop") this.#records = this.#records.filter((other) => other !== operation.record);
     }
     return this.#flushed;
   }
 
-  randomRecord(rng: Rng): TwinRecord | null {
+  randomRecord(rng: Rng): ReferenceRecord | null {
     return this.#records[rng.below(this.#records.length)] ?? null;
   }
 
@@ -88,16 +88,16 @@ export class Twin {
   }
 
   /** A table at the mark as "key=value" in hex, sorted; with the index and term in "meta" as the backend adds them. */
-  table(table: Table, mark: Mark): string[] {
+  table(table: Table, point: HistoryPoint): string[] {
     const entries = new Map<string, string>();
-    for (const happening of this.#history.slice(0, mark.length)) {
-      if (happening.kind !== "put" || happening.table !== table) continue;
-      if (happening.value === null) entries.delete(happening.key);
-      else entries.set(happening.key, happening.value);
+    for (const operation of this.#history.slice(0, point.length)) {
+      if (operation.kind !== "put" || operation.table !== table) continue;
+      if (operation.value === null) entries.delete(operation.key);
+      else entries.set(operation.key, operation.value);
     }
-    if (table === "meta" && (mark.index > 0 || mark.term > 0 || mark.length > 0)) {
-      entries.set(Buffer.from("consistent_index").toString("hex"), mark.index.toString(16).padStart(16, "0"));
-      if (mark.term > 0) entries.set(Buffer.from("term").toString("hex"), mark.term.toString(16).padStart(16, "0"));
+    if (table === "meta" && (point.index > 0 || point.term > 0 || point.length > 0)) {
+      entries.set(Buffer.from("consistent_index").toString("hex"), point.index.toString(16).padStart(16, "0"));
+      if (point.term > 0) entries.set(Buffer.from("term").toString("hex"), point.term.toString(16).padStart(16, "0"));
     }
     return [...entries].map(([key, value]) => `${key}=${value}`).sort();
   }

@@ -7,10 +7,10 @@ import { test } from "node:test";
 import { BboltReader, type BboltSource, BboltWriter } from "@quorate/bbolt";
 import { rowKeyOfName } from "../long-auth-name-key.ts";
 import {
-  type DatabaseCut,
   RecordSpan,
-  SnapshotDamagedError,
+  SnapshotCorruptError,
   SnapshotError,
+  type SnapshotInfo,
   type SnapshotOptions,
   type SnapshotTask,
   type Storage,
@@ -28,7 +28,7 @@ interface SnapshotHarness extends StorageHarness {
   writeFile(path: string, bytes: Uint8Array): void;
   readSnapshot(path: string): { readonly task: SnapshotTask; readonly read: Promise<Storage> };
   /** Names of the databases that reading snapshots has made and that still exist. */
-  made(): string[];
+  createdDatabases(): string[];
 }
 
 type Rows = Readonly<Record<string, string>>;
@@ -37,7 +37,7 @@ type Rows = Readonly<Record<string, string>>;
 type BucketTexts = Readonly<Record<string, Rows>>;
 
 export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness): void {
-  const claim = (text: string, run: (harness: SnapshotHarness) => Promise<void>): void => {
+  const suiteTest = (text: string, run: (harness: SnapshotHarness) => Promise<void>): void => {
     test(`${name}: ${text}`, async () => {
       const harness = makeHarness();
       try {
@@ -48,7 +48,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     });
   };
 
-  claim(
+  suiteTest(
     "a snapshot is etcd's database of what is committed, and read again it is the same storage",
     async (harness) => {
       const storage = harness.open();
@@ -81,7 +81,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     },
   );
 
-  claim("a storage read from a snapshot is committed to and reopened like any other", async (harness) => {
+  suiteTest("a storage read from a snapshot is committed to and reopened like any other", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     await writeSnapshot(storage, harness.path("snapshot"));
@@ -95,7 +95,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(copy);
   });
 
-  claim("an empty storage has a snapshot with all buckets in it", async (harness) => {
+  suiteTest("an empty storage has a snapshot with all buckets in it", async (harness) => {
     const storage = harness.open();
     const path = harness.path("snapshot");
     const cut = await writeSnapshot(storage, path);
@@ -116,7 +116,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("many records of all sizes come through", async (harness) => {
+  suiteTest("many records of all sizes come through", async (harness) => {
     const storage = harness.open();
     const sizes = [0, 100, 4000, 5000, 70_000, 9 * 1024 * 1024];
     for (let round = 0; round < 3; round++) {
@@ -135,7 +135,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("done is never called synchronously", async (harness) => {
+  suiteTest("done is never called synchronously", async (harness) => {
     const storage = harness.open();
     let isSynchronous = true;
     const isWritten = new Promise<void>((resolve) => {
@@ -153,7 +153,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("a file that is there already is not touched", async (harness) => {
+  suiteTest("a file that is there already is not touched", async (harness) => {
     const storage = harness.open();
     const path = harness.path("snapshot");
     harness.writeFile(path, Buffer.from("mine"));
@@ -165,12 +165,12 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("commits, defragmentations and snapshots asked for together are all answered", async (harness) => {
+  suiteTest("commits, defragmentations and snapshots asked for together are all answered", async (harness) => {
     // covers: SN-03 (etcd#20553)
     const storage = harness.open();
     const records = Array.from({ length: 2000 }, (_, i) => [`${i + 2}/0`, record(i + 2)] as const);
     await commit(storage, batchOf(records, ["cluster a=1"]));
-    const cuts: Promise<DatabaseCut>[] = [];
+    const cuts: Promise<SnapshotInfo>[] = [];
     const others: Promise<void>[] = [];
     let main = 5000;
     for (let i = 0; i < 3; i++) {
@@ -190,7 +190,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("users and roles whose names are too long for a table travel under their names", async (harness) => {
+  suiteTest("users and roles whose names are too long for a table travel under their names", async (harness) => {
     const long = ["a", "c", "\x7f"].map((letter) => letter.repeat(2000));
     const authUsers = Object.fromEntries(["b", ...long, "z"].map((name) => [name, named(name)]));
     const authRoles = { [long[0]!]: named(long[0]!), [long[2]!]: named(long[2]!) };
@@ -208,7 +208,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("a role whose name no file takes as a key travels all the same", async (harness) => {
+  suiteTest("a role whose name no file takes as a key travels all the same", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const name = "r".repeat(40_000);
@@ -222,7 +222,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("a snapshot that is cancelled leaves no file, and the storage goes on", async (harness) => {
+  suiteTest("a snapshot that is cancelled leaves no file, and the storage goes on", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const path = harness.path("snapshot");
@@ -244,11 +244,11 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     const { task, read } = harness.readSnapshot(path);
     task.cancel();
     await assert.rejects(read, (error) => error instanceof SnapshotError && error.code === "ECANCELED");
-    assert.deepEqual(harness.made(), []);
+    assert.deepEqual(harness.createdDatabases(), []);
     await close(storage);
   });
 
-  claim("closing gives up the snapshots under way and calls for them first", async (harness) => {
+  suiteTest("closing gives up the snapshots under way and calls for them first", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const order: string[] = [];
@@ -260,7 +260,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     assert.deepEqual([harness.readFile(harness.path("a")), harness.readFile(harness.path("b"))], [null, null]);
   });
 
-  claim("an empty record is kept, as etcd's restore writes it to raise the revision", async (harness) => {
+  suiteTest("an empty record is kept, as etcd's restore writes it to raise the revision", async (harness) => {
     // covers: SN-11
     harness.writeFile(
       harness.path("bumped"),
@@ -275,7 +275,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim("a bucket other than the records and the meta may be missing", async (harness) => {
+  suiteTest("a bucket other than the records and the meta may be missing", async (harness) => {
     const { key, meta } = minimal();
     harness.writeFile(harness.path("old"), fileOf({ key: key!, meta: meta! }));
     const storage = await harness.readSnapshot(harness.path("old")).read;
@@ -283,7 +283,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  claim(
+  suiteTest(
     "a file that is none of etcd's databases is refused by name and place, and nothing is left of it",
     async (harness) => {
       // covers: WA-14
@@ -296,29 +296,29 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
       for (const [text, bytes] of Object.entries(bad)) {
         harness.writeFile(path, bytes);
         await assert.rejects(harness.readSnapshot(path).read, (error) => {
-          assert.ok(error instanceof SnapshotDamagedError, `${error}`);
+          assert.ok(error instanceof SnapshotCorruptError, `${error}`);
           assert.equal(error.kind, "SnapshotDamaged");
           assert.ok(error.message.includes(path) && error.message.includes(text), error.message);
           return true;
         });
-        assert.deepEqual(harness.made(), []);
+        assert.deepEqual(harness.createdDatabases(), []);
       }
       await assert.rejects(harness.readSnapshot(harness.path("absent")).read, (error) => {
         return error instanceof SnapshotError && error.code === "ENOENT";
       });
-      assert.deepEqual(harness.made(), []);
+      assert.deepEqual(harness.createdDatabases(), []);
     },
   );
 }
 
-export function writeSnapshot(storage: Storage, path: string, options?: SnapshotOptions): Promise<DatabaseCut> {
+export function writeSnapshot(storage: Storage, path: string, options?: SnapshotOptions): Promise<SnapshotInfo> {
   return new Promise((resolve, reject) => {
     storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)), options);
   });
 }
 
 /** The reading of a snapshot that `start` begins, with its outcome as a promise. */
-export function readingOf<Made extends Storage>(
+export function startSnapshotRead<Made extends Storage>(
   start: (done: (error: Error | null, storage: Made | null) => void) => SnapshotTask,
 ): { readonly task: SnapshotTask; readonly read: Promise<Made> } {
   const { promise, resolve, reject } = Promise.withResolvers<Made>();

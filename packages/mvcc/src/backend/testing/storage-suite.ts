@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RecordLog } from "../record-buffer.ts";
+import { RecordBuffer } from "../record-buffer.ts";
 import { RecordSpan, type Storage, type StorageBatch, TABLES, type TableChange } from "../storage.ts";
 import { collect, Rng, recordBytes } from "./records.ts";
 
@@ -18,7 +18,7 @@ export interface StorageHarness {
 type NewRecord = readonly [name: string, bytes: Uint8Array | string];
 
 export function storageSuite(name: string, makeHarness: () => StorageHarness): void {
-  const claim = (text: string, run: (harness: StorageHarness) => Promise<void>): void => {
+  const suiteTest = (text: string, run: (harness: StorageHarness) => Promise<void>): void => {
     test(`${name}: ${text}`, async () => {
       const harness = makeHarness();
       try {
@@ -29,7 +29,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     });
   };
 
-  claim("an empty storage has nothing", async (harness) => {
+  suiteTest("an empty storage has nothing", async (harness) => {
     const storage = harness.open();
     assert.deepEqual(collect(storage), []);
     assert.equal(storage.readRecord(1, 0, false, new RecordSpan()), false);
@@ -40,25 +40,25 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim(
+  suiteTest(
     "after a rest it reads and commits as before, and may rest, defragment and close at any time",
     async (harness) => {
       const storage = harness.open();
-      storage.rest();
+      storage.releaseIdleResources();
       await commit(storage, batchOf([["2/0", "two"]], []));
-      storage.rest();
-      storage.rest();
+      storage.releaseIdleResources();
+      storage.releaseIdleResources();
       assert.equal(read(storage, 2, 0), "two");
       await commit(storage, batchOf([["3/0", "three"]], []));
       assert.deepEqual(collect(storage), ["2/0 two", "3/0 three"]);
-      storage.rest();
+      storage.releaseIdleResources();
       await promised((done) => storage.defragment(done));
-      storage.rest();
+      storage.releaseIdleResources();
       await close(storage);
     },
   );
 
-  claim("a commit is read back from done on, and after reopening", async (harness) => {
+  suiteTest("a commit is read back from done on, and after reopening", async (harness) => {
     let storage = harness.open();
     const batch = batchOf(
       [
@@ -69,7 +69,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
       ["lease k=v", "meta index=7"],
     );
     await commit(storage, batch);
-    for (let life = 0; life < 2; life++) {
+    for (let run = 0; run < 2; run++) {
       assert.deepEqual(collect(storage), ["2/0 two", "2/1t gone", "3/0 "]);
       assert.equal(read(storage, 2, 0), "two");
       assert.equal(read(storage, 2, 1, true), "gone");
@@ -84,7 +84,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("done is never called synchronously, not even for an empty batch", async (harness) => {
+  suiteTest("done is never called synchronously, not even for an empty batch", async (harness) => {
     const storage = harness.open();
     for (const batch of [batchOf([]), batchOf([["2/0", "a"]])]) {
       let isSynchronous = true;
@@ -100,7 +100,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("tables are scanned in order of bytes, changed and deleted", async (harness) => {
+  suiteTest("tables are scanned in order of bytes, changed and deleted", async (harness) => {
     const storage = harness.open();
     const keys = [Buffer.from([0]), Buffer.from([0, 0]), Buffer.from("a"), Buffer.from("b"), Buffer.from([255, 255])];
     const changes: TableChange[] = [];
@@ -122,7 +122,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("scans start anywhere and stop when told", async (harness) => {
+  suiteTest("scans start anywhere and stop when told", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -157,7 +157,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("a scan's visitor may read other records", async (harness) => {
+  suiteTest("a scan's visitor may read other records", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -178,7 +178,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("a visitor's error ends the scan and nothing else", async (harness) => {
+  suiteTest("a visitor's error ends the scan and nothing else", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -199,7 +199,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("dropped records go; absent ones, and ones of the same batch, may be dropped", async (harness) => {
+  suiteTest("dropped records go; absent ones, and ones of the same batch, may be dropped", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -223,7 +223,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("records of every size come back whole, up to 17 MiB", async (harness) => {
+  suiteTest("records of every size come back whole, up to 17 MiB", async (harness) => {
     const storage = harness.open();
     const rng = new Rng(1);
     const sizes = [0, 1, 7, 8, 2000, 4080, 4096, 65_536, 1_600_000, 17 * 1024 * 1024];
@@ -256,27 +256,30 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(reopened);
   });
 
-  claim("sizes grow with records, in-use shrinks with drops, the file shrinks when defragmented", async (harness) => {
-    const storage = harness.open();
-    const empty = storage.sizeBytes();
-    assert.ok(storage.sizeInUseBytes() <= empty);
-    const records = Array.from({ length: 2000 }, (_, i): NewRecord => [`${i + 2}/0`, "x".repeat(500)]);
-    await commit(storage, batchOf(records));
-    const full = storage.sizeBytes();
-    assert.ok(full - empty >= 2000 * 500, "2000 records of 500 bytes take at least that");
-    assert.ok(full - empty < 2000 * 500 * 1.5, "and not much more");
-    assert.ok(storage.sizeInUseBytes() <= full && storage.sizeInUseBytes() > 2000 * 500);
-    await commit(storage, { ...batchOf([]), drops: dropsOf(...records.slice(0, 1900).map((record) => record[0])) });
-    assert.ok(storage.sizeBytes() >= full, "free pages still count");
-    assert.ok(storage.sizeInUseBytes() < full / 4, "but are not in use");
-    await defragment(storage);
-    assert.ok(storage.sizeBytes() < full / 4);
-    assert.equal(storage.sizeBytes() >= storage.sizeInUseBytes(), true);
-    assert.equal(collect(storage).length, 100);
-    await close(storage);
-  });
+  suiteTest(
+    "sizes grow with records, in-use shrinks with drops, the file shrinks when defragmented",
+    async (harness) => {
+      const storage = harness.open();
+      const empty = storage.sizeBytes();
+      assert.ok(storage.sizeInUseBytes() <= empty);
+      const records = Array.from({ length: 2000 }, (_, i): NewRecord => [`${i + 2}/0`, "x".repeat(500)]);
+      await commit(storage, batchOf(records));
+      const full = storage.sizeBytes();
+      assert.ok(full - empty >= 2000 * 500, "2000 records of 500 bytes take at least that");
+      assert.ok(full - empty < 2000 * 500 * 1.5, "and not much more");
+      assert.ok(storage.sizeInUseBytes() <= full && storage.sizeInUseBytes() > 2000 * 500);
+      await commit(storage, { ...batchOf([]), drops: dropsOf(...records.slice(0, 1900).map((record) => record[0])) });
+      assert.ok(storage.sizeBytes() >= full, "free pages still count");
+      assert.ok(storage.sizeInUseBytes() < full / 4, "but are not in use");
+      await defragment(storage);
+      assert.ok(storage.sizeBytes() < full / 4);
+      assert.equal(storage.sizeBytes() >= storage.sizeInUseBytes(), true);
+      assert.equal(collect(storage).length, 100);
+      await close(storage);
+    },
+  );
 
-  claim("reads and commits asked for during a defragmentation are answered", async (harness) => {
+  suiteTest("reads and commits asked for during a defragmentation are answered", async (harness) => {
     // covers: ST-12 AP-03
     let storage = harness.open();
     const records = Array.from({ length: 3000 }, (_, i): NewRecord => [`${i + 2}/0`, `v${i}`]);
@@ -290,7 +293,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     assert.equal(collect(storage, 2999, 0, 1)[0], "2999/0 v2997");
     await Promise.all([isDefragmented, isCommitted]);
     assert.deepEqual(order.sort(), ["committed", "defragmented"]);
-    for (let life = 0; life < 2; life++) {
+    for (let run = 0; run < 2; run++) {
       assert.equal(read(storage, 5000, 0), "late");
       assert.equal(collect(storage).length, 3001);
       assert.deepEqual(storage.get("meta", Buffer.from("index")), Buffer.from("2"));
@@ -300,7 +303,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim(
+  suiteTest(
     "commits go on during a defragmentation, and nothing of what they add, change and drop is lost",
     async (harness) => {
       let storage = harness.open();
@@ -345,7 +348,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     },
   );
 
-  claim("what waits goes before what is asked for later, one thing at a time", async (harness) => {
+  suiteTest("what waits goes before what is asked for later, one thing at a time", async (harness) => {
     const storage = harness.open();
     const order: string[] = [];
     let isSecondCommitted: Promise<void> | null = null;
@@ -369,7 +372,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("a batch is read from done on by one who has been reading all the time", async (harness) => {
+  suiteTest("a batch is read from done on by one who has been reading all the time", async (harness) => {
     const storage = harness.open();
     for (let main = 2; main < 60; main++) {
       let isCommitted = false;
@@ -389,7 +392,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("defragmenting again and again, with commits in between, keeps everything", async (harness) => {
+  suiteTest("defragmenting again and again, with commits in between, keeps everything", async (harness) => {
     const storage = harness.open();
     for (let round = 0; round < 4; round++) {
       await commit(storage, batchOf([[`${10 + round}/0`, `r${round}`]], [`meta index=${round}`]));
@@ -400,7 +403,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  claim("close waits for the commit under way", async (harness) => {
+  suiteTest("close waits for the commit under way", async (harness) => {
     const storage = harness.open();
     const isCommitted = commit(storage, batchOf([["2/0", "a"]]));
     await Promise.all([isCommitted, close(storage)]);
@@ -412,7 +415,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
 
 /** Records as a batch, with changes written as "table key=value". */
 export function batchOf(records: readonly NewRecord[], changes: readonly string[] = []): StorageBatch {
-  const log = new RecordLog(64 * 1024, 0);
+  const log = new RecordBuffer(64 * 1024, 0);
   const span = new RecordSpan();
   for (const [name, content] of records) {
     const bytes = Buffer.from(content);

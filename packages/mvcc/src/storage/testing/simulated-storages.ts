@@ -3,10 +3,10 @@
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import type { StorageDamagedError } from "../../backend/storage.ts";
-import { readingOf } from "../../backend/testing/snapshot-suite.ts";
+import type { StorageCorruptError } from "../../backend/storage.ts";
+import { startSnapshotRead } from "../../backend/testing/snapshot-suite.ts";
 import { RevisionStorage, type RevisionStorageOptions } from "../revision-storage.ts";
-import { inOneThread } from "../single-thread-platform.ts";
+import { singleThreadPlatform } from "../single-thread-platform.ts";
 
 export const DIRECTORY = "/db";
 
@@ -16,12 +16,12 @@ export class SimulatedStorages {
   freeBytes: number = Number.POSITIVE_INFINITY;
   /** Stands still unless a test moves it. */
   nowMs = 0;
-  /** What the storages have told `onDamage`. */
-  readonly damages: StorageDamagedError[] = [];
+  /** What the storages have told `onCorruption`. */
+  readonly corruptions: StorageCorruptError[] = [];
   readonly warnings: string[] = [];
   readonly #fileBytes: number;
   #scheduled = 0;
-  #life = 0;
+  #generation = 0;
 
   constructor(seed: number, fileBytes: number = 16 * 1024) {
     this.disk = new SimDisk({ random: new SeededRandom(seed) });
@@ -32,8 +32,8 @@ export class SimulatedStorages {
     return new RevisionStorage(this.#optionsOf(directory));
   }
 
-  readSnapshot(path: string, directory: string): ReturnType<typeof readingOf<RevisionStorage>> {
-    return readingOf((done) => RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, done));
+  readSnapshot(path: string, directory: string): ReturnType<typeof startSnapshotRead<RevisionStorage>> {
+    return startSnapshotRead((done) => RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, done));
   }
 
   /** Resolves when the storages have nothing left to do. */
@@ -44,7 +44,7 @@ export class SimulatedStorages {
 
   /** Ends the process, and with "power" the machine too. The storages that were open do nothing any more. */
   end(by: "kill" | "power"): void {
-    this.#life++;
+    this.#generation++;
     this.disk.onCall = null;
     if (by === "kill") this.disk.kill();
     else this.disk.crash();
@@ -64,16 +64,16 @@ export class SimulatedStorages {
   }
 
   #optionsOf(directory: string): RevisionStorageOptions {
-    const life = this.#life;
+    const generation = this.#generation;
     const schedule = (run: () => void): void => {
       this.#scheduled++;
       setImmediate(() => {
         this.#scheduled--;
-        if (life === this.#life) run();
+        if (generation === this.#generation) run();
       });
     };
     return {
-      machine: inOneThread({
+      platform: singleThreadPlatform({
         disk: this.disk,
         schedule,
         freeBytes: () => this.freeBytes,
@@ -84,7 +84,7 @@ export class SimulatedStorages {
       cacheBytes: 80 * 1024,
       reserveBytes: 1024 * 1024,
       log: { ...silentLog, warn: (message) => this.warnings.push(message) },
-      onDamage: (error) => this.damages.push(error),
+      onCorruption: (error) => this.corruptions.push(error),
     };
   }
 }

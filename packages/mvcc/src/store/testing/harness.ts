@@ -11,7 +11,7 @@ import type { CheckpointReader } from "../index-restore.ts";
 import { RecordView } from "../key-value.ts";
 import type { RecordList } from "../record-list.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "../requests.ts";
-import type { LeaseBook } from "../state.ts";
+import type { LeaseRegistry } from "../state.ts";
 import { Store } from "../store.ts";
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
@@ -25,7 +25,7 @@ export function text(of: Uint8Array): string {
 }
 
 /** A lease book that tells which keys are attached to each lease, in the text of {@link text}. */
-export class TestLeases implements LeaseBook {
+export class TestLeases implements LeaseRegistry {
   readonly keys: Map<bigint, Set<string>> = new Map();
 
   constructor(leases: Iterable<bigint> = []) {

@@ -16,22 +16,22 @@ interface Change {
 }
 
 /** The reason for which a request is refused. */
-export type Refusal = "Compacted" | "FutureRevision" | "LeaseNotFound" | "KeyNotFound";
+export type Rejection = "Compacted" | "FutureRevision" | "LeaseNotFound" | "KeyNotFound";
 
-class Refused {
-  readonly kind: Refusal;
-  constructor(kind: Refusal) {
+class Rejected {
+  readonly kind: Rejection;
+  constructor(kind: Rejection) {
     this.kind = kind;
   }
 }
 
 /** Runs `body`, turning a refusal into its kind. */
-export function outcome<T>(body: () => T): T | Refusal {
+export function outcome<T>(body: () => T): T | Rejection {
   try {
     return body();
   } catch (error) {
-    if (error instanceof Refused) return error.kind;
-    if (error instanceof Error && "kind" in error && error.kind !== "BrokenInvariant") return error.kind as Refusal;
+    if (error instanceof Rejected) return error.kind;
+    if (error instanceof Error && "kind" in error && error.kind !== "BrokenInvariant") return error.kind as Rejection;
     throw error;
   }
 }
@@ -77,8 +77,8 @@ export class NaiveStore {
   }
 
   compact(revision: number): void {
-    if (revision <= this.compactRevision) throw new Refused("Compacted");
-    if (revision > this.revision) throw new Refused("FutureRevision");
+    if (revision <= this.compactRevision) throw new Rejected("Compacted");
+    if (revision > this.revision) throw new Rejected("FutureRevision");
     this.compactRevision = revision;
   }
 
@@ -92,8 +92,8 @@ export class NaiveStore {
   range(input: RangeInput): NaiveRange {
     const now = this.#now;
     const revision = input.revision <= 0 ? now : input.revision;
-    if (revision > now) throw new Refused("FutureRevision");
-    if (revision < this.compactRevision) throw new Refused("Compacted");
+    if (revision > now) throw new Rejected("FutureRevision");
+    if (revision < this.compactRevision) throw new Rejected("Compacted");
     const all = this.#visible(text(input.key), text(input.rangeEnd), revision);
     if (input.countOnly) return { revision: now, count: all.length, more: false, kvs: [] };
     return { revision: now, count: all.length, ...select(all, input) };
@@ -105,8 +105,8 @@ export class NaiveStore {
   }
 
   /** null where the number depends on how far the removal has come: when no key is live at the revision. */
-  hash(asked: number): number | null {
-    const revision = asked === 0 ? this.revision : asked;
+  hash(requested: number): number | null {
+    const revision = requested === 0 ? this.revision : requested;
     const keep = new Set<Change>();
     for (const key of new Set(this.changes.map((change) => change.key))) {
       const newest = this.changes.filter((change) => change.key === key && change.main <= revision).at(-1);
@@ -162,9 +162,9 @@ export class NaiveStore {
   }
 
   #checkPut(put: PutInput): void {
-    if (put.lease !== 0n && !this.leases.has(put.lease)) throw new Refused("LeaseNotFound");
+    if (put.lease !== 0n && !this.leases.has(put.lease)) throw new Rejected("LeaseNotFound");
     if ((put.ignoreValue || put.ignoreLease) && this.at(text(put.key), this.revision) === null) {
-      throw new Refused("KeyNotFound");
+      throw new Rejected("KeyNotFound");
     }
   }
 
@@ -206,14 +206,14 @@ export class NaiveStore {
   #checkPlan(plan: NaivePlan, earlier: OpInput[]): void {
     for (const { op, nested } of plan.steps) {
       if (op.kind === "range" && op.request.revision !== 0) {
-        if (op.request.revision > this.revision) throw new Refused("FutureRevision");
-        if (op.request.revision < this.compactRevision) throw new Refused("Compacted");
+        if (op.request.revision > this.revision) throw new Rejected("FutureRevision");
+        if (op.request.revision < this.compactRevision) throw new Rejected("Compacted");
       }
       if (op.kind === "put") {
         this.#checkPut(op.request);
         const { key, ignoreValue, ignoreLease } = op.request;
         const isGone = earlier.some((e) => e.kind === "deleteRange" && covers(e.request, text(key)));
-        if ((ignoreValue || ignoreLease) && isGone) throw new Refused("KeyNotFound");
+        if ((ignoreValue || ignoreLease) && isGone) throw new Rejected("KeyNotFound");
       }
       earlier.push(op);
       if (nested) this.#checkPlan(nested, earlier);

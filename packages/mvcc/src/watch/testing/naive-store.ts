@@ -121,9 +121,9 @@ export class NaiveStore implements WatchSource {
       if (change.revision < revision || (change.revision === revision && change.sub < sub)) continue;
       this.visitedCount++;
       const lent = surrounded(change.record);
-      const goesOn = visitor.visit(change.revision, change.sub, change.value === null, lent, 2, lent.length - 1);
+      const hasMore = visitor.visit(change.revision, change.sub, change.value === null, lent, 2, lent.length - 1);
       lent.fill(0xee); // the loan is over
-      if (!goesOn) return;
+      if (!hasMore) return;
     }
   }
 

@@ -29,17 +29,17 @@ interface Delivery {
 export class RecordingSink implements WatchSink {
   readonly deliveries: Delivery[] = [];
   /** Deliveries it may hold undrained. */
-  room: number;
+  capacity: number;
   undrained = 0;
-  refusedCount = 0;
+  rejectedCount = 0;
 
-  constructor(room: number = Number.POSITIVE_INFINITY) {
-    this.room = room;
+  constructor(capacity: number = Number.POSITIVE_INFINITY) {
+    this.capacity = capacity;
   }
 
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
-    if (this.undrained >= this.room) {
-      this.refusedCount++;
+    if (this.undrained >= this.capacity) {
+      this.rejectedCount++;
       return false;
     }
     this.undrained++;
@@ -68,7 +68,7 @@ export class RecordingSink implements WatchSink {
   }
 
   /** What a watcher got, one string a delivery, of `revision key=value` and `revision -key`. */
-  story(watcher: Watcher): string[] {
+  summary(watcher: Watcher): string[] {
     return this.of(watcher).map((delivery) =>
       delivery.compactRevision !== 0
         ? `compacted ${delivery.compactRevision}`

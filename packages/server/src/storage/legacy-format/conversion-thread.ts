@@ -2,7 +2,7 @@
  * Runs a conversion in a thread, and tells people how far it is. Gigabytes take minutes, during which the event loop has to answer
  * systemd's watchdog and Kubernetes' probes.
  */
-import { type Problem, StorageDamagedError } from "@quorate/mvcc";
+import { type SerializedError, StorageCorruptError } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 import { startThread } from "../storage-threads.ts";
 import type { ConversionMessage, ConversionProgress } from "./conversion.ts";
@@ -27,8 +27,8 @@ const COPY_SHARE = 0.7;
 /** As `convertDirectories`. Rejects with StorageDamagedError or {@link ConversionError}. */
 export async function convertInThread(directories: readonly string[], options: ConversionOptions): Promise<void> {
   const reporter = new Reporter(directories, options);
-  const problem = await new Promise<Problem | null>((resolve) => {
-    let outcome: Problem | null | undefined;
+  const problem = await new Promise<SerializedError | null>((resolve) => {
+    let outcome: SerializedError | null | undefined;
     // Also with --unsafe-no-fsync: the old files may be durable, and are removed.
     const data = { work: { kind: "conversion", directories }, isSynced: true } as const;
     const thread = startThread("quorate-conversion", data, (death) => resolve(outcome === undefined ? death : outcome));
@@ -38,11 +38,11 @@ export async function convertInThread(directories: readonly string[], options: C
     });
   });
   if (problem === null) return reporter.end();
-  if (problem.damage !== undefined) throw new StorageDamagedError(...problem.damage);
+  if (problem.damage !== undefined) throw new StorageCorruptError(...problem.damage);
   throw new ConversionError(refusalOf(directories, problem, reporter.last));
 }
 
-function refusalOf(directories: readonly string[], problem: Problem, last: ConversionProgress | null): string {
+function refusalOf(directories: readonly string[], problem: SerializedError, last: ConversionProgress | null): string {
   const head = `the database in ${directories.join(" and ")} was not converted to this release's format`;
   if (last === null || !["ENOSPC", "EDQUOT"].includes(problem.code)) {
     return `${head}: ${problem.detail}; no data was lost, and the next start tries again`;

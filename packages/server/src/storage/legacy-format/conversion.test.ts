@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { FORMAT, formatOf, inOneThread, RevisionStorage, StorageDamagedError, TABLES } from "@quorate/mvcc";
+import { FORMAT, formatOf, RevisionStorage, StorageCorruptError, singleThreadPlatform, TABLES } from "@quorate/mvcc";
 import { withFile } from "@quorate/mvcc/storage-thread";
 import type { DiskFile } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -96,7 +96,7 @@ function convert(disk: SimDisk, freeBytes = Number.POSITIVE_INFINITY): Conversio
 }
 
 function contentsOf(disk: SimDisk, directory: string): string[] {
-  const storage = new RevisionStorage({ machine: inOneThread({ disk, schedule: () => {} }), directory });
+  const storage = new RevisionStorage({ platform: singleThreadPlatform({ disk, schedule: () => {} }), directory });
   const contents: string[] = [];
   storage.scanRecords(0, 0, {
     visit: (main, sub, isTombstone, bytes, start, end) =>
@@ -249,7 +249,7 @@ property("a damaged file is refused, or its keys ascend and their values lie wit
     const at = chance.below(OTHER.bytes.length / pageBytes) * pageBytes + chance.pick([0, pageBytes - 200]);
     const good = OTHER.bytes.subarray(at, at + 200);
     disk.damage("/db/db", at, chance.overwritten(good));
-    round.attempt(() => withFile(disk.open("/db/db", "read"), scanAll), StorageDamagedError);
+    round.attempt(() => withFile(disk.open("/db/db", "read"), scanAll), StorageCorruptError);
     disk.damage("/db/db", at, good);
   }
 });

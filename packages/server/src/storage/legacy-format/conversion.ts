@@ -20,12 +20,12 @@ import {
   fillFrom,
   formatOf,
   isDatabaseFile,
-  isHistoryKey,
-  type Problem,
+  isRevisionKey,
   readDirectoryInto,
-  readHistoryKey,
+  readRevisionKey,
+  type SerializedError,
   type SnapshotTarget,
-  StorageDamagedError,
+  StorageCorruptError,
   type StorageDisk,
   TABLES,
   withFile,
@@ -49,7 +49,7 @@ export interface ConversionProgress {
 /** What a thread that converts posts: any number of reports, then its end. */
 export type ConversionMessage =
   | { readonly kind: "progress"; readonly progress: ConversionProgress }
-  | { readonly kind: "end"; readonly problem: Problem | null };
+  | { readonly kind: "end"; readonly problem: SerializedError | null };
 
 /** The tree of the records. */
 const RECORDS = "key";
@@ -116,12 +116,12 @@ function copy(disk: Disk, directory: string, meter: Meter): Copy {
       const revision = { main: 0, sub: 0, isTombstone: false };
       file.scan(RECORDS, (key, keyStart, keyEnd, value, start, end) => {
         const { main: lastMain, sub: lastSub } = revision;
-        readHistoryKey(key, keyStart, keyEnd, revision);
+        readRevisionKey(key, keyStart, keyEnd, revision);
         const { main, sub, isTombstone } = revision;
         const isNumber = Number.isSafeInteger(main) && Number.isSafeInteger(2 * sub + 1);
-        if (!isHistoryKey(key, keyStart, keyEnd) || !isNumber || (main === lastMain && sub === lastSub)) {
+        if (!isRevisionKey(key, keyStart, keyEnd) || !isNumber || (main === lastMain && sub === lastSub)) {
           const detail = `the record after revision ${lastMain} has the key ${key.toString("hex", keyStart, keyEnd)}`;
-          throw new StorageDamagedError(`${directory}/${OLD_DATABASE}`, 0, detail);
+          throw new StorageCorruptError(`${directory}/${OLD_DATABASE}`, 0, detail);
         }
         tally.addRecord(main, sub, isTombstone, value, start, end);
         target.addRecord(main, sub, isTombstone, value, start, end);
@@ -152,7 +152,7 @@ function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Meter
     });
   } catch (error) {
     // A member sets a damaged database aside, but the old one is intact.
-    if (!(error instanceof StorageDamagedError)) throw error;
+    if (!(error instanceof StorageCorruptError)) throw error;
     throw new Error(`the new files do not read back: ${error.message}`, { cause: error });
   }
   if (found.text !== tally.text) throw new Error(`the new files in ${directory} have ${found.text}, not ${tally.text}`);

@@ -17,7 +17,7 @@
  * LMDB has no checksums. Damage to the structure is found: each page states its own number, keys ascend, and each tree states how
  * many it has. Damage inside a value passes.
  */
-import { StorageDamagedError } from "@quorate/mvcc/storage-thread";
+import { StorageCorruptError } from "@quorate/mvcc/storage-thread";
 import { compareBytes, type DiskFile } from "@quorate/platform";
 
 const MAGIC = 0xbeefc0de;
@@ -219,7 +219,7 @@ export class LmdbFile {
   }
 
   #fail(offset: number, detail: string): never {
-    throw new StorageDamagedError(this.#file.path, offset, detail);
+    throw new StorageCorruptError(this.#file.path, offset, detail);
   }
 }
 

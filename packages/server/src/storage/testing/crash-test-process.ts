@@ -41,7 +41,7 @@ function applyEntry(backend: Backend, index: number): void {
 
 function run(directory: string): void {
   // Small files, so that some are being rewritten all the time.
-  const storage = new RevisionStorage({ machine: storageMachine(), directory, fileBytes: 8192 });
+  const storage = new RevisionStorage({ platform: storageMachine(), directory, fileBytes: 8192 });
   const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 16_384 });
   const round = (): void => {
     for (let i = 0; i < 50; i++) applyEntry(backend, backend.appliedIndex + 1);

@@ -4,7 +4,7 @@ import { RevisionStorage, type StorageFailedError } from "@quorate/mvcc";
 import { batchOf, collect, commit } from "@quorate/mvcc/testing";
 import { storageMachine } from "../storage-threads.ts";
 
-const storage = new RevisionStorage({ machine: storageMachine(), directory: process.argv[2]! });
+const storage = new RevisionStorage({ platform: storageMachine(), directory: process.argv[2]! });
 let committed = 0;
 try {
   for (; ; committed++) await commit(storage, batchOf([[`${committed + 2}/0`, randomBytes(100_000)]]));

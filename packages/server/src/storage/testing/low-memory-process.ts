@@ -1,18 +1,29 @@
 /** Uses every function of a storage, for a test with little address space. Run as `low-memory-process.ts <directory>`. */
 import { join } from "node:path";
 import { RevisionStorage } from "@quorate/mvcc";
-import { batchOf, close, collect, commit, defragment, readingOf, record, writeSnapshot } from "@quorate/mvcc/testing";
+import {
+  batchOf,
+  close,
+  collect,
+  commit,
+  defragment,
+  record,
+  startSnapshotRead,
+  writeSnapshot,
+} from "@quorate/mvcc/testing";
 import { storageMachine } from "../storage-threads.ts";
 
 const machine = storageMachine();
 const path = join(process.argv[2]!, "snapshot.db");
 
-const storage = new RevisionStorage({ machine, directory: join(process.argv[2]!, "storage") });
+const storage = new RevisionStorage({ platform: machine, directory: join(process.argv[2]!, "storage") });
 await commit(storage, batchOf([["2/0", record(2)]]));
 await defragment(storage);
 await writeSnapshot(storage, path);
 const directory = join(process.argv[2]!, "made");
-const made = await readingOf((done) => RevisionStorage.readSnapshot({ machine, path, directory }, done)).read;
+const made = await startSnapshotRead((done) =>
+  RevisionStorage.readSnapshot({ platform: machine, path, directory }, done),
+).read;
 process.stdout.write(`${collect(storage).length} ${collect(made).length}`);
 await close(made);
 await close(storage);
