@@ -1,7 +1,7 @@
 /** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
 import type { ClusterHooks } from "./cluster/hooks.ts";
+import type { World } from "./engine/simulation-run.ts";
 import type { Oracle } from "./oracles/verdict.ts";
-import type { World } from "./world/world.ts";
 
 /** Something that has to happen once all is well, and has not yet. */
 export interface Awaited {

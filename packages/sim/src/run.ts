@@ -1,10 +1,8 @@
 /** The command line of the simulator; `npm run sim -- --help` shows it. */
 import { appendFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Search } from "./search/search.ts";
-import { shrink } from "./search/shrink.ts";
-import { type Outcome, simulate } from "./simulation.ts";
-import { Chance } from "./world/chance.ts";
+import { Chance } from "./engine/prng.ts";
+import { scenarioOf, THEMES, type Theme } from "./engine/run-config.ts";
 import {
   DEFAULT_SECONDS,
   formatRecipe,
@@ -12,8 +10,10 @@ import {
   parseRecipe,
   type Recipe,
   recipeOf,
-} from "./world/recipe.ts";
-import { scenarioOf, THEMES, type Theme } from "./world/scenario.ts";
+} from "./engine/run-spec.ts";
+import { Search } from "./search/search.ts";
+import { shrink } from "./search/shrink.ts";
+import { type Outcome, simulate } from "./simulation.ts";
 
 const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
@@ -31,12 +31,12 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
   --last LINES        a story has only its end
   --repeat-with TEXT  a story names this command as the one that repeats it (default: npm run sim --)
   --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
-  --keep              adds the first failing world to packages/sim/kept-worlds.txt, whose worlds the tests replay
+  --keep              adds the first failing world to packages/sim/regression-seeds.txt, whose worlds the tests replay
   --json              prints one line for programs, with WORLD or --search
 
 The exit code is 1 if a promise was broken.`;
 
-const KEPT_WORLDS = new URL("../kept-worlds.txt", import.meta.url);
+const KEPT_WORLDS = new URL("../regression-seeds.txt", import.meta.url);
 /** The processor time that shrinking may take. */
 const SHRINK_SECONDS = 30;
 /** The story of a shrunk world is cut to its last lines. */
@@ -159,7 +159,7 @@ function keepIfAsked({ recipe, violation }: Outcome): void {
   if (values.keep !== true) return;
   const line = `${formatRecipe(recipe)}  ${violation?.rule}`;
   appendFileSync(KEPT_WORLDS, `${line}\n`);
-  console.log(`added to packages/sim/kept-worlds.txt: ${line}`);
+  console.log(`added to packages/sim/regression-seeds.txt: ${line}`);
 }
 
 async function shrinkAndTell(failure: Outcome): Promise<void> {

@@ -8,12 +8,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { Chance } from "./engine/prng.ts";
+import { formatRecipe, lifecycleRecipeOf, parseRecipe, type Recipe, recipeOf } from "./engine/run-spec.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
 import { type Outcome, simulate } from "./simulation.ts";
-import { Chance } from "./world/chance.ts";
-import { formatRecipe, lifecycleRecipeOf, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
 
 const SEEDS = 56;
 const SECONDS = 15;
@@ -80,7 +80,7 @@ test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each 
 });
 
 test("the worlds that have failed before keep every promise", async () => {
-  const worlds = textOf("../kept-worlds.txt").match(/^[ol]?\d\S*/gm)!;
+  const worlds = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
   for (const world of worlds) await kept(parseRecipe(world)!);
 });
 

@@ -8,16 +8,16 @@
  * Only the opening of a member is asynchronous; it continues in the microtasks between two events.
  */
 import type { Actor, Awaited, Stage } from "./actor.ts";
-import { castOf } from "./cast.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
-import { lifecycleCastOf } from "./lifecycle/cast.ts";
+import { castOf } from "./cluster-actors.ts";
+import { describeScenario } from "./engine/run-config.ts";
+import { formatRecipe, type Recipe } from "./engine/run-spec.ts";
+import { type Step, World } from "./engine/simulation-run.ts";
+import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
+import { lifecycleCastOf } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
-import { formatRecipe, type Recipe } from "./world/recipe.ts";
-import { describeScenario } from "./world/scenario.ts";
-import type { TraceListener } from "./world/trace.ts";
-import { type Step, World } from "./world/world.ts";
 
 export interface Outcome {
   readonly recipe: Recipe;

@@ -47,7 +47,7 @@ async function runTests(file: string): Promise<void> {
 
 async function runWorlds(): Promise<void> {
   const { simulate } = await import("../../src/simulation.ts");
-  const { parseRecipe } = await import("../../src/world/recipe.ts");
+  const { parseRecipe } = await import("../../src/engine/run-spec.ts");
   for (const name of names) {
     const { violation } = await simulate(parseRecipe(name)!);
     record(name, violation?.oracle ?? null);

@@ -5,12 +5,12 @@
 import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { History, Question } from "../oracles/history.ts";
+import type { Dice } from "../engine/prng.ts";
+import { describeAnswer, describeOperation } from "../oracles/kv-formatting.ts";
 import type { KvOperation, ModelRefusal } from "../oracles/kv-model.ts";
-import { describeAnswer, describeOperation } from "../oracles/kv-words.ts";
-import type { Dice } from "../world/chance.ts";
-import type { CallResult, Metadata } from "./calls.ts";
-import { callOf } from "./kv-wire.ts";
+import type { History, Question } from "../oracles/strict-serializability.ts";
+import { callOf } from "./kv-request-codec.ts";
+import type { CallResult, Metadata } from "./rpc-calls.ts";
 
 const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
 /** These errors promise that the call has had no effect. After any other, it may still take effect. */

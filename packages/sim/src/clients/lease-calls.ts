@@ -17,14 +17,14 @@ import type { FakeStream } from "@quorate/member/testing";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
-import type { AbleLeader } from "../oracles/able-leader.ts";
-import type { History } from "../oracles/history.ts";
 import type { KvOperation } from "../oracles/kv-model.ts";
+import type { AbleLeader } from "../oracles/leader-availability.ts";
 import type { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
-import type { LeaseLives } from "../oracles/lease-lives.ts";
-import { textOf } from "../oracles/ledger.ts";
-import type { CallResult } from "./calls.ts";
+import type { LeaseLives } from "../oracles/lease-lifetimes.ts";
+import { textOf } from "../oracles/revision-ledger.ts";
+import type { History } from "../oracles/strict-serializability.ts";
 import { KvClient } from "./kv-client.ts";
+import type { CallResult } from "./rpc-calls.ts";
 
 export interface LeaseOracles {
   readonly lives: LeaseLives;

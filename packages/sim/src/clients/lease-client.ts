@@ -2,11 +2,11 @@
 import { RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { LEASED_PREFIX } from "../oracles/history.ts";
+import type { Dice } from "../engine/prng.ts";
 import type { KvOperation, Txn } from "../oracles/kv-model.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
-import type { Dice } from "../world/chance.ts";
-import { prefixed } from "./kv-choices.ts";
+import { LEASED_PREFIX } from "../oracles/strict-serializability.ts";
+import { prefixed } from "./kv-operation-generator.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 
 interface Held {

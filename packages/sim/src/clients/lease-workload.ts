@@ -1,15 +1,15 @@
 /** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { LeasePlots } from "../faults/lease-plots.ts";
+import { paceMsOf } from "../engine/run-config.ts";
+import { LeasePlots } from "../faults/lease-scenarios.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
-import { AbleLeader } from "../oracles/able-leader.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
-import { History, LEASED_PREFIX } from "../oracles/history.ts";
+import { AbleLeader } from "../oracles/leader-availability.ts";
 import { AWAITED_TTL_SECONDS, LeaseDeadlines } from "../oracles/lease-deadlines.ts";
-import { LeaseLives } from "../oracles/lease-lives.ts";
+import { LeaseLives } from "../oracles/lease-lifetimes.ts";
 import { ELECTION, LOCK, LockQueues } from "../oracles/lock-queues.ts";
-import { paceMsOf } from "../world/scenario.ts";
+import { History, LEASED_PREFIX } from "../oracles/strict-serializability.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 import { LeaseClient } from "./lease-client.ts";
 import { LockClient } from "./lock-client.ts";

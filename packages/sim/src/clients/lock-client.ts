@@ -23,12 +23,12 @@ import {
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
-import { keyStateOf, textOf } from "../oracles/ledger.ts";
 import { ELECTION, FENCED, LOCK, type LockQueues } from "../oracles/lock-queues.ts";
-import type { Dice } from "../world/chance.ts";
-import type { CallResult } from "./calls.ts";
+import { keyStateOf, textOf } from "../oracles/revision-ledger.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
+import type { CallResult } from "./rpc-calls.ts";
 
 export interface LockClientOptions {
   readonly name: string;

@@ -9,11 +9,11 @@ import type { Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
-import { describeEvents, keyStateOf } from "../oracles/ledger.ts";
+import type { Dice } from "../engine/prng.ts";
+import { describeEvents, keyStateOf } from "../oracles/revision-ledger.ts";
 import { type WatchedEvent, WatchHistory } from "../oracles/watch-history.ts";
-import type { Dice } from "../world/chance.ts";
-import type { KvChoices } from "./kv-choices.ts";
-import { bytesOfRange } from "./kv-wire.ts";
+import type { KvChoices } from "./kv-operation-generator.ts";
+import { bytesOfRange } from "./kv-request-codec.ts";
 
 const WATCHERS_MAX = 4;
 /** The id in a refusal, and in progress that concerns the whole stream. */

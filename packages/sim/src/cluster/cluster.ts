@@ -5,20 +5,20 @@
 import type { Exit } from "@quorate/lifecycle";
 import { type Bootstrap, identityOf, type MemberParts, type ProcessPlatform } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
-import { Calls } from "../clients/calls.ts";
+import { Calls } from "../clients/rpc-calls.ts";
+import type { World } from "../engine/simulation-run.ts";
 import { Operator } from "../operator/operator.ts";
 import { Durability } from "../oracles/durability.ts";
-import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
-import type { World } from "../world/world.ts";
+import { Ledger } from "../oracles/revision-ledger.ts";
+import { SimRepairs } from "./database-repair.ts";
 import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "./hooks.ts";
-import { SimHost } from "./host.ts";
 import { simLeaderLink } from "./leader-link.ts";
-import { SimLines } from "./lines.ts";
 import { SimNetwork } from "./network.ts";
 import { type NodeHost, peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
-import { SimRepairs } from "./repairs.ts";
+import { SimLines } from "./replication-streams.ts";
 import { ServiceManager } from "./service-manager.ts";
+import { SimHost } from "./supervisor-host.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
   readonly world: World;

@@ -1,6 +1,6 @@
 /** How the parts of a cluster, its actors and its oracles learn what happens in it. */
 import type { Entry, Message, NodeId } from "@quorate/raft";
-import type { World } from "../world/world.ts";
+import type { World } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 

@@ -1,7 +1,7 @@
 /** The product's join service at a simulated member. Certificates play no part: every member has the secret that proves a join token. */
 import { hostOf, JoinService, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { silentLog } from "@quorate/platform";
-import type { World } from "../world/world.ts";
+import type { World } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 
 export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's voters");

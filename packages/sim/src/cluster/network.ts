@@ -12,12 +12,12 @@
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
-import type { Dice } from "../world/chance.ts";
-import type { NetworkPace } from "../world/scenario.ts";
-import type { World } from "../world/world.ts";
-import { type Carrier, type Routing, SimEndpoint } from "./endpoint.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { NetworkPace } from "../engine/run-config.ts";
+import type { World } from "../engine/simulation-run.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
+import { type Carrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */

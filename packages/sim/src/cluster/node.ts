@@ -5,7 +5,7 @@
  *                      ▲                                 │                    any ──retire──▶ retired, for good
  *                      └──── closed by its supervisor ───┘
  *
- * The product's supervisor decides what happens between a start and the exit (host.ts).
+ * The product's supervisor decides what happens between a start and the exit (supervisor-host.ts).
  */
 import type { Exit, Interruption } from "@quorate/lifecycle";
 import type { DatabaseOffer } from "@quorate/member";
@@ -21,10 +21,10 @@ import {
 } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
-import { makeDurably } from "../recovery/files.ts";
-import type { MachinePace } from "../world/scenario.ts";
-import type { World } from "../world/world.ts";
-import { DiskCalls } from "./disk-calls.ts";
+import type { MachinePace } from "../engine/run-config.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { makeDurably } from "../recovery/file-operations.ts";
+import { DiskCalls } from "./disk-interceptor.ts";
 import { type MachineClock, SimProcess } from "./process.ts";
 
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
@@ -33,7 +33,7 @@ export const CHECKPOINT_PATH: string = `${MEMBER_DIRECTORY}/index`;
 /** The time that the server gives a leader to hand over before it stops. */
 const HAND_OVER_MS = 1000;
 
-/** What carries out the actions of one process's supervisor (host.ts). */
+/** What carries out the actions of one process's supervisor (supervisor-host.ts). */
 export interface NodeHost {
   /** The supervisor has been told of an interruption, and has not acted on it yet. */
   readonly isInterrupted: boolean;

@@ -6,8 +6,8 @@
  *   running ──suspend──▶ suspended ──resume──▶ running        any ──end──▶ ended
  */
 import { BrokenInvariant, type Clock, type Random, type Timer, type Timers } from "@quorate/platform";
-import type { MachinePace } from "../world/scenario.ts";
-import type { SimEvent, SimTime, Suspendable } from "../world/time.ts";
+import type { MachinePace } from "../engine/run-config.ts";
+import type { SimEvent, SimTime, Suspendable } from "../engine/simulated-time.ts";
 
 export interface MachineClock {
   /** Seconds on this machine for each second of the world. */

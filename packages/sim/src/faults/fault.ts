@@ -1,8 +1,8 @@
 /** What a kind of fault is, and what it is given when it strikes. nemesis.ts chooses when, where and which. */
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../world/chance.ts";
-import type { Theme } from "../world/scenario.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Theme } from "../engine/run-config.ts";
 
 export interface Fault {
   /** One word, under which it is counted. */
@@ -19,7 +19,7 @@ export interface Strike {
   readonly cluster: Cluster;
   /**
    * A member that is up or opening: the leader, the one at which something has just happened, or any. For the faults of
-   * observers.ts, an observer.
+   * observer-faults.ts, an observer.
    */
   readonly victim: SimNode;
   readonly dice: Dice;

@@ -7,21 +7,21 @@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../world/chance.ts";
-import { BLOCKADE } from "./blockade.ts";
-import { CHANGE_FAULTS } from "./changes.ts";
-import { COUP } from "./coup.ts";
-import { DISK_FAULTS } from "./disks.ts";
-import { EXTREME_FAULTS } from "./extremes.ts";
+import type { Dice } from "../engine/prng.ts";
+import { ROT_UNDER_ENTRY } from "./disk-corruption.ts";
+import { DISK_FAULTS } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
-import { LEADER_FAULTS } from "./leaders.ts";
-import { NETWORK_FAULTS } from "./links.ts";
-import { OBSERVER_FAULTS } from "./observers.ts";
-import { openingOf } from "./openings.ts";
-import { PROCESS_FAULTS } from "./processes.ts";
-import { ROT_UNDER_ENTRY } from "./rot.ts";
-import { SIEGE } from "./siege.ts";
-import { WRONG_DISK_FAULTS } from "./wrong-disks.ts";
+import { LEADER_FAULTS } from "./leader-faults.ts";
+import { COUP } from "./leader-isolation.ts";
+import { SIEGE } from "./majority-liveness.ts";
+import { CHANGE_FAULTS } from "./membership-change-faults.ts";
+import { openingOf } from "./membership-scenarios.ts";
+import { NETWORK_FAULTS } from "./network-faults.ts";
+import { OBSERVER_FAULTS } from "./observer-faults.ts";
+import { BLOCKADE } from "./observer-liveness.ts";
+import { PROCESS_FAULTS } from "./process-faults.ts";
+import { EXTREME_FAULTS } from "./write-burst-faults.ts";
+import { WRONG_DISK_FAULTS } from "./wrong-data-faults.ts";
 
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
@@ -76,7 +76,7 @@ export class Nemesis implements Actor {
     cluster.listen(this);
     const everyMs =
       scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
-    // The faults of extremes.ts need a cluster that works, so the others come seldom beside them.
+    // The faults of write-burst-faults.ts need a cluster that works, so the others come seldom beside them.
     world.every("faults", scenario.isExtreme ? 8 * scenario.electionMs : everyMs, (dice) => this.#step(dice));
     if (world.hasObservers) {
       const timeouts = chance.trait("observers fail every", [0.5, 1, 2, 4]);

@@ -4,10 +4,10 @@ import type { Files, MemberPaths } from "@quorate/lifecycle";
 import { decodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SimDisk } from "@quorate/wal/testing";
-import { DATA } from "../cluster/host.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/files.ts";
-import type { World } from "../world/world.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/file-operations.ts";
 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
 const ROSTER = `${MEMBER_DIRECTORY}/roster.json`;

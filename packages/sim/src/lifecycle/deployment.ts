@@ -1,8 +1,8 @@
 /** A fleet with the machines that a life-cycle world begins with, and their copies. */
 import { foundersOf } from "../cluster/cluster.ts";
-import type { World } from "../world/world.ts";
-import { Fleet } from "./fleet.ts";
+import type { World } from "../engine/simulation-run.ts";
 import { Machine } from "./machine.ts";
+import { Fleet } from "./machine-fleet.ts";
 
 export class Deployment extends Fleet<Machine> {
   constructor(world: World) {

@@ -7,14 +7,14 @@ import { isCorruption, writeMarker } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
-import { DATA } from "../cluster/host.ts";
-import { copyDirectory, removeAll, writeFile } from "../recovery/files.ts";
-import type { Dice } from "../world/chance.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
+import type { Dice } from "../engine/prng.ts";
+import { copyDirectory, removeAll, writeFile } from "../recovery/file-operations.ts";
+import { readCopy, status } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
-import { readCopy, status } from "./status.ts";
-import type { Writers } from "./writers.ts";
+import type { Writers } from "./write-clients.ts";
 
 export interface Scene {
   readonly deployment: Deployment;

@@ -6,14 +6,14 @@ import { type Admission, type Exit, type Files, type Inspection, inspect } from 
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import type { Bootstrap, MemberParts, ProcessPlatform } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
-import { DATA, type HostEnvironment, SimHost } from "../cluster/host.ts";
 import { simLeaderLink } from "../cluster/leader-link.ts";
 import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
-import type { World } from "../world/world.ts";
+import { DATA, type HostEnvironment, SimHost } from "../cluster/supervisor-host.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { Joiner } from "./cluster-joiner.ts";
 import { DataDirectory } from "./data-directory.ts";
-import type { Fleet } from "./fleet.ts";
-import { Joiner } from "./joiner.ts";
+import type { Fleet } from "./machine-fleet.ts";
 import { MemberServer } from "./member-server.ts";
 
 /** No fault of these worlds corrupts a database. */

@@ -40,12 +40,12 @@ import { membersAtLogEnd } from "@quorate/member";
 import { type Member, type MemberParts, peerRequestsOf } from "@quorate/member/testing";
 import { idText, type Member as Peer } from "@quorate/membership";
 import { NO_NODE, type NodeId } from "@quorate/raft";
-import type { Routing } from "../cluster/endpoint.ts";
-import { DATA } from "../cluster/host.ts";
+import type { Routing } from "../cluster/peer-endpoint.ts";
 import type { SimProcess } from "../cluster/process.ts";
-import type { World } from "../world/world.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
+import type { World } from "../engine/simulation-run.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { Addressed, Caller, Fleet } from "./fleet.ts";
+import type { Addressed, Caller, Fleet } from "./machine-fleet.ts";
 
 /** What the headers of a request say of its sender. Ids are hexadecimal. */
 export interface Sender {

@@ -9,18 +9,18 @@ import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-
 import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
-import { DATA } from "../cluster/host.ts";
-import { makeDurably, removeAll } from "../recovery/files.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
+import type { Dice } from "../engine/prng.ts";
+import { makeDurably, removeAll } from "../recovery/file-operations.ts";
+import { Workbench } from "../recovery/offline-tools.ts";
 import { openSnapshot } from "../recovery/snapshot-file.ts";
-import { Workbench } from "../recovery/workbench.ts";
-import type { Dice } from "../world/chance.ts";
+import { type Copy, type Holding, readCopy } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
-import { randomId } from "./fleet.ts";
+import { keysToMerge } from "./key-merge.ts";
 import type { Machine } from "./machine.ts";
-import { keysToMerge } from "./merge.ts";
-import type { SilentLoss } from "./silent-loss.ts";
-import { type Copy, type Holding, readCopy } from "./status.ts";
-import type { Writers } from "./writers.ts";
+import { randomId } from "./machine-fleet.ts";
+import type { SilentLoss } from "./silent-loss-oracle.ts";
+import type { Writers } from "./write-clients.ts";
 
 const BUILT = `${DATA}/recovering/member`;
 const RAISED_BY = 1_000_000_000;

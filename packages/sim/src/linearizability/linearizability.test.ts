@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import { checkKv } from "./kv-model.ts";
 import type { Compare, Found, KvInput, KvOutput, Operation } from "./operation.ts";
-import { isLinearizable } from "./testing/exhaustive.ts";
+import { isLinearizable } from "./testing/exhaustive-checker.ts";
 import { makeHistory, seeded } from "./testing/random-history.ts";
 
 let client = 0;

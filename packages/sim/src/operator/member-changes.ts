@@ -7,8 +7,8 @@ import type { NodeId } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { Dice } from "../world/chance.ts";
-import type { Theme } from "../world/scenario.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Theme } from "../engine/run-config.ts";
 
 /** By theme, the choices for the mean time between two requests, in election timeouts; 0: never. */
 const CHANGES_EVERY: Partial<Record<Theme, number[]>> = { members: [0.3, 0.5, 1, 8], everything: [0, 0.5, 2, 8] };

@@ -14,7 +14,7 @@ import type { NodeId } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { MemberHistory, votersOf } from "../oracles/member-history.ts";
-import { type OperatedCluster, Requests } from "./requests.ts";
+import { type OperatedCluster, Requests } from "./membership-requests.ts";
 
 export class Operator implements Actor {
   readonly history: MemberHistory;

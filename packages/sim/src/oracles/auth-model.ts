@@ -13,7 +13,7 @@ import {
 } from "@quorate/api/messages";
 import type { AppliedRequest } from "./applied-requests.ts";
 import { covers, type KeyRange } from "./kv-model.ts";
-import { textOf } from "./ledger.ts";
+import { textOf } from "./revision-ledger.ts";
 
 export const ROOT = "root";
 

@@ -30,7 +30,7 @@ import {
   keyStateOf,
   type Ledger,
   textOf,
-} from "./ledger.ts";
+} from "./revision-ledger.ts";
 
 type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "alarms" | "confState">;
 

@@ -2,7 +2,7 @@
  * What the KV service should do, written the naive way over the ledger. An operation is carried out at a given revision and yields an
  * answer and events, or the reasons to refuse it. The model shares no code with the store.
  */
-import { isSameKey, isSameList, type KeyEvent, type KeyState, type Ledger } from "./ledger.ts";
+import { isSameKey, isSameList, type KeyEvent, type KeyState, type Ledger } from "./revision-ledger.ts";
 
 export interface KeyRange {
   readonly key: string;

@@ -14,9 +14,9 @@ import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
-import type { AbleLeader, Reign } from "./able-leader.ts";
 import type { AppliedRequests } from "./applied-requests.ts";
-import type { LeaseLives, Life } from "./lease-lives.ts";
+import type { AbleLeader, Reign } from "./leader-availability.ts";
+import type { LeaseLives, Life } from "./lease-lifetimes.ts";
 
 interface Deadline {
   readonly reign: Reign;

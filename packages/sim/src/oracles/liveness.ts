@@ -1,10 +1,10 @@
 /**
  * The oracle that a cluster serves once all is well: every voter takes a write, and then all members apply everything. It also
- * notices at any time a leader and a follower that go round in a circle. faults/siege.ts asks for more than that while faults last.
+ * notices at any time a leader and a follower that go round in a circle. faults/majority-liveness.ts asks for more than that while faults last.
  */
 import { type Message, MessageType } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
-import { probe } from "../clients/probe.ts";
+import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 

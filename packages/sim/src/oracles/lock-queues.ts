@@ -7,9 +7,9 @@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { AbleLeader, Reign } from "./able-leader.ts";
-import type { LeaseLives, Life } from "./lease-lives.ts";
-import type { Change, KeyState } from "./ledger.ts";
+import type { AbleLeader, Reign } from "./leader-availability.ts";
+import type { LeaseLives, Life } from "./lease-lifetimes.ts";
+import type { Change, KeyState } from "./revision-ledger.ts";
 
 export const LOCK = "lock";
 export const ELECTION = "election";

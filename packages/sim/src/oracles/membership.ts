@@ -1,7 +1,7 @@
 /**
  * The oracle "membership" as far as it looks into members: each has the list that the committed changes give at its applied index,
  * in its state and in raft, also after a start and a snapshot. Only a voter leads, and is handed the leadership only when it has
- * caught up. What the operator is told is judged in operator/requests.ts, and what becomes of machines in operator/machines.ts.
+ * caught up. What the operator is told is judged in operator/membership-requests.ts, and what becomes of machines in operator/machine-provisioning.ts.
  */
 import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";

@@ -8,7 +8,7 @@ import type { SimNode } from "../cluster/node.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
 import { type Access, type AuthState, CHANGES, MODEL_REJECTIONS, mayAccess } from "./auth-model.ts";
 import type { KeyRange } from "./kv-model.ts";
-import { textOf } from "./ledger.ts";
+import { textOf } from "./revision-ledger.ts";
 
 export interface Login {
   readonly user: string;

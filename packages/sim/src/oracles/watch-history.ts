@@ -2,8 +2,9 @@
  * The oracle for one watcher, over all the streams on which it is resumed. The watcher must be told exactly the ledger's events that it
  * asked for: all of them, in order, once, and each revision in one response or in fragments that are marked as such.
  */
+
+import { describeOptions, describeRange } from "./kv-formatting.ts";
 import { covers, type KeyRange } from "./kv-model.ts";
-import { describeOptions, describeRange } from "./kv-words.ts";
 import {
   describeEvents,
   describeKey,
@@ -13,7 +14,7 @@ import {
   type KeyEvent,
   type KeyState,
   type Ledger,
-} from "./ledger.ts";
+} from "./revision-ledger.ts";
 import type { Verdict } from "./verdict.ts";
 
 export interface WatchWish extends KeyRange {

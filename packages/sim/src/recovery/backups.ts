@@ -7,8 +7,8 @@ import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
 import type { EqualState } from "../oracles/equal-state.ts";
-import type { Dice } from "../world/chance.ts";
 import { differenceFromLedger, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
 export interface Backup {
@@ -51,7 +51,7 @@ export class Backups {
   #download(node: SimNode, dice: Dice): void {
     const { world, calls } = this.#cluster;
     const { process } = node;
-    // A patient client waits to the end, and bounds.ts with it.
+    // A patient client waits to the end, and resource-leaks.ts with it.
     const patienceMs = dice.oneIn(6) ? dice.between(0, 5 * world.scenario.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;

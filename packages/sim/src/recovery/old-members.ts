@@ -12,12 +12,12 @@ import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { idText, type Member } from "@quorate/membership";
 import type { Actor, Awaited } from "../actor.ts";
-import { probe } from "../clients/probe.ts";
+import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { DATA } from "../cluster/host.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { Dice } from "../world/chance.ts";
-import { copyDirectory, makeDurably } from "./files.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
+import type { Dice } from "../engine/prng.ts";
+import { copyDirectory, makeDurably } from "./file-operations.ts";
 
 interface Rescued {
   readonly old: Cluster;

@@ -10,7 +10,7 @@ import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Actor, Awaited } from "../actor.ts";
 import { besideCluster, type Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { copyDirectory } from "./files.ts";
+import { copyDirectory } from "./file-operations.ts";
 import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;

@@ -3,9 +3,9 @@ import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
-import { FIRST_REVISION } from "../oracles/ledger.ts";
-import type { Dice } from "../world/chance.ts";
-import type { World } from "../world/world.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, leasesAndUsersOf } from "./snapshot-file.ts";
 
 export interface Recovery {

@@ -10,13 +10,13 @@ import { compareEnds } from "@quorate/health";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import { isSameKey, type KeyEvent, type KeyState } from "../oracles/ledger.ts";
-import type { World } from "../world/world.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { isSameKey, type KeyEvent, type KeyState } from "../oracles/revision-ledger.ts";
+import { takeOver } from "./data-directory-swap.ts";
+import { Workbench } from "./offline-tools.ts";
 import { knows, OldMembers } from "./old-members.ts";
 import { Beginning, isSound, lose, type Recovered, type Recovery, type Source } from "./recovery.ts";
 import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
-import { takeOver } from "./taking-over.ts";
-import { Workbench } from "./workbench.ts";
 
 const RAISED_BY = 1_000_000_000;
 /** A leader without a majority has stepped down after so many election timeouts. */

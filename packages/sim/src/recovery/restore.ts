@@ -1,8 +1,8 @@
 /** `quorate utl snapshot restore`: all machines are lost, and each member of a new cluster is made of the same backup. */
 import { Cluster, foundersOf } from "../cluster/cluster.ts";
 import type { Backup } from "./backups.ts";
+import { Workbench } from "./offline-tools.ts";
 import { Beginning, lose, type Recovered, type Recovery } from "./recovery.ts";
-import { Workbench } from "./workbench.ts";
 
 /** `backups` are the old cluster's, oldest first, and at least one. */
 export async function restore(recovery: Recovery, backups: readonly Backup[]): Promise<Recovered> {

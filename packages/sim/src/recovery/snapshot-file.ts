@@ -16,7 +16,7 @@ import {
   keyStateOf,
   type Ledger,
   textOf,
-} from "../oracles/ledger.ts";
+} from "../oracles/revision-ledger.ts";
 
 /** No lease of a file expires, so these do not matter. With so short a heartbeat no TTL is raised. */
 const OPTIONS = {

@@ -2,8 +2,8 @@
  * The situations that one world has been in, and when it first was. A situation is anything that a part of the simulation finds
  * worth telling apart: a state of raft, a fault that meets an operation. search.ts goes on from those that few worlds reach.
  */
-import { hashOf } from "../world/chance.ts";
-import type { SimTime } from "../world/time.ts";
+import { hashOf } from "../engine/prng.ts";
+import type { SimTime } from "../engine/simulated-time.ts";
 
 export class Coverage {
   /** The time in ms, by the hash of the situation. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RawNode } from "@quorate/raft";
+import { formatRecipe, parseRecipe } from "../engine/run-spec.ts";
 import { simulate } from "../simulation.ts";
-import { formatRecipe, parseRecipe } from "../world/recipe.ts";
 import { Search } from "./search.ts";
 import { shrink } from "./shrink.ts";
 

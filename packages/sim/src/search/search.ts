@@ -6,10 +6,11 @@
  * Work is counted in events, and every theme gets the same share: dear worlds must not crowd out cheap ones. No clock is asked, so
  * the same seed gives the same sequence of worlds on every machine.
  */
+
+import { Chance, Dice, hashOf } from "../engine/prng.ts";
+import { scenarioOf, THEMES, type Theme } from "../engine/run-config.ts";
+import { lifecycleRecipeOf, type Recipe, recipeOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
-import { Chance, Dice, hashOf } from "../world/chance.ts";
-import { lifecycleRecipeOf, type Recipe, recipeOf } from "../world/recipe.ts";
-import { scenarioOf, THEMES, type Theme } from "../world/scenario.ts";
 
 interface Situation {
   /** The world that reached it soonest, and when (ms). */

@@ -2,10 +2,11 @@
  * Makes a failing world small enough to read: it leaves out steps, whole actors first, then halves, quarters and at last single
  * steps, for as long as the same rule is still broken. Each attempt is a whole run.
  */
+
+import type { Recipe } from "../engine/run-spec.ts";
+import type { Step } from "../engine/simulation-run.ts";
 import type { Violation } from "../oracles/verdict.ts";
 import { type Outcome, simulate } from "../simulation.ts";
-import type { Recipe } from "../world/recipe.ts";
-import type { Step } from "../world/world.ts";
 
 /**
  * Returns the outcome of the smallest world found. No single step can be left out of it, unless `hasTime`, which is asked before

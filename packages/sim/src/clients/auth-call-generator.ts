@@ -1,0 +1,117 @@
+/** Makes up the calls of limited users, each with the permissions that etcd's rules ask of it. */
+import {
+  AuthRoleAddRequest,
+  AuthRoleGetRequest,
+  AuthUserGetRequest,
+  AuthUserListRequest,
+  HashKVRequest,
+  type Init,
+  LeaseGrantRequest,
+  LeaseRevokeRequest,
+  LeaseTimeToLiveRequest,
+  type MessageType,
+} from "@quorate/api/messages";
+import type { Dice } from "../engine/prng.ts";
+import { ROOT } from "../oracles/auth-model.ts";
+import { describeOperation } from "../oracles/kv-formatting.ts";
+import type { KeyRange, KvOperation, Txn } from "../oracles/kv-model.ts";
+import { type Demand, type Need, USER_PREFIX } from "../oracles/permissions.ts";
+import { callOf, type KvCall } from "./kv-request-codec.ts";
+
+export type UserCall = Demand & Omit<KvCall, "read">;
+
+export const USERS: readonly string[] = ["ann", "bob"];
+export const ROLES: readonly string[] = ["red", "blue"];
+/** Roles are granted these. They overlap, touch and contain each other, and no two begin at the same key. */
+export const GRANTS: readonly Required<KeyRange>[] = [
+  { key: "user/a", end: "" },
+  { key: "user", end: "user/b" },
+  { key: "user/", end: "user/c" },
+  { key: "user/b", end: "user0" },
+  { key: "user/c", end: "\0" },
+];
+
+const KEYS = ["a", "b", "c"].map((name) => USER_PREFIX + name);
+/** No other client grants a lease with this id. */
+const LEASE = 7n;
+
+/** With `hasLeases` the calls also use one lease, which is never renewed. */
+export function userCallOf(dice: Dice, hasLeases: boolean): UserCall {
+  if (dice.oneIn(8)) return administrationOf(dice);
+  if (hasLeases && dice.oneIn(4)) return leaseCallOf(dice);
+  const operation = dice.oneIn(4) ? txnOf(dice, hasLeases) : operationOf(dice, false, hasLeases);
+  const isLocal = operation.kind === "range" && operation.serializable === true;
+  return { ...callOf(operation), what: describeOperation(operation), needs: needsOf(operation), isLocal };
+}
+
+/** A key or a range. Only a range that is read goes beyond the users' keys. */
+export function rangeOf(dice: Dice, isRead: boolean): KeyRange {
+  const key = dice.pick(KEYS);
+  const ends = [...KEYS.filter((each) => each > key), `${key}z`, "user0", ...(isRead ? ["\0"] : [])];
+  return dice.oneIn(2) ? { key } : { key, end: dice.pick(ends) };
+}
+
+function operationOf(dice: Dice, isInTxn: boolean, hasLeases: boolean): KvOperation {
+  const prevKv = dice.oneIn(3);
+  if (dice.oneIn(3)) {
+    const options = isInTxn ? {} : { serializable: dice.oneIn(4), streamed: dice.oneIn(4) };
+    return { kind: "range", ...rangeOf(dice, true), limit: 1, ...options };
+  }
+  if (dice.oneIn(3)) return { kind: "delete", ...rangeOf(dice, false), prevKv };
+  return { kind: "put", key: dice.pick(KEYS), value: "", prevKv, lease: hasLeases && dice.oneIn(2) ? LEASE : 0n };
+}
+
+/** A branch has one operation at most, so that one missing permission often decides. */
+function txnOf(dice: Dice, hasLeases: boolean): Txn {
+  const branch = (): KvOperation[] => [dice.oneIn(4) ? txnOf(dice, hasLeases) : operationOf(dice, true, hasLeases)];
+  const compares = dice.oneIn(2) ? [] : [{ ...rangeOf(dice, true), field: "version", is: ">", operand: 0 } as const];
+  const [success, failure] = dice.pick([() => [branch(), []], () => [[], branch()], () => [branch(), branch()]])();
+  return { kind: "txn", compares, success: success!, failure: failure! };
+}
+
+/** A transaction needs the permissions of both branches. */
+function needsOf(operation: KvOperation): Need[] {
+  if (operation.kind === "range") return [{ access: "read", range: operation }];
+  if (operation.kind === "txn") {
+    const compared = operation.compares.map((range): Need => ({ access: "read", range }));
+    return [...compared, ...[...operation.success, ...operation.failure].flatMap(needsOf)];
+  }
+  const needs: Need[] = [{ access: "write", range: operation }];
+  if (operation.prevKv === true) needs.push({ access: "read", range: operation });
+  if (operation.kind === "put" && operation.lease === LEASE) needs.push({ access: "write", lease: LEASE });
+  return needs;
+}
+
+function leaseCallOf(dice: Dice): UserCall {
+  const grant = call("Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: 5 });
+  const list = call(
+    "Lease/LeaseTimeToLive",
+    LeaseTimeToLiveRequest,
+    { ID: LEASE, keys: true },
+    { access: "read", lease: LEASE },
+  );
+  const revoke = call("Lease/LeaseRevoke", LeaseRevokeRequest, { ID: LEASE }, { access: "write", lease: LEASE });
+  return dice.pick([grant, grant, list, list, revoke]);
+}
+
+/** These calls do no harm while authentication is still off. */
+function administrationOf(dice: Dice): UserCall {
+  const [user, role] = [dice.pick(USERS), dice.pick(ROLES)];
+  return dice.pick([
+    call("Auth/UserList", AuthUserListRequest, {}, { user: ROOT }),
+    call("Auth/RoleAdd", AuthRoleAddRequest, { name: role }, { user: ROOT }),
+    call("Maintenance/HashKV", HashKVRequest, {}, { user: ROOT }),
+    call("Auth/UserGet", AuthUserGetRequest, { name: user }, { user }),
+    call("Auth/RoleGet", AuthRoleGetRequest, { role }, { role }),
+  ]);
+}
+
+function call<Request extends object>(
+  method: string,
+  type: MessageType<Request>,
+  request: Init<Request>,
+  ...needs: Need[]
+): UserCall {
+  const what = `${method} ${Object.values(request).join(" ")}`;
+  return { path: `/etcdserverpb.${method}`, type: type as MessageType<object>, request, what, needs, isLocal: true };
+}

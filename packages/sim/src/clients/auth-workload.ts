@@ -1,0 +1,296 @@
+/**
+ * Authentication, in some worlds of every theme. An administrator switches it on while everything runs, and keeps changing two limited
+ * users and their roles. Those log in, and read, write and watch the keys under `user/`. All other actors call as root.
+ */
+import { ERRORS, PermissionType } from "@quorate/api";
+import {
+  AuthEnableRequest,
+  AuthenticateRequest,
+  AuthenticateResponse,
+  AuthRoleAddRequest,
+  AuthRoleDeleteRequest,
+  AuthRoleGrantPermissionRequest,
+  AuthRoleRevokePermissionRequest,
+  AuthUserAddRequest,
+  AuthUserChangePasswordRequest,
+  AuthUserDeleteRequest,
+  AuthUserGrantRoleRequest,
+  AuthUserRevokeRoleRequest,
+  type Init,
+  type MessageType,
+  WatchRequest,
+  WatchResponse,
+} from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import { paceMsOf } from "../engine/run-config.ts";
+import { AppliedRequests } from "../oracles/applied-requests.ts";
+import { ROOT } from "../oracles/auth-model.ts";
+import { describeRange } from "../oracles/kv-formatting.ts";
+import { type Attempt, type Demand, type Login, Permissions } from "../oracles/permissions.ts";
+import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./auth-call-generator.ts";
+import { bytesOfRange } from "./kv-request-codec.ts";
+import type { CallResult } from "./rpc-calls.ts";
+
+const PATIENCE_MS = 8000;
+const AUTH = "/etcdserverpb.Auth/";
+
+export class Users implements Actor {
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    const { chance, scenario } = cluster.world;
+    this.#cluster = cluster;
+    const isAboutUsers = scenario.theme === "leases" || scenario.theme === "everything";
+    if (!chance.trait("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
+    new RootLogins(cluster);
+    // The model of permissions begins without users, so it does not fit a cluster that was restored.
+    if (cluster.ledger.era > 0) return;
+    const permissions = new Permissions(cluster, new AppliedRequests(cluster));
+    new Administrator(cluster, permissions);
+    // These themes have the oracles that wait for leases to expire.
+    for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
+  }
+
+  awaitedToServe(): Awaited | null {
+    const cluster = this.#cluster;
+    const refusing = cluster.fronts().find((node) => refusesRoot(cluster, node));
+    if (refusing === undefined) return null;
+    return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: refusing.name };
+  }
+}
+
+function refusesRoot(cluster: Cluster, node: SimNode): boolean {
+  return node.member.state.auth.isEnabled && !isGood(cluster, cluster.calls.rootTokens.get(node) ?? "", node);
+}
+
+/** A member passes the token of a promotion on to its leader, which has to know it as well. */
+function isGood(cluster: Cluster, token: string, at: SimNode): boolean {
+  const asked = cluster.fronts().filter((node) => node === at || node.id === at.member.consensus.leader);
+  return asked.every(({ member }) => member.options.tokens.known(token) !== undefined);
+}
+
+/** Logs root in at every member that does not know root's token, as after a start or a snapshot. Until then calls are refused there. */
+class RootLogins {
+  readonly #cluster: Cluster;
+  readonly #waitingAt = new Set<SimNode>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#look();
+  }
+
+  #look(): void {
+    const { world, calls } = this.#cluster;
+    world.time.after(world.scenario.heartbeatMs, () => this.#look());
+    for (const at of this.#cluster.fronts()) {
+      if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
+      // A learner takes no log-ins, but learns of those at other members from the log.
+      const known = [...calls.rootTokens.values()].find((token) => isGood(this.#cluster, token, at));
+      if (known !== undefined) calls.rootTokens.set(at, known);
+      else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
+    }
+  }
+
+  #logIn(node: SimNode, at: SimNode): void {
+    const { world, calls } = this.#cluster;
+    const request = { name: ROOT, password: ROOT };
+    this.#waitingAt.add(node);
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, request, 4 * world.scenario.electionMs, ({ bytes }) => {
+      this.#waitingAt.delete(node);
+      if (bytes === null) return;
+      world.trace.line(ROOT, () => `has logged in at ${at.name}`);
+      calls.rootTokens.set(at, AuthenticateResponse.decode(bytes).token);
+    });
+  }
+}
+
+/** Looks at the oracle's model to choose a change that as a rule can succeed, and does not wait for one before it begins the next. */
+class Administrator {
+  readonly #cluster: Cluster;
+  readonly #permissions: Permissions;
+
+  constructor(cluster: Cluster, permissions: Permissions) {
+    const { world } = cluster;
+    this.#cluster = cluster;
+    this.#permissions = permissions;
+    const everyMs = paceMsOf(world.scenario) * world.chance.trait("users change every", [3, 8]);
+    world.every("admin", everyMs, (dice) => this.#step(dice));
+  }
+
+  #step(dice: Dice): void {
+    const at = dice.pickIfAny(this.#cluster.fronts());
+    if (at === null) return;
+    const { isEnabled, users, roles } = this.#permissions.latest;
+    const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
+      this.#call(at, method, type, request);
+    const [name, role, password] = [dice.pick(USERS), dice.pick(ROLES), `p${dice.below(1000)}`];
+    const keys = bytesOfRange(dice.pick(GRANTS));
+    const permType = dice.pick([
+      PermissionType.READ,
+      PermissionType.WRITE,
+      PermissionType.READWRITE,
+      PermissionType.READWRITE,
+    ]);
+    const grant = (): void =>
+      call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
+    if (!isEnabled) {
+      // Each needs the one before it, which as a rule has been proposed first.
+      call("UserAdd", AuthUserAddRequest, { name: ROOT, password: ROOT });
+      call("UserGrantRole", AuthUserGrantRoleRequest, { user: ROOT, role: ROOT });
+      call("AuthEnable", AuthEnableRequest, {});
+    } else if (!users.get(name)?.roles.includes(role)) {
+      if (!users.has(name)) call("UserAdd", AuthUserAddRequest, { name, password });
+      if (!roles.has(role)) call("RoleAdd", AuthRoleAddRequest, { name: role });
+      call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role });
+      grant();
+    } else if (dice.oneIn(6)) {
+      const backwards = { ...keys, rangeEnd: Buffer.from("a") };
+      dice.pick([
+        () => call("UserDelete", AuthUserDeleteRequest, { name: dice.pick([ROOT, "nobody"]) }),
+        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name: dice.pick([ROOT, name]), role: ROOT }),
+        () => call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: dice.pick([role, "none"]) }),
+        () => call("RoleDelete", AuthRoleDeleteRequest, { role: dice.pick([ROOT, "none"]) }),
+        () => call("RoleAdd", AuthRoleAddRequest, { name: role }),
+        () => call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: backwards }),
+        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...backwards }),
+      ])();
+    } else {
+      const changePassword = (): void => call("UserChangePassword", AuthUserChangePasswordRequest, { name, password });
+      dice.pick([
+        grant,
+        grant,
+        grant,
+        grant,
+        changePassword,
+        changePassword,
+        changePassword,
+        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...keys }),
+        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name, role }),
+        () => call("UserDelete", AuthUserDeleteRequest, { name }),
+        () => call("RoleDelete", AuthRoleDeleteRequest, { role }),
+      ])();
+    }
+  }
+
+  #call<Request extends object>(at: SimNode, method: string, type: MessageType<Request>, request: Init<Request>): void {
+    const { world, calls } = this.#cluster;
+    world.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
+    calls.call(at, AUTH + method, type, request, PATIENCE_MS, (result) => {
+      world.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
+    });
+  }
+}
+
+class LimitedUser {
+  readonly #name: string;
+  readonly #cluster: Cluster;
+  readonly #permissions: Permissions;
+  readonly #hasLeases: boolean;
+  #login: Login | null = null;
+  #formerLogin: Login | null = null;
+  #password = "";
+  #isRefused = true;
+
+  constructor(name: string, cluster: Cluster, permissions: Permissions, hasLeases: boolean) {
+    this.#hasLeases = hasLeases;
+    this.#name = name;
+    this.#cluster = cluster;
+    this.#permissions = permissions;
+    cluster.world.every(name, 1.5 * paceMsOf(cluster.world.scenario), (dice) => this.#step(dice));
+  }
+
+  /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
+  #step(dice: Dice): boolean {
+    const served = this.#cluster.fronts();
+    const at = dice.pickIfAny(served);
+    const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
+    const behind = served.find(({ member }) => member.state.auth.revision < newest);
+    if (at !== null && this.#isRefused && dice.oneIn(2)) this.#logIn(at, dice);
+    else if (behind !== undefined && dice.oneIn(2)) {
+      // A member that has missed a change of users may still take a token that has ended.
+      this.#cluster.world.coverage.reach("a user calls a member that has missed a change of users");
+      this.#attempt(behind, dice.pick([this.#login, this.#formerLogin]), dice);
+    } else if (at !== null) this.#attempt(at, dice.oneIn(20) ? null : this.#login, dice);
+    return this.#cluster.ledger.era === 0;
+  }
+
+  #logIn(at: SimNode, dice: Dice): void {
+    const { world, calls, ledger } = this.#cluster;
+    const name = this.#name;
+    const sentMs = world.time.nowMs;
+    if (!dice.oneIn(5)) this.#password = this.#permissions.latest.users.get(name)?.password ?? "none";
+    const password = this.#password;
+    const done = (result: CallResult): void => {
+      world.trace.line(name, () => `logs in at ${at.name} with ${password}: ${errorOf(result) ?? "done"}`);
+      if (ledger.era === 0) this.#permissions.loginAnswered(name, password, sentMs, errorOf(result));
+      if (result.bytes === null) return;
+      world.count("logins");
+      world.coverage.reach("a limited user has logged in");
+      this.#formerLogin = this.#login;
+      this.#login = { user: name, password, token: AuthenticateResponse.decode(result.bytes).token };
+      this.#isRefused = false;
+    };
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
+  }
+
+  #attempt(at: SimNode, login: Login | null, dice: Dice): void {
+    if (dice.oneIn(8)) return this.#watch(at, login, dice);
+    const call = userCallOf(dice, this.#hasLeases);
+    const attempt = this.#begin(call, at, login);
+    const done = (result: CallResult): void => this.#answered(attempt, errorOf(result));
+    this.#cluster.calls.call(at, call.path, call.type, call.request, PATIENCE_MS, done, login?.token ?? null);
+  }
+
+  /** Watches for a few election timeouts, and asks that the watch ends with its rights. */
+  #watch(at: SimNode, login: Login | null, dice: Dice): void {
+    const { world, calls, ledger } = this.#cluster;
+    const range = rangeOf(dice, true);
+    const demand: Demand = { what: `watch ${describeRange(range)}`, needs: [{ access: "read", range }], isLocal: true };
+    const attempt = this.#begin(demand, at, login);
+    const { process } = at;
+    const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", login?.token ?? null, { hasrights: "true" });
+    call.onMessage = () => {
+      const { created, canceled, cancelReason, events } = WatchResponse.decode(call.messages.pop()!);
+      const denial = cancelReason.includes(ERRORS.PermissionDenied.message)
+        ? ERRORS.PermissionDenied.message
+        : cancelReason;
+      if (created) world.time.after(0, () => this.#answered(attempt, canceled ? denial : null));
+      if (ledger.era === 0) for (const { kv } of events) this.#permissions.shown(attempt, kv!.modRevision);
+      if (events.length > 0) world.count("usersShown");
+    };
+    process.deliver(() => {
+      if (at.state !== "up") return;
+      at.machine.openStream(call.path, call).send(WatchRequest, { createRequest: bytesOfRange(range) });
+      process.after(6 * world.scenario.electionMs, () => call.cancel());
+    });
+  }
+
+  #begin(demand: Demand, at: SimNode, login: Login | null): Attempt {
+    const { trace, time } = this.#cluster.world;
+    const { backend, store } = at.member.state;
+    trace.line(this.#name, () => `asks ${at.name}, with token ${login?.token ?? null}: ${demand.what}`);
+    return { ...demand, login, at, sentMs: time.nowMs, appliedIndex: backend.appliedIndex, revision: store.revision };
+  }
+
+  #answered(attempt: Attempt, error: string | null): void {
+    const { world, ledger } = this.#cluster;
+    const { at, what, login } = attempt;
+    world.trace.line(this.#name, () => `told by ${at.name} of ${what}: ${error ?? "done"}`);
+    if (ledger.era === 0) this.#permissions.answered(attempt, error);
+    if (error === null && login !== null) world.count("usersAllowed");
+    if (error === ERRORS.PermissionDenied.message) world.count("usersDenied");
+    if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
+  }
+}
+
+/** Null if the call succeeded. */
+function errorOf({ bytes, error }: CallResult): string | null {
+  return bytes === null ? (error?.message ?? "no answer") : null;
+}
+
+function keysAsText(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  return Buffer.isBuffer(this[name]) ? String(this[name]) : value;
+}

@@ -1,0 +1,197 @@
+/** Decides which clients read, write, watch and compact keys in a world, when they act and whom they ask. */
+import { DeleteRangeRequest } from "@quorate/api/messages";
+import { Role } from "@quorate/raft";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Range } from "../oracles/kv-model.ts";
+import { History, KEY_PREFIX } from "../oracles/strict-serializability.ts";
+import { KvClient } from "./kv-client.ts";
+import { type KeySpace, KvChoices, prefixed } from "./kv-operation-generator.ts";
+import { UpkeepClient } from "./maintenance-client.ts";
+import { WatchClient } from "./watch-client.ts";
+
+/** A linearizable read that needs no record, and so works on a rotten disk too. */
+const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
+/** The keys of large-value-client.ts and faults/disk-corruption.ts. */
+const UNJUDGED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
+const PROBE_PATIENCE_MS = 1000;
+const PROBES_IN_FLIGHT_MAX = 12;
+
+export class Workload implements Actor {
+  readonly #cluster: Cluster;
+  readonly #history: History;
+  readonly #space: KeySpace;
+  /** Reads where and when a stale answer is most likely. */
+  readonly #prober: KvClient;
+  readonly #clients: KvClient[];
+  readonly #watchClients: WatchClient[] = [];
+  /** The members that were asked for a read since the faults have ended, and whether they have answered. */
+  readonly #probed = new Map<SimNode, boolean>();
+
+  constructor(cluster: Cluster) {
+    const { chance, scenario, verdict } = cluster.world;
+    const { theme } = scenario;
+    const isAboutKeys = theme === "storage" || theme === "everything";
+    this.#cluster = cluster;
+    this.#history = new History(cluster.ledger, verdict);
+    // Compactions in tiny batches would take minutes over so many keys.
+    const mayBulk = isAboutKeys && scenario.settings.compactionBatchLimit! > 100;
+    const bulkOneIn = mayBulk ? chance.trait("bulk", [0, 50, 100]) : 0;
+    this.#space = {
+      groups: [...(bulkOneIn > 0 ? "abcd" : chance.trait("key groups", ["a", "ab", "abcd"]))],
+      keysPerGroup: chance.trait("keys per group", [1, 2, 5]),
+      valueBytes: chance.trait("value bytes", [0, 30, 60]),
+      bulkOneIn,
+    };
+    this.#prober = new KvClient("probe", cluster, this.#history);
+    this.#clients = [this.#prober];
+    for (let number = chance.trait("kv clients", [2, 3, 4]); number > 0; number--) this.#addKvClient(`c${number}`);
+    const watchClients = chance.trait(
+      "watch clients",
+      isAboutKeys || cluster.world.hasObservers ? [1, 2, 3] : [0, 1, 1],
+    );
+    for (let number = watchClients; number > 0; number--) this.#addWatchClient(`w${number}`);
+    const upkeepMs = scenario.electionMs * chance.trait("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
+    const upkeep = new UpkeepClient(cluster);
+    if (upkeepMs > 0) cluster.world.every("upkeep", upkeepMs, (dice) => upkeep.step(dice, this.#choices(dice)));
+    if (cluster.world.hasObservers) this.#addBoundedReader();
+    if (scenario.isExtreme) this.#addWiper(upkeep);
+    if (theme === "reads" || chance.trait("probes", [true, false, false, false])) this.#lookForStaleReads();
+  }
+
+  awaitedToServe(): Awaited | null {
+    const probed = this.#probed;
+    const silent = this.#cluster.fronts().filter((node) => !node.member.isLearner && probed.get(node) !== true);
+    for (const node of silent.filter((each) => !probed.has(each))) {
+      probed.set(node, false);
+      this.#prober.ask(node, COUNT, PROBE_PATIENCE_MS, (isAnswered) => {
+        if (isAnswered) probed.set(node, true);
+        else probed.delete(node);
+      });
+    }
+    if (silent.length === 0) return null;
+    const rule = "every voter and observer answers linearizable reads once all is well";
+    return { oracle: "liveness", rule, detail: this.#cluster.describe() };
+  }
+
+  awaitedToRest(): Awaited | null {
+    const waiting = this.#clients.find((each) => each.inFlight > 0);
+    if (waiting !== undefined) return { oracle: "liveness", rule: "calls end", detail: waiting.name };
+    return this.#watchClients.flatMap((each) => each.awaitedToRest() ?? [])[0] ?? null;
+  }
+
+  verify(): void {
+    this.#history.verify();
+  }
+
+  #choices(dice: Dice): KvChoices {
+    return new KvChoices(dice, this.#space, this.#cluster.ledger);
+  }
+
+  #addKvClient(name: string): void {
+    const cluster = this.#cluster;
+    const { chance, scenario } = cluster.world;
+    const client = new KvClient(name, cluster, this.#history);
+    const inFlightMax = chance.trait(`calls of ${name}`, [1, 3, 8]);
+    const habit = chance.trait(`habit of ${name}`, ["wanders", "wanders", "stays", "follows leaders"] as const);
+    const readsInTen = scenario.theme === "reads" ? 6 : 4;
+    let at: SimNode | null = null;
+    let writes = 0;
+    this.#clients.push(client);
+    cluster.world.every(name, scenario.heartbeatMs * chance.trait("think", [0.5, 1, 3]), (dice) => {
+      if (client.inFlight >= inFlightMax) return;
+      // A client that follows leaders stays with one for as long as that believes that it leads.
+      const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
+      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? dice.pickIfAny(cluster.fronts());
+      if (at === null) return;
+      const choices = this.#choices(dice);
+      const operation = dice.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
+      client.ask(at, operation, client.patienceMs(dice));
+    });
+  }
+
+  /** Reads without a round, but no older than some time or revision. It seeks out whoever lags most. */
+  #addBoundedReader(): void {
+    const cluster = this.#cluster;
+    const { world, ledger } = cluster;
+    const { heartbeatMs, electionMs } = world.scenario;
+    const client = new KvClient("bounded", cluster, this.#history);
+    const read: Range = { kind: "range", ...prefixed(KEY_PREFIX), serializable: true };
+    const counted = (isAnswered: boolean): void => world.count(isAnswered ? "boundsKept" : "boundsRefused");
+    this.#clients.push(client);
+    world.every(client.name, 2 * heartbeatMs, (dice) => {
+      const fronts = cluster.fronts().sort((a, b) => a.member.state.store.revision - b.member.state.store.revision);
+      const at = dice.oneIn(2) ? fronts[0] : dice.pickIfAny(fronts);
+      if (!at || client.inFlight >= PROBES_IN_FLIGHT_MAX) return;
+      const maxAgeMs = dice.pick([0, heartbeatMs, electionMs, electionMs, 3 * electionMs, Number.POSITIVE_INFINITY]);
+      const minRevision = dice.oneIn(2) ? 0 : Math.max(0, ledger.revision - dice.below(4));
+      client.ask(at, read, client.patienceMs(dice), counted, { maxAgeMs, minRevision });
+    });
+  }
+
+  #addWatchClient(name: string): void {
+    const { world } = this.#cluster;
+    const client = new WatchClient(name, this.#cluster);
+    const everyMs = world.scenario.electionMs * world.chance.trait(`pace of ${name}`, [0.2, 0.5, 2]);
+    this.#watchClients.push(client);
+    world.every(name, everyMs, (dice) => client.step(dice, this.#choices(dice)));
+  }
+
+  /** Empties the store now and then, but for the keys of leases and locks. A store without keys is hashed by a rule of its own. */
+  #addWiper(upkeep: UpkeepClient): void {
+    const cluster = this.#cluster;
+    const { world, ledger, calls } = cluster;
+    const client = new KvClient("wiper", cluster, this.#history);
+    const patienceMs = 2 * world.scenario.electionMs;
+    this.#clients.push(client);
+    world.every(client.name, 2 * world.scenario.electionMs, () => {
+      const at = cluster.leader();
+      if (at === null) return;
+      upkeep.hashAroundCompaction(at, ledger.revision);
+      for (const request of UNJUDGED_KEYS) {
+        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, request, patienceMs, () => {});
+      }
+      client.ask(at, { kind: "delete", ...prefixed(KEY_PREFIX), prevKv: false }, patienceMs);
+    });
+    ledger.onChange(({ revision, events }, node) => {
+      if (events.some(({ state }) => state !== null) || ledger.keysAt(revision).length > 0) return;
+      world.count("storesEmptied");
+      world.coverage.reach("the store has no keys");
+      node.process.after(world.scenario.heartbeatMs, () => {
+        if (world.phase === "stopped" || node.state !== "up" || world.step("emptied") === null) return;
+        upkeep.hashAroundCompaction(node, revision);
+      });
+    });
+  }
+
+  /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */
+  #lookForStaleReads(): void {
+    const cluster = this.#cluster;
+    const { world } = cluster;
+    const probe = (node: SimNode, situation: string): void => {
+      if (world.phase !== "faults" || this.#prober.inFlight >= PROBES_IN_FLIGHT_MAX) return;
+      const dice = world.step(this.#prober.name);
+      if (dice === null) return;
+      world.coverage.reach(`read at ${situation}`);
+      this.#prober.ask(node, COUNT, world.scenario.electionMs * dice.between(0.5, 3));
+    };
+    cluster.ledger.onChange((_change, first) => {
+      for (const node of cluster.fronts()) {
+        if (node.raft.term >= first.raft.term) continue;
+        if (believesToLead(node)) world.count("readsAtDeposedLeaders");
+        probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");
+      }
+    });
+    cluster.listen({
+      moment: (node, name) => {
+        if (node.state === "up" && (name === "elected" || name === "started")) probe(node, `a member just ${name}`);
+      },
+    });
+  }
+}
+
+function believesToLead(node: SimNode): boolean {
+  return node.raft.role === Role.Leader;
+}

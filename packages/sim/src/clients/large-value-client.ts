@@ -1,0 +1,126 @@
+/**
+ * A client with large values. They make saves of many sectors, which a power failure can tear, fill segments and files, and leave
+ * memory, so that its reads go to the disk and meet rot. In some worlds they also fill a tiny quota, or a tiny history,
+ * which the leader compacts in a few of them.
+ */
+import { AlarmType } from "@quorate/api";
+import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import { describeKey, isSameKey, isSameList, keyStateOf, textOf } from "../oracles/revision-ledger.ts";
+
+const PREFIX = "d/";
+const ALL = { key: Buffer.from(PREFIX), rangeEnd: Buffer.from("d0") };
+const KEY_COUNT = 6;
+const PATIENCE_MS = 3000;
+/** Later the client only reads and deletes, or hashes and starts would take most of the time of a long world. */
+const WRITES_FOR_MS = 15_000;
+/** An empty database counts as 20 kB. */
+const QUOTAS_BYTES = [0, 0, 0, 45_000];
+const HISTORY_LIMIT_BYTES = 20_000;
+/** So small that the leader mostly comes before the client that compacts. */
+const SHORT_HISTORY_BYTES = 2000;
+const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
+
+export class BulkClient implements Actor {
+  readonly #cluster: Cluster;
+  readonly #quotaBytes: number;
+  readonly #compactsForSpace: boolean;
+  #isAlarmed = false;
+  #waitingPuts = 0;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { theme } = world.scenario;
+    this.#cluster = cluster;
+    this.#quotaBytes = theme === "storage" ? world.chance.trait("quota", QUOTAS_BYTES) : 0;
+    this.#compactsForSpace = this.#quotaBytes > 0 && world.chance.trait("compacts for space", [false, false, true]);
+    if (theme !== "storage" && (theme !== "everything" || world.chance.trait("small values", [true, false]))) return;
+    cluster.listen({ opening: (node) => this.#setQuota(node) });
+    world.every("bulk", world.chance.trait("large values every", [100, 300]), (dice) => this.#call(dice));
+  }
+
+  awaitedToRest(): Awaited | null {
+    if (this.#waitingPuts === 0) return this.#awaitedRoom();
+    return { oracle: "liveness", rule: "large puts end once all is well", detail: `${this.#waitingPuts} wait` };
+  }
+
+  #setQuota({ machine }: SimNode): void {
+    if (this.#quotaBytes === 0) return;
+    const history = this.#compactsForSpace
+      ? { historyLimitBytes: SHORT_HISTORY_BYTES, autoCompaction: A_DAY }
+      : { historyLimitBytes: HISTORY_LIMIT_BYTES };
+    machine.settings = { ...machine.settings, quotaBytes: this.#quotaBytes, ...history };
+  }
+
+  #awaitedRoom(): Awaited | null {
+    const leader = this.#compactsForSpace ? this.#cluster.leader() : null;
+    const historyBytes = leader?.member.state.store.index.historyBytes ?? 0;
+    if (historyBytes < SHORT_HISTORY_BYTES) return null;
+    return {
+      oracle: "bounds",
+      rule: "a leader compacts a history that nears its limit",
+      detail: `${historyBytes} bytes are kept`,
+    };
+  }
+
+  #call(dice: Dice): void {
+    const { calls, world } = this.#cluster;
+    const at = dice.pickIfAny(this.#cluster.fronts());
+    if (at === null) return;
+    this.#countAlarms();
+    const isLate = world.time.nowMs > WRITES_FOR_MS;
+    if (isLate && !this.#isAlarmed && !dice.oneIn(10)) return;
+    if (this.#isAlarmed || dice.oneIn(30)) {
+      world.trace.line("bulk", () => `deletes its keys through ${at.name}`);
+      calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, PATIENCE_MS, () => {});
+    } else if (isLate || dice.oneIn(3)) this.#read(at);
+    else this.#put(at, `${PREFIX}${dice.below(KEY_COUNT)}`, randomValue(dice));
+  }
+
+  #put(at: SimNode, key: string, value: Buffer): void {
+    const { calls, ledger, world } = this.#cluster;
+    const { era } = ledger;
+    world.trace.line("bulk", () => `puts ${value.length} bytes under ${key} through ${at.name}`);
+    this.#waitingPuts++;
+    calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value }, PATIENCE_MS, ({ bytes }) => {
+      this.#waitingPuts--;
+      if (bytes === null || ledger.era !== era) return;
+      const { revision } = PutResponse.decode(bytes, 0, bytes.length).header!;
+      world.count("largePuts");
+      if (ledger.keyAt(key, revision)?.value === textOf(value)) return;
+      throw world.verdict.broken("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
+    });
+  }
+
+  #read(at: SimNode): void {
+    const { calls, ledger, world } = this.#cluster;
+    const { era } = ledger;
+    calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { ...ALL, serializable: true }, PATIENCE_MS, ({ bytes }) => {
+      if (bytes === null || ledger.era !== era) return;
+      const { header, kvs } = RangeResponse.decode(bytes, 0, bytes.length);
+      const found = kvs.map(keyStateOf);
+      world.count("largeReads");
+      if (isSameList(found, ledger.keysAt(header!.revision, PREFIX), isSameKey)) return;
+      const detail = `${at.name} answers [${found.map(describeKey)}] at revision ${header!.revision}`;
+      throw world.verdict.broken("nothing-lost", "what is read from a disk is what was written", detail);
+    });
+  }
+
+  #countAlarms(): void {
+    const leader = this.#cluster.leader();
+    if (leader === null || this.#quotaBytes === 0) return;
+    const isAlarmed = leader.member.state.alarms.list(AlarmType.NOSPACE).length > 0;
+    if (isAlarmed !== this.#isAlarmed) this.#cluster.world.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
+    this.#isAlarmed = isAlarmed;
+  }
+}
+
+/** Repeats a run of random letters, so that values compress from very well to not at all. */
+function randomValue(dice: Dice): Buffer {
+  const sizeBytes = 200 + dice.below(dice.pick([600, 600, 6000]));
+  const run = Uint8Array.from({ length: dice.pick([5, 60, 800]) }, () => 97 + dice.below(26));
+  return Buffer.alloc(sizeBytes, run);
+}

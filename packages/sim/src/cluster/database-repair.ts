@@ -1,0 +1,121 @@
+/** Runs the product's repair of a database (member/src/startup/database-repair.ts) over the simulated network, for the hosts of a cluster. */
+import {
+  type DatabaseOffer,
+  type DatabaseOutcome,
+  type DatabaseWish,
+  type Giver,
+  LogOfMember,
+  Mending,
+} from "@quorate/member";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import type { World } from "../engine/simulation-run.ts";
+import type { Durability } from "../oracles/durability.ts";
+import type { SimNetwork } from "./network.ts";
+import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
+
+/** A donor's answer. It has the snapshot if that was asked for. */
+type Answer = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
+
+interface RepairedCluster {
+  readonly world: World;
+  readonly network: SimNetwork;
+  readonly durability: Durability;
+  live(): SimNode[];
+}
+
+const ANSWER_MS = 1000;
+const TRANSFER_MS = 15_000;
+const UNREACHABLE = { kind: "unreachable", message: "no answer" } as const;
+
+export class SimRepairs implements Repairs {
+  readonly #cluster: RepairedCluster;
+
+  constructor(cluster: RepairedCluster) {
+    this.#cluster = cluster;
+  }
+
+  offer(node: SimNode, from: bigint, leastIndex: number): Promise<DatabaseOffer> {
+    const other = this.#cluster.live().find(({ id }) => id === from);
+    if (other === undefined) return Promise.resolve(UNREACHABLE);
+    return new Promise((resolve) => this.#ask(node, other, { memberId: node.id, leastIndex, form: null }, resolve));
+  }
+
+  async repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean> {
+    const { machine, process, disk } = node;
+    const { world, durability } = this.#cluster;
+    const machineWorld = machine.worldOf({ clock: process, timers: process });
+    const log = new LogOfMember(machine.settings.walDirectory, machineWorld);
+    const mending = new Mending({
+      memberDirectory: MEMBER_DIRECTORY,
+      log,
+      world: machineWorld,
+      databasesAt: (directory) => machine.databases.setAt(directory, (run) => process.storageDone(run)),
+    });
+    let isFetched = true;
+    if (fetch !== null) {
+      const givers = this.#cluster.live().flatMap((other) => (other === node ? [] : [this.#giver(node, other, log)]));
+      isFetched = await mending.fetch(givers, { ...fetch, waitsOn: false, isCalledOff: () => false });
+    }
+    if (process.isEnded) return false;
+    if (disk.exists(`${MEMBER_DIRECTORY}/mended`)) durability.mends(node.id);
+    const isRepaired = isFetched && (await mending.finish());
+    log.close();
+    world.trace.line(node.name, () => (isRepaired ? "has the database of another member" : "gets no other database"));
+    world.count(isRepaired ? "mendings" : "repairsDeclined");
+    return isRepaired;
+  }
+
+  #giver(node: SimNode, other: SimNode, { identity }: LogOfMember): Giver {
+    const ask = (leastIndex: number, form: DatabaseWish["form"]): Promise<Answer> =>
+      new Promise((resolve) => {
+        const isStranger = other.state === "up" && other.member.state.membership.clusterId !== identity.clusterId;
+        if (isStranger) resolve({ kind: "failed", message: "cluster ID mismatch" });
+        else this.#ask(node, other, { memberId: node.id, leastIndex, form }, resolve);
+      });
+    return {
+      peerUrls: [peerUrlOf(other.name)],
+      offer: (leastIndex) => ask(leastIndex, null),
+      give: async (leastIndex, path) => {
+        const { snapshot, kind } = await ask(leastIndex, this.#cluster.network.snapshotForm());
+        if (snapshot === undefined) throw new Error(`the transfer ends as ${kind}`);
+        const file = node.disk.open(path, "create");
+        file.write(snapshot.bytes, 0, snapshot.bytes.length, 0);
+        file.close();
+        return snapshot.index;
+      },
+    };
+  }
+
+  /** `done` is called once, in an event of the asking process. */
+  #ask(from: SimNode, to: SimNode, wish: DatabaseWish, done: (answer: Answer) => void): void {
+    const { network, world } = this.#cluster;
+    const { process } = from;
+    const isOpen = (): boolean => to.state === "up" && !network.isCut(from.id, to.id) && !network.isCut(to.id, from.id);
+    let isOver = false;
+    const answerAfter = (delayMs: number, answer: Answer): void => {
+      process.after(delayMs, () => {
+        if (isOver) return;
+        isOver = true;
+        world.time.wantMicrotasks();
+        done(answer);
+      });
+    };
+    answerAfter(wish.form === null ? ANSWER_MS : TRANSFER_MS, UNREACHABLE);
+    if (!isOpen()) return;
+    const arrive = (): void =>
+      to.requests!.database(wish, (outcome) => {
+        const answer = answerOf(to, outcome);
+        answerAfter(network.pace.delayMs, isOpen() ? answer : UNREACHABLE);
+      });
+    world.time.after(network.pace.delayMs, arrive, to.process);
+  }
+}
+
+function answerOf(giver: SimNode, outcome: DatabaseOutcome): Answer {
+  if (outcome.kind !== "given") return outcome;
+  if (outcome.snapshot === null) return { kind: "offered" };
+  const { path, message } = outcome.snapshot;
+  const bytes = giver.disk.contents(path);
+  outcome.snapshot.release();
+  return { kind: "offered", snapshot: { bytes, index: message.snapshot!.metadata.index } };
+}

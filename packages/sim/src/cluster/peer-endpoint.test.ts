@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { PeerNetworkOwner } from "@quorate/member";
+import { Message, MessageType } from "@quorate/raft";
+import type { SimNode } from "./node.ts";
+import { type Carrier, SimEndpoint } from "./peer-endpoint.ts";
+
+function endpointOf(id: bigint, owner: Partial<PeerNetworkOwner>): SimEndpoint {
+  const node = { id, process: { deliver: (run: () => void) => run() } };
+  return new SimEndpoint({} as Carrier, node as SimNode, owner as PeerNetworkOwner);
+}
+
+test("the snapshot file of a removed sender is passed to the member, which alone deletes such files", () => {
+  const heard: string[] = [];
+  const sender = endpointOf(1n, { removedFromCluster: (by) => heard.push(`removed, says ${by}`) });
+  const receiver = endpointOf(2n, {
+    isRemoved: (id) => id === 1n,
+    receiveSnapshot: (_message, path) => heard.push(path),
+  });
+  receiver.receiveSnapshot(sender, new Message(MessageType.Snap, 2n, 1n), "snap/tmp1-9", () => {});
+  assert.deepEqual(heard, ["removed, says 2", "snap/tmp1-9"]);
+});

@@ -1,0 +1,248 @@
+/**
+ * Carries the lines between observers and members, and the databases that observers fetch. A line behaves as a TCP connection over the
+ * links of network.ts: what a link loses or a fault holds up comes late, and in order, until the connection breaks.
+ *
+ *   flush ─▶ the way's queue ─▶ delay; while the link is blocked, wait or break ─▶ the receiver's process
+ *
+ * Each end of a line that has broken is told at once, later, or never.
+ */
+import {
+  type FetchedDatabase,
+  type Line,
+  type LineOwner,
+  MemoryLine,
+  type UpstreamLink,
+} from "@quorate/member/testing";
+import { NO_NODE } from "@quorate/raft";
+import type { Dice } from "../engine/prng.ts";
+import type { ClusterView } from "./hooks.ts";
+import { type SimNetwork, SNAPSHOT_BYTES_PER_MS, store } from "./network.ts";
+import { CHECKPOINT_PATH, peerUrlOf, type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
+import type { SimProcess } from "./process.ts";
+
+interface End {
+  readonly node: SimNode;
+  readonly process: SimProcess;
+}
+
+/** One direction of a connection. */
+interface Way {
+  readonly from: End;
+  readonly to: End;
+  /** These deliveries are still on the network, the oldest first. */
+  readonly sent: { readonly dueMs: number; readonly arrive: () => void }[];
+  /** These have arrived, and wait for the receiver's process. */
+  readonly arrived: (() => void)[];
+}
+
+interface Connection {
+  readonly there: Way;
+  readonly back: Way;
+  readonly ofObserver: MemoryLine;
+  readonly ofMember: MemoryLine;
+}
+
+/** A path that takes only small packets blocks a line that has more than this to send. */
+const SMALL_BYTES = 100;
+/** A blocked connection breaks at one in so many tries to get through, which are half a heartbeat apart. Each world has one of these. */
+const BREAKS_ONE_IN = [20, 200, 2000];
+/** The server's limit for the answer to a request for a database is minutes, which no world waits for. */
+const FETCH_MS = 15_000;
+const UNKNOWN_HOST: Line = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
+
+export class SimLines {
+  /** The peer URLs that each observer's flags name: those of the members at its last start. */
+  readonly #seeds = new Map<SimNode, readonly string[]>();
+  readonly #memberUrls: () => readonly string[];
+  readonly #cluster: ClusterView;
+  readonly #network: SimNetwork;
+  readonly #dice: Dice;
+  /** Those that have not broken. */
+  readonly #connections = new Set<Connection>();
+  readonly #breaksOneIn: number;
+  #fetchCount = 0;
+
+  constructor(cluster: ClusterView, network: SimNetwork, memberUrls: () => readonly string[]) {
+    this.#memberUrls = memberUrls;
+    this.#cluster = cluster;
+    this.#network = network;
+    this.#dice = cluster.world.chance.dice("lines");
+    this.#breaksOneIn = cluster.world.chance.trait("lines break", BREAKS_ONE_IN);
+    cluster.listen(this);
+  }
+
+  /** The link for the observer's present process. */
+  linkOf(node: SimNode): UpstreamLink {
+    const observer = { node, process: node.process };
+    const seeds = this.#memberUrls();
+    this.#seeds.set(node, seeds);
+    return {
+      seeds,
+      dial: (urls, owner) => this.#dial(observer, urls, owner),
+      fetchDatabase: (urls, leastIndex, done) => this.#fetch(observer, urls, leastIndex, done),
+    };
+  }
+
+  /** Whether the running observer knows no address of a present member. Nobody dials it, so it needs new flags then. */
+  isStranded(node: SimNode): boolean {
+    const known = [...this.#seeds.get(node)!, ...node.member.upstream!.lines.flatMap(({ urls }) => urls)];
+    return !this.#memberUrls().some((url) => known.includes(url));
+  }
+
+  /** Breaks the lines between these two, as a router does that forgets its connections. */
+  cut(observer: SimNode, member: SimNode): void {
+    for (const each of this.#connections) {
+      if (each.there.from.node === observer && each.there.to.node === member) this.#break(each);
+    }
+  }
+
+  /** What the process has sent may still arrive. */
+  ended(_node: SimNode, process: SimProcess): void {
+    for (const each of this.#connections) {
+      if (each.there.from.process !== process && each.there.to.process !== process) continue;
+      this.#cluster.world.time.after(this.#dice.between(0, 2 * this.#network.pace.delayMs), () => this.#break(each));
+    }
+  }
+
+  #listenerAt(urls: readonly string[]): End | null {
+    const node = this.#cluster.nodes.find(({ name, state }) => state === "up" && urls.includes(peerUrlOf(name)));
+    return node === undefined ? null : { node, process: node.process };
+  }
+
+  #dial(observer: End, urls: readonly string[], owner: LineOwner): Line {
+    const member = this.#listenerAt(urls);
+    if (member === null) return this.#refused(observer, owner);
+    const there: Way = { from: observer, to: member, sent: [], arrived: [] };
+    const back: Way = { from: member, to: observer, sent: [], arrived: [] };
+    const { ofObserver, ofMember } = MemoryLine.pair(
+      (arrive) => this.#send(connection, there, arrive),
+      (arrive) => this.#send(connection, back, arrive),
+    );
+    const connection: Connection = { there, back, ofObserver, ofMember };
+    this.#connections.add(connection);
+    ofObserver.owner = owner;
+    this.#send(connection, there, () => {
+      const { feeds } = member.node.member;
+      if (feeds.hasRoom) ofMember.owner = feeds.accept(ofMember);
+      else ofMember.close();
+    });
+    return ofObserver;
+  }
+
+  /** A machine without the process refuses the connection, and one without power says nothing. */
+  #refused({ process }: End, owner: LineOwner): Line {
+    if (this.#dice.oneIn(4)) return UNKNOWN_HOST;
+    const refusal = process.after(2 * this.#network.pace.delayMs, () => owner.closed("connection refused"));
+    return { ...UNKNOWN_HOST, close: () => refusal.cancel() };
+  }
+
+  #send(connection: Connection, way: Way, arrive: () => void): void {
+    if (!this.#connections.has(connection)) return;
+    const { time, scenario } = this.#cluster.world;
+    const { pace } = this.#network;
+    const dice = this.#dice;
+    let delayMs = pace.delayMs * (1 + pace.jitter * dice.between(-1, 1));
+    if (dice.oneIn(pace.lostOneIn)) delayMs += dice.between(0, 2 * scenario.heartbeatMs);
+    if (dice.oneIn(pace.lateOneIn)) delayMs += dice.between(0, pace.lateMs);
+    if (way.sent.push({ dueMs: time.nowMs + delayMs, arrive }) === 1)
+      time.after(delayMs, () => this.#pass(connection, way));
+  }
+
+  /** The oldest of what is on this way is due. */
+  #pass(connection: Connection, way: Way): void {
+    if (!this.#connections.has(connection)) return;
+    const { time, scenario } = this.#cluster.world;
+    const { from, to, sent, arrived } = way;
+    const { waitingBytes } = way === connection.there ? connection.ofObserver : connection.ofMember;
+    if (this.#network.isBlocked(from.node.id, to.node.id, waitingBytes > SMALL_BYTES)) {
+      if (this.#dice.oneIn(this.#breaksOneIn)) this.#break(connection);
+      else time.after(scenario.heartbeatMs / 2, () => this.#pass(connection, way));
+      return;
+    }
+    while (sent.length > 0 && sent[0]!.dueMs <= time.nowMs) {
+      arrived.push(sent.shift()!.arrive);
+      to.process.deliver(() => arrived.shift()?.(), from.node.id);
+    }
+    if (sent.length > 0) time.at(sent[0]!.dueMs, () => this.#pass(connection, way));
+  }
+
+  #break(connection: Connection): void {
+    if (!this.#connections.delete(connection)) return;
+    const { world } = this.#cluster;
+    const { there, back, ofObserver, ofMember } = connection;
+    if (ofObserver.owner !== null && ofMember.owner !== null) {
+      world.count("linesBroken");
+      world.trace.detail(there.from.node.name, () => `loses its line to ${there.to.node.name}`);
+    }
+    for (const [{ to, arrived }, line] of [
+      [there, ofMember],
+      [back, ofObserver],
+    ] as const) {
+      if (this.#dice.oneIn(4)) continue;
+      to.process.after(this.#dice.between(0, this.#dice.pick([0, 0, world.scenario.electionMs])), () => {
+        const { owner } = line;
+        arrived.length = 0;
+        line.close();
+        owner?.closed("the connection has broken");
+      });
+    }
+  }
+
+  #fetch(
+    observer: End,
+    urls: readonly string[],
+    leastIndex: number,
+    done: (outcome: FetchedDatabase | Error) => void,
+  ): () => void {
+    const { world } = this.#cluster;
+    const network = this.#network;
+    const { node, process } = observer;
+    let isOver = false;
+    const end = (outcomeOf: () => FetchedDatabase | Error): void =>
+      process.deliver(() => {
+        if (isOver) return;
+        isOver = true;
+        limit.cancel();
+        const outcome = outcomeOf();
+        world.trace.line(node.name, () =>
+          outcome instanceof Error
+            ? `gets no database: ${outcome.message}`
+            : `has fetched the database at ${outcome.metadata.index}`,
+        );
+        done(outcome);
+      });
+    const fail = (why: string): void => end(() => new Error(why));
+    const limit = process.after(FETCH_MS, () => fail("the request timed out"));
+    const giver = this.#listenerAt(urls);
+    const broken = (): void => fail("the connection has broken");
+    if (giver === null) {
+      fail("connection refused");
+      return () => {};
+    }
+    world.trace.line(node.name, () => `asks ${giver.node.name} for its database`);
+    const { disk } = giver.node;
+    const checkpoint = leastIndex === 1 && disk.exists(CHECKPOINT_PATH) ? disk.contents(CHECKPOINT_PATH) : undefined;
+    const ask = (): void =>
+      giver.node.requests!.database({ memberId: NO_NODE, leastIndex, form: network.snapshotForm() }, (outcome) => {
+        if (outcome.kind !== "given") return network.convey(giver.node.id, node.id, () => fail(outcome.kind), broken);
+        const snapshot = outcome.snapshot!;
+        giver.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
+          // The file is read as late as possible, which shows whether its owner removes it too early.
+          const bytes = giver.node.disk.contents(snapshot.path);
+          snapshot.release();
+          const save = (): FetchedDatabase | Error => {
+            const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#fetchCount}`;
+            if (!store(node.disk, path, bytes)) return new Error("its disk fails");
+            world.count("databasesFetched");
+            if (checkpoint !== undefined) world.count("checkpointsFetched");
+            this.#cluster.moment(node, "snapshot arrives");
+            return { path, metadata: snapshot.message.snapshot!.metadata, checkpoint };
+          };
+          if (this.#dice.oneIn(network.pace.snapshotBrokenOneIn)) broken();
+          else network.convey(giver.node.id, node.id, () => end(save), broken);
+        });
+      });
+    network.convey(node.id, giver.node.id, () => giver.process.deliver(ask), broken);
+    return () => fail("the transfer was given up");
+  }
+}

@@ -1,0 +1,340 @@
+/**
+ * Carries out the actions of the product's Supervisor for one simulated process, from its start to its exit, as
+ * server/src/process/supervised-server.ts does for a real one.
+ *
+ * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a fault has ended
+ * the present one, no action settles, and the supervisor never runs again.
+ */
+import {
+  type Action,
+  type Admission,
+  adopt,
+  beginConversion,
+  buildFollower,
+  commitConversion,
+  type Files,
+  finishConversion,
+  type Host,
+  type Interruption,
+  interruptionOf,
+  type MemberPaths,
+  type Outcome,
+  observerFilePath,
+  quarantine,
+  type RejoinCause,
+  RepairMonitor,
+  recallCorruption,
+  removeMarker,
+  Supervisor,
+  stage,
+  writeMarker,
+} from "@quorate/lifecycle";
+import { type ReadmissionHost, readmit } from "@quorate/lifecycle/repair/readmission";
+import { damageText } from "@quorate/member";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/platform";
+import { filesOn, makeDurably, writeFile } from "../recovery/file-operations.ts";
+import { type NodeHost, type Repairs, type SimNode, type SimNodeOwner, SNAPSHOT_DIRECTORY } from "./node.ts";
+import type { SimProcess } from "./process.ts";
+
+/** What a host needs beyond its node where machines change their identity (lifecycle/machine.ts). */
+export interface HostEnvironment {
+  readonly admission: Admission;
+  /** Writes a member's files into a directory, in place of the server's reading of etcd's formats; null without --import-etcd. */
+  readonly buildFromEtcd: ((directory: string) => void) | null;
+  /** Runs `work`. The process may end before any of its calls of the disk, which then throw ProcessEnded. */
+  onFiles(work: (files: Files) => void): void;
+  /** How the machine gets a join token. */
+  readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
+  /** Takes the request to switch clusters. Null if it is rejected; otherwise call the result once the files are quarantined. */
+  switchCluster(): (() => void) | null;
+  /** Resolves with whether the cluster still has this member. */
+  announce(isMerged: boolean): Promise<boolean>;
+}
+
+export const DATA = "/data";
+const CHECK_EVERY_MS = 500;
+const DONE: Outcome = { kind: "done" };
+const DECLINED: Outcome = { kind: "declined" };
+
+export class SimHost implements Host, NodeHost {
+  isInterrupted = false;
+  readonly #node: SimNode;
+  readonly #owner: SimNodeOwner;
+  readonly #repairs: Repairs;
+  readonly #environment: HostEnvironment;
+  readonly #supervisor: Supervisor;
+  #process: SimProcess;
+  /** Null unless the action under way is "serve". */
+  #serving: { readonly monitor: RepairMonitor; readonly end: (outcome: Outcome) => void; isChecking: boolean } | null =
+    null;
+  /** Ends the action "close" at once; null unless that is under way. */
+  #abortClose: (() => void) | null = null;
+  /** The member has failed, or could not be opened. It writes nothing more, so releasing its files is all that is left. */
+  #hasFailed = false;
+
+  constructor(
+    node: SimNode,
+    owner: SimNodeOwner,
+    repairs: Repairs,
+    environment: HostEnvironment = fixedIdentity(node),
+  ) {
+    this.#environment = environment;
+    this.#supervisor = new Supervisor(this, environment.admission);
+    this.#node = node;
+    this.#owner = owner;
+    this.#repairs = repairs;
+    this.#process = node.process;
+  }
+
+  get disk(): Disk {
+    return this.#node.disk;
+  }
+
+  get importsEtcd(): boolean {
+    return this.#environment.buildFromEtcd !== null;
+  }
+
+  get paths(): MemberPaths {
+    return { dataDirectory: DATA, walDirectory: this.#node.machine.settings.walDirectory };
+  }
+
+  run(): void {
+    const node = this.#node;
+    this.#process = node.process;
+    if (node.isObserver && !node.disk.exists(observerFilePath(DATA)))
+      writeFile(node.disk, observerFilePath(DATA), new Uint8Array(0));
+    this.#watch(this.#supervisor.run().then((exit) => this.#owner.exited(node, exit)));
+  }
+
+  stop(): void {
+    this.#supervisor.stop();
+  }
+
+  poll(): void {
+    const node = this.#node;
+    const { isRemoved, failure } = node.machine;
+    if (isRemoved) return this.#endServing({ kind: "removed" });
+    if (failure !== null) {
+      this.#owner.failed(node, "members do not fail by themselves", failure);
+      this.#hasFailed = true;
+      const interruption = interruptionOf(failure, node.isObserver);
+      if (interruption === null) this.#owner.exited(node, { kind: "failed", error: failure });
+      else this.#endServing(interruption);
+      return;
+    }
+    const serving = this.#serving;
+    // A timer for every member would make each world slower.
+    if (serving === null || serving.isChecking || node.member.state.damage.text === null) return;
+    serving.isChecking = true;
+    this.#process.after(CHECK_EVERY_MS, () => {
+      serving.isChecking = false;
+      this.#owner.world.time.wantMicrotasks();
+      if (this.#serving === serving) this.#watch(serving.monitor.check());
+    });
+  }
+
+  interrupt(interruption: Interruption): boolean {
+    if (this.#serving === null || this.#node.state !== "up" || this.#process.isEnded) return false;
+    this.#endServing(interruption);
+    return true;
+  }
+
+  async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
+    const { time, trace, coverage } = this.#owner.world;
+    this.isInterrupted = false;
+    if (action.kind !== "open" && action.kind !== "serve") {
+      trace.line(this.#node.name, () => `is told by its supervisor: ${action.kind}`);
+      coverage.reach(`a supervisor asks for ${action.kind}`);
+    }
+    time.wantMicrotasks();
+    const outcome = await this.#carryOut(action).catch((error: Error) => this.#failed(action, error));
+    time.wantMicrotasks();
+    return this.#process.isEnded ? new Promise(() => {}) : outcome;
+  }
+
+  async #carryOut(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
+    const node = this.#node;
+    const { paths } = this;
+    const environment = this.#environment;
+    switch (action.kind) {
+      case "open":
+        await this.#open();
+        return DONE;
+      case "serve":
+        return this.#serve(action.repairDelayMs);
+      case "close":
+        await this.#close();
+        return DONE;
+      case "repair":
+        if (this.#hasFailed) this.#release();
+        return (await this.#repairs.repair(node, { canRun: action.error === null })) ? DONE : DECLINED;
+      case "finishRepair":
+        await this.#repairs.repair(node, null);
+        return DONE;
+      case "mark":
+        environment.onFiles((files) => writeMarker(DATA, action.marker, action.text, files));
+        return DONE;
+      case "rejoin":
+        return this.#rejoin(action.cause);
+      case "announce":
+        return (await environment.announce(action.isMerged)) ? DONE : DECLINED;
+      case "wait":
+        if (this.#hasFailed) this.#release();
+        await sleep(this.#process, action.delayMs);
+        return DONE;
+      case "resync":
+        quarantine(paths, `observer-${action.cause}`, filesOn(node.disk));
+        makeDurably(node.disk, SNAPSHOT_DIRECTORY);
+        return DONE;
+      case "follow": {
+        const world = node.machine.worldOf({ clock: this.#process, timers: this.#process });
+        environment.onFiles((files) => stage(buildFollower(DATA, action, files, world), DATA, "following", files));
+        node.follow?.(action.memberId);
+        return DONE;
+      }
+      case "adopt":
+        environment.onFiles((files) => {
+          files.makeDurably(MEMBER_DIRECTORY);
+          adopt(paths, action.staged, files);
+        });
+        return DONE;
+      case "convert":
+        environment.onFiles((files) => {
+          environment.buildFromEtcd!(beginConversion(paths, files));
+          commitConversion(paths, "etcd", files, () => {});
+          finishConversion(paths, files);
+        });
+        return DONE;
+      case "finishConversion":
+        environment.onFiles((files) => finishConversion(paths, files));
+        return DONE;
+      case "switchCluster": {
+        const enter = environment.switchCluster();
+        if (enter === null) return DECLINED;
+        environment.onFiles((files) => quarantine(paths, "split", files));
+        enter();
+        return DONE;
+      }
+      case "discard":
+        throw new Error(`no simulated fault gives a reason for the action ${action.kind}`);
+    }
+  }
+
+  async #rejoin(cause: RejoinCause): Promise<Outcome> {
+    if (this.#hasFailed) this.#release();
+    const outcome = await readmit(cause, {
+      ...this.#environment.readmission,
+      close: async () => void (this.#node.state === "up" && (await this.#close())),
+      quarantine: async () => this.#environment.onFiles((files) => quarantine(this.paths, cause, files)),
+    });
+    return { kind: outcome === "admitted" ? "done" : outcome };
+  }
+
+  /** The error is judged in an event of the process. A repair that has failed counts as declined, as in the server. */
+  #failed({ kind }: Action, error: Error): Promise<Outcome> {
+    const process = this.#process;
+    return new Promise((resolve) => {
+      process.deliver(() => {
+        const rule = kind === "close" ? "members stop cleanly" : "members start over what they stored";
+        this.#owner.failed(this.#node, rule, error);
+        throwIfBroken(error);
+        this.#hasFailed = true;
+        this.#owner.world.time.wantMicrotasks();
+        resolve(kind === "repair" ? DECLINED : { kind: "failed", error });
+      });
+    });
+  }
+
+  async #open(): Promise<void> {
+    const node = this.#node;
+    if (this.#hasFailed) this.#release();
+    const process = this.#process;
+    // An oracle may read the database of a member that has been closed.
+    const whileOpen = (work: (world: MarkerWorld) => void): void => void (process.isEnded || this.#onMarkers(work));
+    await node.open({
+      damaged: (error) => whileOpen((world) => writeMarker(DATA, "corrupt", damageText(error), world)),
+      damageGone: () => whileOpen((world) => removeMarker(DATA, "corrupt", world)),
+    });
+    this.#owner.world.time.wantMicrotasks();
+    if (!process.isEnded) recallCorruption(node.member, DATA, node.disk);
+  }
+
+  #serve(repairDelayMs: number): Promise<Outcome> {
+    const node = this.#node;
+    const monitor = new RepairMonitor({
+      member: node.member,
+      askForOffer: ({ id }, leastIndex) => this.#repairs.offer(node, id, leastIndex),
+      offered: () => void (this.#serving?.monitor === monitor && this.interrupt({ kind: "repairOffered" })),
+    });
+    monitor.backOff(repairDelayMs);
+    if (repairDelayMs > 0) this.#owner.world.count("repairBackoffs");
+    return new Promise((end) => {
+      this.#serving = { monitor, end, isChecking: false };
+    });
+  }
+
+  #endServing(interruption: Interruption): void {
+    this.isInterrupted = true;
+    this.#owner.world.time.wantMicrotasks();
+    this.#abortClose?.();
+    this.#serving?.end({ kind: "interrupted", interruption, hasServed: this.#node.machine.isReady });
+    this.#serving = null;
+  }
+
+  async #close(): Promise<void> {
+    const { time } = this.#owner.world;
+    if (!this.#hasFailed) {
+      const error = await new Promise<Error | null>((resolve) => {
+        this.#abortClose = () => resolve(null);
+        this.#node.close((error) => {
+          time.wantMicrotasks();
+          resolve(error);
+        });
+      });
+      this.#abortClose = null;
+      if (error !== null) throw error;
+    }
+    this.#release();
+  }
+
+  #release(): void {
+    if (this.#process.isEnded) return;
+    this.#hasFailed = false;
+    this.#node.release();
+    this.#process = this.#node.process;
+  }
+
+  /** No fault strikes here: corruption may be found in an oracle's hook, in which a process must not end. */
+  #onMarkers(work: (world: MarkerWorld) => void): void {
+    this.#node.calls.unwatched(() => work({ disk: this.disk, log: silentLog }));
+  }
+
+  #watch(work: Promise<void>): void {
+    const { verdict } = this.#owner.world;
+    work.catch((cause: unknown) => {
+      if (verdict.violation !== null) return;
+      verdict.broken("no-failure", "a supervisor keeps its invariants", `${this.#node.name}: ${cause}`, { cause });
+    });
+  }
+}
+
+/** The operator gives each new member another machine, so no cluster expects one at this address. No fault strikes these steps. */
+function fixedIdentity(node: SimNode): HostEnvironment {
+  return {
+    admission: "flags",
+    buildFromEtcd: null,
+    switchCluster: () => null,
+    onFiles: (work) => node.calls.unwatched(() => work(filesOn(node.disk))),
+    readmission: {
+      mode: "flags",
+      isAwaited: async () => false,
+      issueToken: async () => "never",
+      hasUnusedToken: () => false,
+      redeemToken: async () => false,
+    },
+    announce: () => Promise.reject(new Error("no fault of this world loses committed entries")),
+  };
+}
+
+type MarkerWorld = Parameters<typeof writeMarker>[3];

@@ -1,0 +1,209 @@
+/**
+ * What a seed decides about its world before anything happens: a theme, the size of the cluster, its settings, and the speed of
+ * machines and links. Limits are tiny, so that logs are cut, files sealed and windows filled all the time.
+ *
+ * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
+ * far, so each world has some troubles often and others not at all.
+ */
+import type { LineLimits, MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
+import type { Chance } from "./prng.ts";
+
+/** A seed draws one of these. */
+const SEED_THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
+/** Every seed also has a world about the life cycle of members. */
+export const THEMES: readonly Theme[] = [...SEED_THEMES, "lifecycle"];
+export type Theme = (typeof SEED_THEMES)[number] | "lifecycle";
+
+/** How the links behave; "one in" 0 means never. */
+export interface NetworkPace {
+  /** The mean time that a message takes. */
+  delayMs: number;
+  /** How far that varies: 0.5 is from half of it to one and a half times. */
+  jitter: number;
+  lostOneIn: number;
+  doubledOneIn: number;
+  /** One in this many messages may arrive before earlier ones of its link. */
+  overtakenOneIn: number;
+  /** One in this many messages takes up to `lateMs` instead of the ordinary time. */
+  lateOneIn: number;
+  lateMs: number;
+  snapshotBrokenOneIn: number;
+}
+
+/** How fast a machine's disk and storage are. Faults change it while the machine runs. */
+export interface MachinePace {
+  /** What has arrived waits up to this long for the next turn of the loop. On a busy machine much gathers meanwhile. */
+  turnMs: number;
+  /** A durable write takes between a third of this and three times as long. */
+  diskMs: number;
+  /** How long a step of the storage takes. A commit has two: the work, and its answer. */
+  storageMs: number;
+  /** One in this many takes a hundred times as long; 0: none. */
+  stallOneIn: number;
+}
+
+export interface Scenario {
+  readonly theme: Theme;
+  /** A third of the worlds about storage go to extremes: they have settings, faults and a client of their own. */
+  readonly isExtreme: boolean;
+  readonly memberCount: number;
+  readonly heartbeatMs: number;
+  readonly electionMs: number;
+  readonly settings: Partial<MachineSettings>;
+  readonly raftLimits: Partial<RaftLimits>;
+  readonly segmentBytes: number;
+  /** The size at which the storage seals a file. A record takes 30 to 100 bytes. */
+  readonly fileBytes: number;
+  /** What members apply in one turn, in entries and keys. */
+  readonly applyPace: number;
+  /** How long a leader keeps the entries behind a snapshot. With the usual time a follower needs one snapshot a world at most. */
+  readonly snapshotHoldMs: number;
+  readonly watchLimits: WatchLimits;
+  /** Undefined: those of real members. */
+  readonly lineLimits: LineLimits | undefined;
+  readonly network: Readonly<NetworkPace>;
+  readonly machine: Readonly<MachinePace>;
+  /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
+  readonly clockDrift: number;
+}
+
+/** A window holds eight frames. */
+const TINY_LINES: LineLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
+
+export function scenarioOf(chance: Chance, isLifecycle = false): Scenario {
+  const trait = chance.trait.bind(chance);
+  const theme = isLifecycle ? "lifecycle" : trait("theme", SEED_THEMES);
+  const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
+  const heartbeatMs = trait("heartbeat", [50, 100, 100, 100, 100, 100]);
+  const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
+  const electionMs = heartbeatMs * electionTicks;
+  // Hundreds of leases at once need members that send and apply many entries at a time.
+  const isRoomy = theme === "leases" && trait("roomy", [true, false, false]);
+  // Members whose clocks, disks and links are all alike do the same at the same time, such as standing for election.
+  const isLockstep = isAboutRaft && trait("lockstep", [true, false, false, false, false, false]);
+  const isUnreliable = !isLockstep && trait("unreliable", [true, true, false]);
+  const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
+  const lateTimeouts = trait("late by", [0.5, 2, 6]);
+  const scenario: Scenario = {
+    theme,
+    isExtreme: false,
+    memberCount: trait("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
+    heartbeatMs,
+    electionMs,
+    settings: {
+      heartbeatMs,
+      electionTicks,
+      preVote: trait("pre-vote", [true, true, true, false]),
+      strictReconfigCheck: trait("strict", [true, false, false]),
+      snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
+      snapshotCatchupEntries: trait("catch-up entries", theme === "storage" ? [1, 1, 1, 10] : [1, 1, 10, 100]),
+      progressNotifyMs: 2 * electionMs,
+      flushIntervalMs: trait("flush interval", theme === "storage" ? [50, 100, 100, 1000] : [100, 1000]),
+      leaseCheckpointMs: trait("lease checkpoints", [null, 1000, 1000]),
+      fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
+      compactionBatchLimit: trait("compaction batch", [3, 3, 1000]),
+      compactionSleepMs: trait("compaction sleep", [10, 50, 50]),
+    },
+    raftLimits: isRoomy
+      ? {}
+      : trait<Partial<RaftLimits>>("raft limits", [
+          {},
+          { maxSizePerMessageBytes: 1 },
+          { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
+          { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
+        ]),
+    segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
+    fileBytes: trait("file", [512, 2048, 16_384]),
+    snapshotHoldMs: theme === "storage" ? electionMs : 30_000,
+    applyPace: isRoomy ? 4096 : trait("apply pace", [1, 1, 2, 5, 4096]),
+    watchLimits: trait<WatchLimits>("watch limits", [
+      {},
+      { backlogBytes: 2048, fragmentBytes: 150 },
+      { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
+    ]),
+    lineLimits: trait<LineLimits | undefined>("line limits", [
+      undefined,
+      { windowBytes: 16_384, confirmedBytes: 512, frameBytes: 4096 },
+      ...(isRoomy ? [] : [TINY_LINES, { ...TINY_LINES, frameBytes: 1 }]),
+    ]),
+    network: {
+      delayMs: isLockstep ? heartbeatMs / 4 : trait("delay", [0.5, 5, heartbeatMs / 4]),
+      jitter: isLockstep ? 0 : 0.5,
+      lostOneIn: oneIn("lost", [0, 20, 100]),
+      doubledOneIn: oneIn("doubled", [0, 20, 100]),
+      overtakenOneIn: oneIn("overtaken", [0, 3, 20]),
+      // A late message holds up those behind it, so very late ones are rare.
+      lateOneIn: oneIn("late", [0, 40 * lateTimeouts, 200 * lateTimeouts]),
+      lateMs: electionMs * lateTimeouts,
+      snapshotBrokenOneIn: trait("broken snapshots", [0, 2, 5]),
+    },
+    machine: {
+      turnMs: trait("turn", [0.05, 0.05, 1, heartbeatMs / 10]),
+      diskMs: isLockstep ? 0.5 : trait("disk", [0.5, 3, 15]),
+      storageMs: trait("storage", [1, 10, 40]),
+      stallOneIn: trait("disk stalls", [0, 0, 50, 500]),
+    },
+    clockDrift: isLockstep ? 0 : trait("drift", [0, 0.02, 0.1]),
+  };
+  if (isLifecycle) return lifecycleOf(scenario, chance);
+  return theme === "storage" && trait("extreme", [true, false, false]) ? extremeOf(scenario) : scenario;
+}
+
+/**
+ * Entries come in small batches, and the database commits each entry sooner than the log can write the mark of the last. So marks queue
+ * up between saves, and the log is cut amid a batch.
+ */
+function extremeOf(usual: Scenario): Scenario {
+  return {
+    ...usual,
+    isExtreme: true,
+    memberCount: 3,
+    settings: { ...usual.settings, snapshotCount: 1, snapshotCatchupEntries: 1, flushIntervalMs: 1 },
+    raftLimits: { maxSizePerMessageBytes: 400, maxInflightMessages: 1 },
+    applyPace: 1,
+    network: { ...usual.network, delayMs: 5 },
+    machine: { ...usual.machine, turnMs: 4, diskMs: 20, storageMs: 0.5 },
+  };
+}
+
+/**
+ * A third of these worlds have slow links, with round trips of 0.5 or 1.2 s and timeouts that are set for them. Links lose nothing unless
+ * they are cut, as over TCP, so that an oracle knows when two machines can talk.
+ */
+function lifecycleOf(usual: Scenario, chance: Chance): Scenario {
+  const delayMs = chance.trait("distance", [0.5, 5, 25, 25, 250, 600]);
+  const heartbeatMs = Math.max(100, delayMs);
+  const electionTicks = 10;
+  const reliable = { lostOneIn: 0, doubledOneIn: 0, overtakenOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
+  return {
+    ...usual,
+    memberCount: chance.trait("machines", [3, 3, 3, 3, 5]),
+    heartbeatMs,
+    electionMs: heartbeatMs * electionTicks,
+    settings: { ...usual.settings, heartbeatMs, electionTicks, preVote: true, strictReconfigCheck: true },
+    raftLimits: {},
+    segmentBytes: 16 * 1024,
+    fileBytes: 16_384,
+    applyPace: 4096,
+    network: { ...usual.network, ...reliable, delayMs, jitter: 0.2 },
+    machine: { ...usual.machine, stallOneIn: 0 },
+  };
+}
+
+/** How far apart the writes of each of several clients may be without the log falling ever further behind. */
+export function paceMsOf({ heartbeatMs, raftLimits, network, machine }: Scenario): number {
+  const roundTripMs = 2 * network.delayMs + machine.diskMs;
+  return Math.max(heartbeatMs, raftLimits.maxInflightMessages === 1 ? 10 * roundTripMs : 0);
+}
+
+/** Describes the scenario in a few lines. */
+export function describeScenario(scenario: Scenario): string {
+  const { theme, memberCount, settings, raftLimits, applyPace, network, machine, clockDrift, fileBytes } = scenario;
+  const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
+  return [
+    `theme ${theme}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
+    `members   ${list({ ...settings, ...raftLimits, applyPace, fileBytes })}`,
+    `network   ${list(network)}`,
+    `machines  ${list(machine)}`,
+  ].join("\n");
+}

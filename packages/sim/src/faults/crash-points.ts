@@ -1,0 +1,185 @@
+/**
+ * Ends processes between two calls of their disks. The nemesis aims at running members. {@link Cuts} aims at what is over before a
+ * blind fault could come: starts, the very first included, long saves, rewrites, mendings, and the installation of a snapshot.
+ */
+import type { SimDiskCall } from "@quorate/wal/testing";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+/** Where a process ends: `later` calls after the next one that fits the pattern, which is matched with {@link describeCall}. */
+interface Cut {
+  readonly pattern: RegExp;
+  readonly later: number;
+  readonly how: "crash" | "kill";
+  readonly downMs: number;
+}
+
+/** The log's writes are most of all calls, so the rare ones are asked for by name. Most can be lost just before a sync. */
+const PATTERNS: readonly RegExp[] = [
+  /./,
+  /\/db/,
+  /^sync /,
+  /^sync .*manifest/,
+  /^syncDirectory/,
+  /^open .*\.rev, tidying/,
+  /^remove /,
+  /^rename .*manifest/,
+  /^(open|rename|remove|truncate) .*\.wal/,
+  /index/,
+  /\/snap\//,
+];
+
+/** These are hit so many times less often than starts, within so many calls. */
+const BRIEF_MOMENTS = new Map([
+  ["long save begins", { rarity: 10, calls: 1 }],
+  ["file is deleted", { rarity: 4, calls: 2 }],
+  ["file is rewritten", { rarity: 2, calls: 10 }],
+]);
+
+/** A fault that waits for a call gives up after this time. */
+export const AWAITS_CALL_MS = 10_000;
+
+export const CUT_FAULTS: readonly Fault[] = [
+  {
+    name: "cutShort",
+    themes: ["storage"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs: downMs, undoLater } = strike;
+      const later = dice.pick([0, 0, 1, dice.below(4), dice.below(12), dice.below(12)]);
+      const how = dice.oneIn(3) ? "kill" : "crash";
+      undoLater(arm(cluster, victim, { pattern: dice.pick(PATTERNS), later, how, downMs }), AWAITS_CALL_MS);
+      if (how === "kill" || dice.oneIn(4)) failPowerAfterNextStart(strike);
+    },
+  },
+  {
+    // What a killed process has not synced is there for the next one, which must not rely on it.
+    name: "killThenCrash",
+    themes: ["storage"],
+    strike(strike) {
+      const { cluster, victim, dice, undoLater } = strike;
+      const [pattern, later] = dice.pick<[RegExp, number]>([
+        [/^rename .*manifest/, 1],
+        [/^rename /, 1],
+        [/^syncDirectory/, 0],
+        [/^(sync|writeDurably) /, 0],
+      ]);
+      undoLater(arm(cluster, victim, { pattern, later, how: "kill", downMs: dice.between(0, 200) }), AWAITS_CALL_MS);
+      failPowerAfterNextStart(strike);
+    },
+  },
+];
+
+/** The victim's next process loses power: while it starts, or before a sync would have made up for what the start left out. */
+export function failPowerAfterNextStart({ cluster, victim, dice, lastsMs, undoLater }: Strike): void {
+  const [when, pattern, later] = dice.pick<["opening" | "started", RegExp, number]>([
+    ["opening", /./, dice.below(15)],
+    ["started", /./, dice.below(30)],
+    ["started", /^syncDirectory .*\/db/, 0],
+    ["started", /^syncDirectory .*\/db/, 0],
+  ]);
+  const { process } = victim;
+  let disarm: (() => void) | null = null;
+  const end = cluster.listen({
+    [when]: (node: SimNode) => {
+      if (node !== victim || node.process === process) return;
+      disarm ??= arm(cluster, victim, { pattern, later, how: "crash", downMs: lastsMs });
+    },
+  });
+  undoLater(() => {
+    end();
+    disarm?.();
+  }, 2 * AWAITS_CALL_MS);
+}
+
+export class Cuts implements Actor {
+  readonly #cluster: Cluster;
+  /** One in so many starts and installations is hit; 0: none. */
+  readonly #firstStartsOneIn: number;
+  readonly #startsOneIn: number;
+  readonly #installationsOneIn: number;
+
+  constructor(cluster: Cluster) {
+    const { chance, scenario } = cluster.world;
+    const isOften = scenario.theme === "storage" && !scenario.isExtreme;
+    const choices = isOften ? [2, 4, 8] : scenario.theme === "everything" ? [0, 0, 4] : [0];
+    this.#cluster = cluster;
+    this.#firstStartsOneIn = chance.trait("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
+    this.#startsOneIn = chance.trait("starts are cut", choices);
+    this.#installationsOneIn = isOften ? 1.5 : chance.trait("installations are cut", choices);
+    cluster.listen(this);
+  }
+
+  opening(node: SimNode): void {
+    const isFirst = node.requests === null;
+    const dice = this.#step("starts", isFirst ? this.#firstStartsOneIn : this.#startsOneIn);
+    // A first start takes some thirty calls, of which the first make the log. A later start takes a few.
+    if (dice !== null) this.#arm(node, dice, dice.below(isFirst ? dice.pick([8, 35]) : 10));
+  }
+
+  moment(node: SimNode, name: string): void {
+    const brief = BRIEF_MOMENTS.get(name);
+    if (brief !== undefined) {
+      const dice = this.#step("moments", brief.rarity * this.#startsOneIn);
+      if (dice !== null) this.#arm(node, dice, dice.below(brief.calls));
+      return;
+    }
+    const isMending = name === "whole database is fetched";
+    if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
+    // The last step of an installation is the rarest and the most delicate.
+    const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
+    const dice = this.#step("installations", isMending ? 2 : oneIn);
+    if (dice === null) return;
+    const { world, serviceManager } = this.#cluster;
+    const { electionMs } = world.scenario;
+    if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.pick([1, dice.below(4), dice.below(30)]));
+    // The leader's log goes on meanwhile.
+    else if (name === "snapshot arrives") world.time.after(dice.between(0, electionMs), node.process.hangStorage());
+    else {
+      world.count("stopsInInstallations");
+      node.process.deliver(() => serviceManager.stop(node, dice.between(0, electionMs)));
+    }
+  }
+
+  #step(actor: string, oneIn: number): Dice | null {
+    const { world } = this.#cluster;
+    const dice = oneIn > 0 && world.phase === "faults" ? world.step(actor) : null;
+    return dice !== null && dice.between(0, oneIn) < 1 ? dice : null;
+  }
+
+  #arm(node: SimNode, dice: Dice, later: number): void {
+    const downMs = dice.between(0, this.#cluster.world.scenario.electionMs);
+    arm(this.#cluster, node, { pattern: /./, later, how: dice.oneIn(3) ? "kill" : "crash", downMs });
+  }
+}
+
+/** `sync /data/member/db/manifest`, followed by ", tidying" while that database gives space back. */
+export function describeCall(node: SimNode, call: SimDiskCall, path: string): string {
+  return `${call} ${path}${node.machine.databases.workAt(path) === "tidying" ? ", tidying" : ""}`;
+}
+
+/** Lays the cut for the node's present process, and returns the function that takes it away. */
+function arm({ world, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
+  const { process } = node;
+  let left: number | null = null;
+  const disarm = node.calls.intercept((call, path) => {
+    const text = describeCall(node, call, path);
+    if (left === null && pattern.test(text)) left = later;
+    if (left === null || left-- > 0 || world.phase !== "faults") return null;
+    disarm();
+    world.count(node.state === "opening" ? "startsCut" : "callsCut");
+    world.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
+    world.trace.line(node.name, () => `does not get through: ${text}`);
+    if (call === "writeDurably") {
+      // The bytes are in memory by now, and the write ends in a later event.
+      process.deliver(() => serviceManager.end(node, how, downMs));
+      return null;
+    }
+    const error = node.calls.cutOff();
+    serviceManager.end(node, how, downMs);
+    return error;
+  });
+  return disarm;
+}

@@ -1,0 +1,145 @@
+/**
+ * Takes the leader away from its followers, and makes the most of the time in which it does not know. Most faults of raft need such a
+ * story, in which several things happen in the right order. Each turn of it is left to chance:
+ *
+ *   a read is under way ─▶ the leader is cut off ─▶ it takes writes, and may be paused or get a slow disk ─▶ the others elect
+ *     ─┬─ the votes get lost a few times, and a siege shuts the last candidate out
+ *      ├─ the new leader is cut off at once, too
+ *      └─ the new leader works for a while ─▶ the old one is asked to read and write, and comes back ─▶ perhaps the next coup
+ */
+import { probe, probeRead } from "../clients/liveness-probe.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Fault, Strike } from "./fault.ts";
+import { SIEGE } from "./majority-liveness.ts";
+
+/** A coup is given up if the others have elected nobody within so many election timeouts. */
+const PATIENCE_TIMEOUTS = 8;
+
+export const COUP: Fault = {
+  name: "coup",
+  themes: ["elections", "reads"],
+  isStaple: true,
+  strike(strike) {
+    const leader = strike.cluster.leader();
+    if (leader === null || strike.cluster.served().length < 3) return false;
+    overthrow(strike, leader, 3);
+    return true;
+  },
+};
+
+/** `left` is how many more coups may follow from this one. */
+function overthrow(strike: Strike, leader: SimNode, left: number): void {
+  const { cluster, dice, later } = strike;
+  const { network, electionMs } = cluster.world.scenario;
+  const ending = dice.pick(["siege", "next", "return", "return"] as const);
+  // Other faults would mostly cut the story short.
+  if (!dice.oneIn(4)) strike.holdFire((ending === "siege" ? 8 : 4) * electionMs);
+  // Before a siege the leader is to step down by itself, without having heard of a later term.
+  const hasRead = ending !== "siege" && dice.oneIn(2);
+  const others = cluster.live().filter((node) => node !== leader);
+  const links = new Undos(strike);
+  const machine = new Undos(strike);
+  cluster.world.trace.line(
+    leader.name,
+    () => `COUP: ${hasRead ? "what the others say is held back" : "it hears nobody"}, and nobody hears it`,
+  );
+  if (hasRead) probeRead(cluster, leader);
+  for (const { id } of others)
+    links.add(hasRead ? cluster.network.stall(id, leader.id) : cluster.network.cut(id, leader.id));
+  later(hasRead ? 2 * network.delayMs + leader.pace.turnMs : 0, () => {
+    for (const { id } of others) links.add(cluster.network.cut(leader.id, id));
+    if (dice.oneIn(3)) slowDown(strike, leader);
+    write(strike, leader, dice.pick([0, 1, 3, 30]));
+    if (ending !== "siege" && dice.oneIn(2))
+      later(dice.between(0, electionMs / 2), () => pause(strike, leader, machine));
+  });
+
+  const comeBack = (): void => {
+    cluster.world.trace.line(leader.name, () => "COMES BACK");
+    probeRead(cluster, leader);
+    probe(cluster, leader, () => {});
+    const [first, second] = dice.oneIn(2) ? [links, machine] : [machine, links];
+    first.run();
+    later(dice.between(0, electionMs / 2), () => second.run());
+    later(electionMs * dice.between(1, 2), () => {
+      const next = cluster.leader();
+      if (next !== null && left > 0 && dice.oneIn(2)) overthrow(strike, next, left - 1);
+    });
+  };
+  const waiting = new Undos(strike);
+  let vainElections = ending === "siege" ? dice.below(3) : 0;
+  let lastTerm = 0;
+  waiting.add(
+    cluster.listen({
+      moment(node, name) {
+        if (node === leader || name !== (ending === "siege" ? "asks for votes" : "elected")) return;
+        if (node.raft.term === lastTerm) return;
+        lastTerm = node.raft.term;
+        if (vainElections-- > 0) loseVotes(strike, node, electionMs / 2);
+        else later(0, () => waiting.run() && goOn(node));
+      },
+    }),
+  );
+  later(PATIENCE_TIMEOUTS * electionMs, () => waiting.run() && comeBack());
+
+  function goOn(successor: SimNode): void {
+    if (ending === "siege") {
+      loseVotes(strike, successor, electionMs);
+      later(electionMs, () => SIEGE.strike({ ...strike, victim: successor }) || comeBack());
+    } else if (ending === "next" && left > 0) {
+      overthrow(strike, successor, left - 1);
+      later(dice.between(0, 3 * electionMs), comeBack);
+    } else {
+      write(strike, successor, dice.pick([0, 3]));
+      later(electionMs * dice.between(0.1, dice.pick([1, 4])), comeBack);
+    }
+  }
+}
+
+function loseVotes({ cluster, undoLater }: Strike, candidate: SimNode, forMs: number): void {
+  cluster.world.trace.line(candidate.name, () => "ITS VOTES GET LOST");
+  for (const { id } of cluster.live()) undoLater(cluster.network.swallow(id, candidate.id, "swallowsAll"), forMs);
+}
+
+/** Sends the writes a little apart, so that they reach the log one by one. */
+function write({ cluster, later }: Strike, node: SimNode, count: number): void {
+  if (count > 0) cluster.world.trace.line(node.name, () => `is sent ${count} writes that change no key`);
+  for (let i = 0; i < count; i++) later(3 * i, () => probe(cluster, node, () => {}));
+}
+
+function pause({ cluster }: Strike, { name, process }: SimNode, undos: Undos): void {
+  if (process.isSuspended || undos.hasRun) return;
+  cluster.world.trace.line(name, () => "PAUSES");
+  process.suspend(false);
+  undos.add(() => process.resume());
+}
+
+function slowDown({ cluster, dice, undoLater }: Strike, { name, pace }: SimNode): void {
+  const { electionMs, machine } = cluster.world.scenario;
+  cluster.world.trace.line(name, () => "DISK IS SLOW");
+  pace.diskMs = electionMs * dice.between(0.5, 4);
+  undoLater(() => Object.assign(pace, { diskMs: machine.diskMs }), PATIENCE_TIMEOUTS * electionMs);
+}
+
+/** Things to undo together, and at the latest when everything heals. */
+class Undos {
+  hasRun = false;
+  readonly #undos: (() => void)[] = [];
+
+  constructor({ cluster, undoLater }: Strike) {
+    undoLater(() => this.run(), 3 * PATIENCE_TIMEOUTS * cluster.world.scenario.electionMs);
+  }
+
+  add(undo: () => void): void {
+    if (this.hasRun) undo();
+    else this.#undos.push(undo);
+  }
+
+  /** False if they were undone before. */
+  run(): boolean {
+    if (this.hasRun) return false;
+    this.hasRun = true;
+    for (const undo of this.#undos) undo();
+    return true;
+  }
+}

@@ -1,0 +1,245 @@
+/**
+ * A fault that is an oracle too: a majority that can talk elects a leader, serves, and keeps that leader, whatever the rest does.
+ *
+ * A siege begins in whatever state the other faults have left. They all end, and a minority is cut off instead, wholly or in any
+ * pattern, or the leader's disk hangs. That lasts until the majority has taken a write. Half of the sieges go on from there:
+ *
+ *   a write is taken ─▶ a leader that is cut off has stepped down ─▶ the cuts end, and all follow one leader ─▶ a minority of its
+ *   followers is cut off, and comes back ─▶ it has led all the time
+ *
+ * If meanwhile a process ends, the members change or the leadership is handed over, the siege ends without a judgement.
+ */
+import { type Message, MessageType, Role } from "@quorate/raft";
+import { probe } from "../clients/liveness-probe.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { LONGEST_WRITE_MS } from "../cluster/process.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Oracle } from "../oracles/verdict.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+/** A majority takes a write within so many election timeouts and the time that an earlier write to its disks may still take. */
+const SERVES_WITHIN_TIMEOUTS = 40;
+/** The leader is watched for so many election timeouts before the minority comes back, and for as many after it. */
+const HOLDS_TIMEOUTS = 3;
+
+export const SIEGE: Fault = {
+  name: "siege",
+  themes: ["elections"],
+  isStaple: true,
+  strike(strike) {
+    const { cluster, victim, dice } = strike;
+    const voters = votersOf(cluster);
+    if (voters === null) return false;
+    const running = voters.filter((node) => node.state === "up");
+    const majority = new Set<SimNode>();
+    // The victim and the leader are the last to be chosen.
+    const lots = new Map(
+      running.map((node) => [node, dice.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
+    );
+    for (const node of running.sort((a, b) => lots.get(a)! - lots.get(b)!))
+      if (majority.size <= voters.length / 2) majority.add(node);
+    if (majority.size <= voters.length / 2 || voters.length < 2) return false;
+    new Siege(strike, [...majority]).begin();
+    return true;
+  },
+};
+
+class Siege {
+  readonly #cluster: Cluster;
+  readonly #dice: Dice;
+  readonly #majority: readonly SimNode[];
+  readonly #minority: readonly SimNode[];
+  readonly #config: string;
+  readonly #sinceMs: number;
+  readonly #mends: (() => void)[] = [];
+  readonly #ends: (() => void)[];
+  readonly #probing = new Set<SimNode>();
+  #hasServed = false;
+  #isDisturbed = false;
+  /** The leader whose disk hangs, if that is the kind of this siege. */
+  #hung: SimNode | null = null;
+  /** Whether the minority can neither send nor receive. */
+  #isSealed = false;
+
+  constructor({ cluster, dice, truce }: Strike, majority: readonly SimNode[]) {
+    this.#cluster = cluster;
+    this.#dice = dice;
+    this.#majority = majority;
+    this.#minority = cluster.live().filter((node) => !majority.includes(node));
+    this.#config = configOf(majority[0]!);
+    this.#sinceMs = cluster.world.time.nowMs;
+    this.#ends = [truce(), cluster.listen(this)];
+    // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
+    if (!dice.oneIn(4)) this.#ends.push(cluster.world.hush());
+  }
+
+  begin(): void {
+    const { world } = this.#cluster;
+    const dice = this.#dice;
+    const leader = this.#cluster.leader();
+    const names = (nodes: readonly SimNode[]): string => nodes.map((node) => node.name).join(" ");
+    world.trace.line("", () => `SIEGE: all other faults end, and ${names(this.#majority)} can talk`);
+    if (leader !== null && this.#minority.includes(leader) && dice.oneIn(4)) {
+      world.trace.line(leader.name, () => "DISK HANGS");
+      this.#hung = leader;
+      this.#mends.push(leader.process.hangDisk());
+    } else {
+      // Without pre-votes a member that is half cut off may depose one leader after the other.
+      this.#isSealed = world.scenario.settings.preVote === false || dice.oneIn(2);
+      this.#cutOff(this.#minority, this.#isSealed);
+    }
+    this.#everyHeartbeat(() => this.#serve());
+  }
+
+  opening(): void {
+    // No link of a new machine is cut.
+    this.#isDisturbed ||= this.#cluster.live().length !== this.#majority.length + this.#minority.length;
+  }
+
+  ended(): void {
+    this.#isDisturbed = true;
+  }
+
+  sent(_node: SimNode, { type }: Message): void {
+    if (type === MessageType.TimeoutNow) this.#isDisturbed = true;
+  }
+
+  /** Calls `look` once a heartbeat until it returns true, unless the siege is disturbed first. */
+  #everyHeartbeat(look: () => boolean): void {
+    const { time, scenario } = this.#cluster.world;
+    time.after(scenario.heartbeatMs, () => {
+      const isSound = (node: SimNode): boolean =>
+        node.state === "up" && configOf(node) === this.#config && node.member.state.damage.text === null;
+      if (this.#isDisturbed || !this.#majority.every(isSound)) this.#end();
+      else if (!look()) this.#everyHeartbeat(look);
+    });
+  }
+
+  #serve(): boolean {
+    const { world } = this.#cluster;
+    const isReplaced = this.#hung === null || this.#majority.every((node) => node.raft.lead !== this.#hung?.id);
+    if (this.#hasServed && isReplaced) {
+      world.count("siegesServed");
+      if (this.#hung === null && this.#dice.oneIn(2)) this.#everyHeartbeat(() => this.#settle());
+      else this.#end();
+      return true;
+    }
+    if (this.#passed(SERVES_WITHIN_TIMEOUTS)) {
+      throw this.#broken(
+        "liveness",
+        this.#hasServed
+          ? "a leader whose disk hangs is replaced"
+          : "a majority that can talk elects a leader and takes writes",
+      );
+    }
+    for (const node of this.#majority) {
+      if (this.#probing.has(node)) continue;
+      this.#probing.add(node);
+      probe(this.#cluster, node, (isTaken) => {
+        this.#probing.delete(node);
+        this.#hasServed ||= isTaken;
+      });
+    }
+    return false;
+  }
+
+  #cutOff(minority: readonly SimNode[], isSealed: boolean): void {
+    const { network, world } = this.#cluster;
+    for (const outside of minority) {
+      for (const other of this.#cluster.live().filter((node) => node !== outside)) {
+        const ways = isSealed ? "both" : this.#dice.pick(["both", "both", "out", "in", "none", "none"] as const);
+        if (ways === "both" || ways === "out") this.#mends.push(network.cut(outside.id, other.id));
+        if (ways === "both" || ways === "in") this.#mends.push(network.cut(other.id, outside.id));
+        if (ways !== "none") world.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
+      }
+    }
+  }
+
+  #settle(): boolean {
+    const { network, world } = this.#cluster;
+    if (!this.#passed(3) || network.lastLateArrivalMs + 3 * world.scenario.electionMs > world.time.nowMs) return false;
+    // A member that has another configuration may be the only voter that it knows of.
+    const leads = (node: SimNode): boolean =>
+      node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
+    if (this.#isSealed && this.#minority.some(leads))
+      throw this.#broken("stable-leader", "a leader without a majority steps down");
+    this.#mend();
+    if (world.scenario.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
+    else this.#gather();
+    return true;
+  }
+
+  /** Waits until all voters have followed one leader for an election timeout. */
+  #gather(): void {
+    const { time, scenario } = this.#cluster.world;
+    let steady = { term: 0, sinceMs: 0 };
+    this.#everyHeartbeat(() => {
+      const leader = this.#cluster.leader();
+      const term = leader?.raft.term ?? 0;
+      const voters = votersOf(this.#cluster) ?? [];
+      const isFollowed =
+        voters.length > 0 && voters.every(({ raft }) => raft.lead === leader?.id && raft.term === term);
+      if (!isFollowed || term !== steady.term) steady = { term, sinceMs: time.nowMs };
+      if (leader !== null && time.nowMs > steady.sinceMs + scenario.electionMs) {
+        const followers = voters.filter((node) => node !== leader);
+        const size = Math.floor((voters.length - 1) / 2);
+        const first = this.#dice.below(followers.length - size + 1);
+        this.#cutOff(followers.slice(first, first + size), false);
+        this.#hold(leader, term);
+      } else if (this.#passed(SERVES_WITHIN_TIMEOUTS)) this.#end();
+      else return false;
+      return true;
+    });
+  }
+
+  #hold(leader: SimNode, term: number): void {
+    const { world } = this.#cluster;
+    const mendMs = world.time.nowMs + HOLDS_TIMEOUTS * world.scenario.electionMs;
+    this.#everyHeartbeat(() => {
+      if (leader.raft.term !== term || leader.raft.role !== Role.Leader) {
+        throw this.#broken("stable-leader", "a minority does not depose a leader that has a majority");
+      }
+      if (world.time.nowMs > mendMs) this.#mend();
+      if (world.time.nowMs < mendMs + HOLDS_TIMEOUTS * world.scenario.electionMs) return false;
+      world.count("siegesHeld");
+      this.#end();
+      return true;
+    });
+  }
+
+  /** Whether writes from before the siege must be over, and so many election timeouts have passed since. */
+  #passed(timeouts: number): boolean {
+    const { time, scenario } = this.#cluster.world;
+    return time.nowMs > this.#sinceMs + LONGEST_WRITE_MS + timeouts * scenario.electionMs;
+  }
+
+  #broken(oracle: Oracle, rule: string): Error {
+    return this.#cluster.world.verdict.broken(oracle, rule, this.#cluster.describe());
+  }
+
+  #mend(): void {
+    if (this.#mends.length > 0) this.#cluster.world.trace.line("", () => "THE SIEGE IS LIFTED");
+    for (const mend of this.#mends.splice(0)) mend();
+  }
+
+  #end(): void {
+    this.#mend();
+    for (const end of this.#ends) end();
+  }
+}
+
+const CUTS = { both: "from", out: "cannot reach", in: "does not hear" };
+
+/** The machines of the voters; null unless all running members agree on who votes. */
+function votersOf(cluster: Cluster): SimNode[] | null {
+  const [first, ...others] = cluster.served();
+  if (first === undefined || others.some((node) => configOf(node) !== configOf(first))) return null;
+  const { voters } = first.raft.status().config;
+  const nodes = cluster.live().filter((node) => voters.includes(node.id));
+  return nodes.length === voters.length ? nodes : null;
+}
+
+function configOf(node: SimNode): string {
+  return String(node.raft.status().config.voters);
+}

@@ -1,0 +1,199 @@
+/**
+ * Plots with which some worlds about members open, before any other fault or call. They need a state that a storm seldom leaves: one or
+ * two voters, each of which the other depends on, or connections so old that the strict check counts them.
+ *
+ * A plot judges nothing. If the cluster gets stuck, the plot is given up, and the oracles speak when everything has healed.
+ */
+import { EntryType } from "@quorate/raft";
+import { probe } from "../clients/liveness-probe.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { World } from "../engine/simulation-run.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+/** A plot yields what it waits for. */
+type Plot = Generator<() => boolean, void>;
+
+/** A plot is given up when it has waited this long for one thing. */
+const PATIENCE_MS = 15_000;
+/** The strict check counts a connection after 5 s, by a clock that may be slow. */
+const STEADY_AFTER_MS = 6200;
+/** A removed member ends a second after it has learnt of its removal, and a leader misses its quorum within two election timeouts. */
+const MISHAP_TIMEOUTS = 3;
+const MISHAP_MS_MIN = 1500;
+/** So many rounds take the smallest cluster through each way of growing and of shrinking. */
+const ROUNDS = 13;
+
+/** The learner is promoted, or a voter is added while the learner lags or has no log. */
+const GROWTHS = ["promoted", "lagging", "empty"] as const;
+/** The follower does not get the removal, or does not hear of its commit, or the voter that stays forgets the commit in a power failure. */
+const REMOVALS = [
+  { of: "leader", mishap: "unsent" },
+  { of: "leader", mishap: "forgotten" },
+  { of: "follower", mishap: "unsent" },
+  { of: "leader", mishap: "untold" },
+  { of: "follower", mishap: "forgotten" },
+] as const;
+
+/** The fault that strikes when this world begins; null if it has none. */
+export function openingOf({ chance, scenario }: World): Fault | null {
+  if (scenario.theme !== "members") return null;
+  if (scenario.settings.strictReconfigCheck !== true) {
+    return chance.trait("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
+  }
+  const isSteady = scenario.memberCount === 3 && chance.trait("opens steadily", [true, true, false]);
+  return isSteady ? faultOf(steady) : null;
+}
+
+function faultOf(plotOf: (strike: Strike) => Plot): Fault {
+  const strike = (strike: Strike): void => {
+    const { time, scenario } = strike.cluster.world;
+    const ends = [strike.truce(), strike.cluster.world.hush()];
+    const plot = plotOf(strike);
+    const wait = (isDue: () => boolean, untilMs: number): void => {
+      if (isDue()) {
+        const next = plot.next();
+        if (!next.done) return wait(next.value, time.nowMs + PATIENCE_MS);
+      } else if (time.nowMs < untilMs) {
+        time.after(scenario.heartbeatMs, () => wait(isDue, untilMs));
+        return;
+      }
+      plot.return();
+      for (const end of ends) end();
+    };
+    wait(() => true, 0);
+  };
+  return { name: `${plotOf.name}Opening`, themes: [], strike };
+}
+
+/** One of three voters fails after a quiet time. The strict check has to refuse a fourth, and to allow a replacement. */
+function* steady({ cluster, dice, lastsMs }: Strike): Plot {
+  const { operator, serviceManager, world } = cluster;
+  yield () => isSettled(cluster);
+  yield passing(world, STEADY_AFTER_MS);
+  const victim = dice.pick(cluster.nodes);
+  const at = dice.pickIfAny(operator.requests.reachable().filter((node) => node !== victim));
+  if (at === null) return;
+  serviceManager.end(victim, "crash", lastsMs + world.scenario.electionMs);
+  operator.requests.add(at, operator.newName(), false);
+  yield () => operator.requests.waitingCount === 0;
+  if (dice.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
+}
+
+/** The cluster shrinks to one voter, and then goes back and forth between one and two, with a mishap at each of those changes. */
+function* smallest(strike: Strike): Plot {
+  const { cluster, dice } = strike;
+  const { history, requests } = cluster.operator;
+  let growth = dice.below(GROWTHS.length);
+  let removal = dice.below(REMOVALS.length);
+  for (let round = 0; round < ROUNDS; round++) {
+    yield () => isSettled(cluster);
+    const leader = cluster.leader()!;
+    const before = history.latest;
+    const learner = before.members.find((each) => each.isLearner);
+    if (before.members.length === 1) yield* grow(strike, leader, GROWTHS[growth++ % GROWTHS.length]!);
+    else if (before.members.length === 2 && learner === undefined)
+      yield* shrink(strike, leader, REMOVALS[removal++ % REMOVALS.length]!);
+    else {
+      requests.remove(leader, (learner ?? dice.pick(before.members.filter(({ id }) => id !== leader.id))).id);
+      yield () => history.latest !== before;
+    }
+  }
+}
+
+/** The only voter gets a learner, and then a second voter, of which the learner is not told. */
+function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[number]): Plot {
+  const { operator } = cluster;
+  const { history, requests } = operator;
+  // A member that joins asks the others in the order of their URLs. These names put the youngest first, which knows least.
+  const newName = (): string => `l${100 - ++operator.nameCount}`;
+  const isLeftEmpty = growth === "empty";
+  const mends: (() => void)[] = [];
+  const stopListening = cluster.listen({
+    moment(_node, name) {
+      if (isLeftEmpty && mends.length === 0 && name === "add is committed") mends.push(mute(cluster, leader));
+    },
+  });
+  try {
+    const name = newName();
+    requests.add(leader, name, true);
+    yield () => cluster.served().some((node) => node.name === name) && (isLeftEmpty || isSettled(cluster));
+    if (leader.state !== "up") return;
+    if (!isLeftEmpty) mends.push(mute(cluster, leader));
+    if (growth === "promoted") requests.promote(leader, history.latest.members.at(-1)!.id);
+    else requests.add(leader, newName(), false);
+    yield passing(cluster.world, mishapMsOf(cluster.world));
+  } finally {
+    stopListening();
+    for (const mend of mends) mend();
+  }
+}
+
+/** One of two voters is removed. */
+function* shrink(
+  { cluster, dice, later, undoLater }: Strike,
+  leader: SimNode,
+  { of, mishap }: (typeof REMOVALS)[number],
+): Plot {
+  const { network, operator, serviceManager, world } = cluster;
+  const follower = cluster.served().find((node) => node !== leader && operator.history.member(node.id) !== undefined)!;
+  const [goes, stays] = of === "follower" ? [follower, leader] : [leader, follower];
+  const mends = mishap === "unsent" ? [mute(cluster, leader)] : [];
+  let isOver = false;
+  const stopListening = cluster.listen({
+    sent(node, { entries }) {
+      if (mishap !== "untold" || node !== leader || entries.every(({ type }) => type === EntryType.Normal)) return;
+      later(0, () => {
+        if (isOver || mends.length > 0) return;
+        mends.push(mute(cluster, leader));
+        // A write that overtakes the follower's answer makes the leader's log the longer one.
+        undoLater(network.stall(follower.id, leader.id), world.scenario.heartbeatMs);
+        if (leader.state === "up") probe(cluster, leader, () => {});
+      });
+    },
+    applying(node, { type }) {
+      if (mishap !== "forgotten" || node !== stays || type === EntryType.Normal) return;
+      world.trace.line(node.name, () => "DISK HANGS");
+      mends.push(node.process.hangDisk(), node.process.hangStorage());
+      later(dice.between(0, world.scenario.electionMs), () => serviceManager.end(node, "crash", mishapMsOf(world)));
+    },
+  });
+  try {
+    operator.requests.remove(leader, goes.id);
+    yield passing(world, mishapMsOf(world));
+  } finally {
+    stopListening();
+    isOver = true;
+    for (const mend of mends) mend();
+  }
+}
+
+/** Loses all that the node sends to the present members, until the returned function is called. */
+function mute({ network, operator, world }: Cluster, node: SimNode): () => void {
+  world.trace.line("", () => `LOST: all that ${node.name} sends`);
+  const mends = operator.history.latest.members.map(({ id }) => network.swallow(node.id, id, "swallowsAll"));
+  return () => {
+    world.trace.line("", () => `MENDED: what ${node.name} sends`);
+    for (const mend of mends) mend();
+  };
+}
+
+/** Whether all members serve, follow one of them, and have applied its whole log. */
+function isSettled(cluster: Cluster): boolean {
+  const { history, requests } = cluster.operator;
+  const leader = cluster.leader();
+  if (leader === null || history.member(leader.id) === undefined) return false;
+  const level = requests
+    .reachable()
+    .filter(({ raft, member }) => raft.lead === leader.id && member.consensus.appliedIndex === leader.raft.lastIndex);
+  return history.latest.members.every(({ id }) => level.some((node) => node.id === id));
+}
+
+function passing({ time }: World, forMs: number): () => boolean {
+  const untilMs = time.nowMs + forMs;
+  return () => time.nowMs >= untilMs;
+}
+
+function mishapMsOf({ scenario }: World): number {
+  return Math.max(MISHAP_MS_MIN, MISHAP_TIMEOUTS * scenario.electionMs);
+}

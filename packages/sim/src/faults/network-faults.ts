@@ -1,0 +1,174 @@
+/** Faults of the network: partitions of every shape, links that stall, and times in which many messages are lost or late. */
+import { probe } from "../clients/liveness-probe.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+const LOSSY_ONE_IN_MAX = 6;
+
+export const NETWORK_FAULTS: readonly Fault[] = [
+  {
+    name: "split",
+    themes: ["elections", "reads", "members"],
+    strike(strike) {
+      const near = othersOf(strike).filter(() => strike.dice.oneIn(3));
+      const far = othersOf(strike).filter((node) => !near.includes(node));
+      return cut(strike, [strike.victim, ...near], far, "both ways");
+    },
+  },
+  {
+    name: "isolate",
+    themes: ["elections", "reads", "members", "leases", "recovery"],
+    strike: (strike) => cut(strike, [strike.victim], othersOf(strike), "both ways"),
+  },
+  {
+    name: "oneWay",
+    themes: ["elections", "reads"],
+    strike(strike) {
+      const others = othersOf(strike).filter(() => !strike.dice.oneIn(4));
+      if (strike.dice.oneIn(2)) return cut(strike, [strike.victim], others, "one way");
+      return cut(strike, others, [strike.victim], "one way");
+    },
+  },
+  {
+    // A path that takes only small packets carries heartbeats and votes, and no entries.
+    name: "blackHole",
+    themes: ["elections", "members"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, undoLater } = strike;
+      const what = dice.pick(["swallowsAll", "swallowsEntries"] as const);
+      const isSender = victim === cluster.leader() || dice.oneIn(4);
+      for (const other of othersOf(strike).filter(() => !dice.oneIn(3))) {
+        const [from, to] = isSender ? [victim, other] : [other, victim];
+        const lost = what === "swallowsAll" ? "MESSAGES" : "ENTRIES";
+        cluster.world.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
+        undoLater(cluster.network.swallow(from.id, to.id, what));
+      }
+    },
+  },
+  {
+    // A follower hears nothing, and the leader does not notice, until the entries that it lacks may be gone from the leader's log.
+    name: "straggler",
+    themes: ["elections", "storage"],
+    isStaple: true,
+    strike({ cluster, dice, later, undoLater, holdFire }) {
+      const leader = cluster.leader();
+      const follower = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      if (leader === null || follower === null) return false;
+      const { electionMs, settings } = cluster.world.scenario;
+      const forMs = 3 * electionMs + settings.flushIntervalMs!;
+      cluster.world.trace.line(
+        follower.name,
+        () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`,
+      );
+      undoLater(cluster.network.swallow(leader.id, follower.id, "swallowsAll"), forMs);
+      for (let i = 0; i < 6; i++) later(dice.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
+      if (dice.oneIn(2)) holdFire(forMs);
+      return true;
+    },
+  },
+  {
+    name: "flapping",
+    themes: ["elections", "members"],
+    strike(strike) {
+      const { dice, victim, cluster } = strike;
+      const others = othersOf(strike).filter(() => !dice.oneIn(4));
+      const periodMs = cluster.world.scenario.electionMs * dice.between(0.2, 3);
+      for (let i = 2 + dice.below(LOSSY_ONE_IN_MAX - 1); i >= 0; i--) {
+        const lastsMs = periodMs * dice.between(0.3, 0.9);
+        strike.later(i * periodMs, () => cut({ ...strike, lastsMs }, [victim], others, "both ways"));
+      }
+    },
+  },
+  {
+    // Late answers may tell a leader that it leads when another has been elected, and must not confirm its reads.
+    name: "stall",
+    themes: ["reads", "leases"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, later, undoLater } = strike;
+      const { trace, scenario } = cluster.world;
+      trace.line(victim.name, () => `HEARS NOTHING for ${lastsMs.toFixed(0)} ms`);
+      for (const other of othersOf(strike)) {
+        undoLater(cluster.network.stall(other.id, victim.id), lastsMs * dice.between(0.7, 1.3));
+      }
+      if (dice.oneIn(4)) return;
+      later(dice.between(0, 2 * scenario.heartbeatMs), () => cut(strike, [victim], othersOf(strike), "one way"));
+    },
+  },
+  {
+    name: "slowLink",
+    themes: ["elections", "reads", "members"],
+    strike(strike) {
+      const { cluster, victim, dice, undoLater } = strike;
+      const leader = cluster.leader();
+      const other = leader !== null && leader !== victim ? leader : dice.pickIfAny(othersOf(strike));
+      if (other === null) return false;
+      const forMs = 2 * strike.lastsMs;
+      cluster.world.trace.line(
+        victim.name,
+        () => `MESSAGES FOR ${other.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
+      );
+      undoLater(cluster.network.stall(victim.id, other.id), forMs);
+      return true;
+    },
+  },
+  {
+    name: "echo",
+    themes: ["elections", "reads"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, later } = strike;
+      cluster.world.trace.line(
+        victim.name,
+        () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`,
+      );
+      for (let i = 0; i < 6; i++) {
+        later(dice.between(0, lastsMs), () => {
+          for (const other of othersOf(strike)) {
+            cluster.network.echo(other.id, victim.id);
+            cluster.network.echo(victim.id, other.id);
+          }
+        });
+      }
+    },
+  },
+  {
+    name: "lossy",
+    themes: ["elections", "reads"],
+    strike({ cluster, dice, undoLater }) {
+      const { network, world } = cluster;
+      const { lostOneIn, lateOneIn } = network.pace;
+      if (lostOneIn > 0 && lostOneIn <= LOSSY_ONE_IN_MAX) return false;
+      world.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
+      Object.assign(network.pace, {
+        lostOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
+        lateOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
+      });
+      undoLater(() => Object.assign(network.pace, { lostOneIn, lateOneIn }));
+      return true;
+    },
+  },
+];
+
+/** Some observers are spared, so that they still reach a member that is cut off from the others. */
+function othersOf({ cluster, victim, dice }: Strike): SimNode[] {
+  const observers = cluster.liveObservers().filter(() => dice.oneIn(2));
+  return [...cluster.live(), ...observers].filter((node) => node !== victim);
+}
+
+/** Cuts links for as long as the fault lasts. False if there are none. */
+function cut(strike: Strike, from: readonly SimNode[], to: readonly SimNode[], how: "both ways" | "one way"): boolean {
+  if (from.length === 0 || to.length === 0) return false;
+  const { network, world } = strike.cluster;
+  const names = (list: readonly SimNode[]): string => list.map((node) => node.name).join(" ");
+  const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
+  world.trace.line("", () => `CUT: ${text()}`);
+  const mends = from.flatMap((a) =>
+    to.flatMap((b) =>
+      how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
+    ),
+  );
+  strike.undoLater(() => {
+    world.trace.line("", () => `MENDED: ${text()}`);
+    for (const mend of mends) mend();
+  }, strike.lastsMs);
+  return true;
+}

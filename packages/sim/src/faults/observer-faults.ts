@@ -1,0 +1,51 @@
+/** What strikes observers: those faults of members that need no vote and no place in the list, and three of their own. */
+import { probe } from "../clients/liveness-probe.ts";
+import { DISK_FAULTS } from "./disk-faults.ts";
+import type { Fault } from "./fault.ts";
+import { NETWORK_FAULTS } from "./network-faults.ts";
+import { PROCESS_FAULTS } from "./process-faults.ts";
+
+const SHARED = `crash kill stop pause clockJump split isolate oneWay blackHole flapping stall slowLink
+  slowDisk hungDisk hungDatabase failedSync fullDisk noRoomForCopy cutShort killThenCrash`.split(/\s+/);
+
+export const OBSERVER_FAULTS: readonly Fault[] = [
+  ...[...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS].filter(({ name }) => SHARED.includes(name)),
+  {
+    name: "brokenLines",
+    themes: [],
+    strike({ cluster, victim, dice }) {
+      for (const member of cluster.live().filter(() => !dice.oneIn(3))) {
+        cluster.world.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
+        cluster.lines.cut(victim, member);
+      }
+    },
+  },
+  {
+    // The observer makes its proposals again in the next term, and the first ones arrive after all.
+    name: "lateProposals",
+    themes: [],
+    strike({ cluster, victim, dice, undoLater }) {
+      const leader = cluster.leader();
+      const next = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      if (leader === null || next === null) return false;
+      const forMs = dice.between(0.3, 3) * cluster.world.scenario.electionMs;
+      cluster.world.trace.line(
+        victim.name,
+        () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
+      );
+      undoLater(cluster.network.stall(victim.id, leader.id), forMs);
+      probe(cluster, victim, () => {});
+      cluster.operator.requests.moveLeader(leader, next.id);
+      return true;
+    },
+  },
+  {
+    // The operator starts another with an empty disk (operator/observer-provisioning.ts).
+    name: "wipe",
+    themes: [],
+    strike({ cluster, victim }) {
+      cluster.world.trace.line(victim.name, () => "IS WIPED");
+      victim.retire();
+    },
+  },
+];

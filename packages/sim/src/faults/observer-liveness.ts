@@ -1,0 +1,133 @@
+/**
+ * The oracle that an observer finds its way round one trouble that lasts. All other faults end, and the trouble stays until the observer
+ * has taken a write and answered a linearizable read. A world that merely heals would never show an observer that waits for the one member
+ * which cannot help it.
+ */
+import { systemError } from "@quorate/wal/testing";
+import { probe, probeRead } from "../clients/liveness-probe.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+/**
+ * They are counted while a member that it reaches takes writes. A line that has broken without a word takes ten, and a pause
+ * between two fetches up to 30.
+ */
+const SERVES_WITHIN_TIMEOUTS = 45;
+/** This is added for a request for a database that is never answered. */
+const SLACK_MS = 20_000;
+/** The observer is cut off for so many election timeouts first. After ten its source keeps no entries for it, and it may need a database. */
+const AWAY_TIMEOUTS = [0, 3, 14, 14];
+
+interface Trouble {
+  /** Follows the name of the member in the story. */
+  readonly text: string;
+  /** The others have to be a majority without the member. */
+  readonly costsVote: boolean;
+  /** Returns the functions that end it. */
+  begin(cluster: Cluster, member: SimNode, observer: SimNode): (() => void)[];
+}
+
+const TROUBLES: readonly Trouble[] = [
+  {
+    text: "is the only member that it reaches",
+    costsVote: false,
+    begin: (cluster, member, observer) => cutOff(cluster, observer, member),
+  },
+  {
+    text: "is cut off from the other members",
+    costsVote: true,
+    begin: (cluster, member) => cutOff(cluster, member, member),
+  },
+  {
+    text: "gets no entries",
+    costsVote: true,
+    begin: (cluster, member) =>
+      cluster.live().map(({ id }) => cluster.network.swallow(id, member.id, "swallowsEntries")),
+  },
+  { text: "has a log that hangs", costsVote: true, begin: (_cluster, member) => [member.process.hangDisk()] },
+  { text: "has a database that hangs", costsVote: true, begin: (_cluster, member) => [member.process.hangStorage()] },
+  {
+    text: "has no room for a copy of its database",
+    costsVote: true,
+    begin: (_cluster, member) => [
+      member.calls.intercept((call, path) =>
+        call === "write" && path.includes("/outgoing-") ? systemError("ENOSPC", call, path) : null,
+      ),
+    ],
+  },
+];
+
+export const BLOCKADE: Fault = {
+  name: "blockade",
+  themes: [],
+  strike(strike) {
+    const { cluster, victim, dice } = strike;
+    const members = cluster.live();
+    if (victim.state !== "up" || !members.every((node) => isSound(cluster, node))) return false;
+    const source = members.find(({ id }) => id === victim.member.upstream!.sourceId);
+    const member = source === undefined || dice.oneIn(3) ? dice.pick(members) : source;
+    const voterCount = members.filter((node) => !node.member.isLearner).length;
+    const trouble = dice.pick(TROUBLES.filter(({ costsVote }) => !costsVote || voterCount >= 3));
+    // A member that was added while the observer was away is one that it cannot know.
+    const known = victim.member.upstream!.lines.map(({ memberId }) => memberId);
+    if (!members.every(({ id }) => known.includes(id))) return false;
+    blockade(strike, member, trouble);
+    return true;
+  },
+};
+
+function blockade({ cluster, victim: observer, dice, truce }: Strike, member: SimNode, trouble: Trouble): void {
+  const { world, operator } = cluster;
+  const { time, scenario } = world;
+  const list = operator.history.latest;
+  let isDisturbed = false;
+  const ends = [truce(), cluster.listen({ ended: () => (isDisturbed = true) })];
+  world.trace.line(observer.name, () => `BLOCKADE: all other faults end, and ${member.name} ${trouble.text}`);
+  ends.push(...trouble.begin(cluster, member, observer));
+  const backMs = time.nowMs + dice.pick(AWAY_TIMEOUTS) * scenario.electionMs;
+  const away = backMs > time.nowMs ? cutOff(cluster, observer, null) : [];
+  const limitMs = SERVES_WITHIN_TIMEOUTS * scenario.electionMs + SLACK_MS;
+  const giveUpMs = backMs + 2 * limitMs;
+  /** How long the members have served in all. */
+  let servedMs = 0;
+  const has = { written: false, read: false };
+  const everyMs = scenario.electionMs / 2;
+  const look = (): void => {
+    const isOver =
+      isDisturbed || operator.history.latest !== list || !cluster.live().every((node) => isSound(cluster, node));
+    if (time.nowMs >= backMs || isOver) for (const mend of away.splice(0)) mend();
+    if (isOver || time.nowMs > giveUpMs || (has.written && has.read)) {
+      if (has.written && has.read) world.count("blockadesServed");
+      world.trace.line(observer.name, () => "THE BLOCKADE IS LIFTED");
+      for (const end of ends.reverse()) end();
+      return;
+    }
+    if (servedMs > limitMs) {
+      const detail = `${observer.name}, while ${member.name} ${trouble.text}: ${cluster.describe()}`;
+      throw world.verdict.broken("observers", "an observer serves while it reaches a member that does", detail);
+    }
+    // Time counts against the observer only while a member that it reaches takes writes.
+    const helper = trouble.costsVote ? dice.pick(cluster.live().filter((node) => node !== member)) : member;
+    probe(cluster, helper, (isTaken) => {
+      if (isTaken && away.length === 0) servedMs += everyMs;
+    });
+    if (away.length === 0) {
+      probe(cluster, observer, (isTaken) => (has.written ||= isTaken));
+      probeRead(cluster, observer, (isAnswered) => (has.read ||= isAnswered));
+    }
+    time.after(everyMs, look);
+  };
+  look();
+}
+
+function isSound({ operator }: Cluster, node: SimNode): boolean {
+  return node.state === "up" && operator.history.member(node.id) !== undefined && !hasRottenDatabase(node);
+}
+
+/** Cuts the node off from all members but one. */
+function cutOff(cluster: Cluster, node: SimNode, spared: SimNode | null): (() => void)[] {
+  const { network } = cluster;
+  const others = cluster.live().filter((other) => other !== spared);
+  return others.flatMap(({ id }) => [network.cut(node.id, id), network.cut(id, node.id)]);
+}

@@ -1,0 +1,88 @@
+/**
+ * The faults of the worlds that go to extremes (engine/run-config.ts). Each sends a burst of writes, and strikes a member that is half way
+ * through it: a log, its commit index and the database are seldom far apart otherwise.
+ */
+import { probe } from "../clients/liveness-probe.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { ruinDatabase } from "./disk-corruption.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+const BURST_WRITES = 16;
+
+export const EXTREME_FAULTS: readonly Fault[] = [
+  {
+    // Consensus stands still while the member is mended, so it is given a database that ends amid its uncommitted entries.
+    name: "rotAmidWrites",
+    themes: ["storage"],
+    strike(strike) {
+      const { cluster } = strike;
+      const { durability, world } = cluster;
+      const { electionMs, network, machine } = world.scenario;
+      if (!burst(strike, 2 * (network.delayMs + machine.diskMs))) return false;
+      const overtakenBy = ({ raft: { committed }, id }: SimNode): SimNode | undefined =>
+        cluster.nodes.find((other) => {
+          const log = other.id !== id && other.state === "up" ? durability.logOf(other.id) : undefined;
+          return log !== undefined && log.commit < committed && committed < log.lastIndex;
+        });
+      ambush(strike, overtakenBy, (victim) => {
+        if (!ruinDatabase({ ...strike, victim })) return;
+        world.count("rotsAmidWrites");
+        for (const node of cluster.live()) deafen(strike, node, electionMs);
+      });
+      return true;
+    },
+  },
+  {
+    // The member's timers stay punctual, so it stands for election amid a batch of entries that it has to apply.
+    name: "overload",
+    themes: ["storage"],
+    strike(strike) {
+      const { cluster, dice, undoLater } = strike;
+      const { trace, scenario } = cluster.world;
+      const { electionMs, machine } = scenario;
+      const victim = dice.pickIfAny(cluster.served().filter((node) => node !== cluster.leader()));
+      if (victim === null || !burst(strike, 0)) return false;
+      trace.line(victim.name, () => "IS OVERLOADED");
+      victim.pace.turnMs = electionMs;
+      undoLater(() => Object.assign(victim.pace, { turnMs: machine.turnMs }), 3 * electionMs);
+      const ifBehind = (node: SimNode): SimNode | undefined =>
+        node === victim && node.raft.committed > node.member.consensus.appliedIndex + 5 ? node : undefined;
+      ambush(strike, ifBehind, () => deafen(strike, victim, 2 * electionMs));
+      return true;
+    },
+  },
+];
+
+/** Sends the leader a burst of writes within this time. False if there is no leader. */
+function burst({ cluster, dice, later }: Strike, withinMs: number): boolean {
+  const leader = cluster.leader();
+  if (leader === null) return false;
+  cluster.world.trace.line(leader.name, () => `is sent ${BURST_WRITES} writes`);
+  for (let left = BURST_WRITES; left > 0; left--) {
+    later(dice.between(0, withinMs), () => leader.state === "up" && probe(cluster, leader, () => {}));
+  }
+  return true;
+}
+
+/** Asks `victimAfter` after each event of a member, for two election timeouts. `spring` gets the first victim, in an event of its own. */
+function ambush(
+  { cluster, later, undoLater }: Strike,
+  victimAfter: (node: SimNode) => SimNode | undefined,
+  spring: (victim: SimNode) => void,
+): void {
+  let isSprung = false;
+  const end = cluster.listen({
+    ran(node) {
+      const victim = isSprung ? undefined : victimAfter(node);
+      if (victim === undefined) return;
+      isSprung = true;
+      later(0, () => spring(victim));
+    },
+  });
+  undoLater(end, 2 * cluster.world.scenario.electionMs);
+}
+
+function deafen({ cluster, undoLater }: Strike, node: SimNode, forMs: number): void {
+  cluster.world.trace.line(node.name, () => `HEARS NOBODY for ${forMs} ms`);
+  for (const { id } of cluster.live()) if (id !== node.id) undoLater(cluster.network.stall(id, node.id), forMs);
+}

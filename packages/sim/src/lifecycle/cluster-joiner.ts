@@ -1,0 +1,225 @@
+/**
+ * What a machine asks the others while it has no running member: it finds them by the shared secret, gets a join token, and joins with it.
+ * The product's discovery and join service decide; this file carries their requests.
+ */
+import { type Admission, readMarker, removeMarker, whenToRejoin } from "@quorate/lifecycle";
+import { type PeerStatus, statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
+import { discoverBySecret } from "@quorate/lifecycle/bootstrap/secret-discovery";
+import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
+import { JoinClient, type PostJoin } from "@quorate/lifecycle/join/join-client";
+import { hostOf, type JoinAnswer, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
+import { decodeJoinToken, encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
+import { planEntry, promotersOf } from "@quorate/lifecycle/join/start-plan";
+import type { LogIdentity } from "@quorate/member";
+import type { Bootstrap } from "@quorate/member/testing";
+import { decodeMember, idText } from "@quorate/membership";
+import { silentLog, type Timers } from "@quorate/platform";
+import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-service.ts";
+import { peerUrlOf } from "../cluster/node.ts";
+import type { SimProcess } from "../cluster/process.ts";
+import { DATA, type HostEnvironment } from "../cluster/supervisor-host.ts";
+import { type Caller, type Fleet, randomId } from "./machine-fleet.ts";
+import type { MemberServer, ServerMachine } from "./member-server.ts";
+
+export interface JoiningMachine extends ServerMachine {
+  readonly admission: Admission;
+  readonly joiner: Joiner;
+  /** The server if it is open to clients. */
+  readonly serving: MemberServer | null;
+}
+
+const TOKEN_TTL_MS = 24 * 60 * 60_000;
+
+export class Joiner {
+  /** The join token that an operator has given with --join, until it has been used. */
+  flag: string | null = null;
+  readonly #fleet: Fleet<JoiningMachine>;
+  readonly #machine: JoiningMachine;
+  readonly #founder: Bootstrap;
+  /** Answers handshakes while the machine looks for the others. */
+  #listening: { readonly process: SimProcess; readonly status: () => PeerStatus } | null = null;
+
+  constructor(fleet: Fleet<JoiningMachine>, machine: JoiningMachine, founder: Bootstrap) {
+    this.#fleet = fleet;
+    this.#machine = machine;
+    this.#founder = founder;
+  }
+
+  /** Finds the IDs and the first peers of a member whose WAL has no entries. */
+  async identify(stored: LogIdentity | null): Promise<Bootstrap> {
+    const { directory, admission, url, name, world } = this.#machine;
+    if (admission === "secret" && directory.joinToken === null)
+      directory.joinToken = (await this.#discover(false)) ?? "";
+    const token = directory.joinToken || null;
+    const memberId = token === null ? null : decodeJoinToken(token).memberId;
+    const entry = planEntry(stored, token);
+    if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
+    if (entry === "bootstrap") {
+      if (admission === "token" && this.#machine.server === null) return this.#founder;
+      const dice = world.chance.dice("ids");
+      const { memberId, clusterId } = stored ?? { memberId: randomId(dice), clusterId: randomId(dice) };
+      const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };
+      if (admission === "secret") world.count("bootstrapsBySecret");
+      return { kind: "new", memberId, clusterId, members: [own], token: "" };
+    }
+    const { clusterId, members } = await this.#ask(token!, "place");
+    this.flag = null;
+    const placed = { memberId: memberId!, clusterId: BigInt(`0x${clusterId}`), members: members.map(decodeMember) };
+    return { kind: "join", ...placed, token: "", ...stored };
+  }
+
+  /** A learner that has come by a join token asks for its vote. */
+  async untilVoter({ member }: MemberServer): Promise<void> {
+    if (!member.isLearner) return;
+    const promoters = (named: readonly string[]): string[] => promotersOf(named, member.state.membership.voters());
+    await this.#ask(this.#machine.directory.joinToken!, "vote", promoters);
+    this.#machine.world.count("joinedByToken");
+  }
+
+  readmission(): HostEnvironment["readmission"] {
+    const { directory, admission } = this.#machine;
+    return {
+      mode: admission === "secret" ? "secret" : "ca",
+      isAwaited: async () => false,
+      issueToken: () => this.#issueOwnToken(),
+      hasUnusedToken: () => this.flag !== null,
+      redeemToken: async () => {
+        const token = admission === "secret" ? await this.#discover(true) : this.flag;
+        if (token !== null) directory.joinToken = token;
+        return token !== null;
+      },
+    };
+  }
+
+  switchCluster(): (() => void) | null {
+    const { directory, node } = this.#machine;
+    const token = readMarker(DATA, "switchRequested", node.disk)!;
+    removeMarker(DATA, "switchRequested", directory.files);
+    if (switchProblem(directory.roster, switchRequestIn(token), true) !== null) return null;
+    return () => {
+      directory.joinToken = token;
+    };
+  }
+
+  async announce(isMerged: boolean): Promise<boolean> {
+    const { directory, url } = this.#machine;
+    const { clusterId, memberId, members } = directory.roster!;
+    const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: url, position: "" };
+    const isLeftOut = ({ running }: JoiningMachine): boolean | null =>
+      running && (running.newsFor(sender) !== null || running.hearDivergence(sender, isMerged));
+    const others = members.filter(({ id }) => id !== memberId);
+    return !(await Promise.all(others.map(({ peerUrls }) => this.#request(peerUrls, isLeftOut)))).includes(true);
+  }
+
+  /** A new join token that names these members. */
+  issueToken(peerUrls: readonly string[]): string {
+    const { world, node } = this.#machine;
+    const fields = { replaces: 0n, untilMs: node.process.wallMs() + TOKEN_TTL_MS, authority: Buffer.alloc(16) };
+    const memberId = randomId(world.chance.dice("ids"));
+    return encodeJoinToken({ ...fields, memberId, peers: peerUrls.map(peerOf) }, TOKEN_SECRET);
+  }
+
+  async #issueOwnToken(): Promise<"now" | "later" | "never"> {
+    const { directory } = this.#machine;
+    const { roster } = directory;
+    if (roster === null) return "never";
+    const views = await Promise.all(
+      roster.members.map(async (member) => {
+        const hasLeader = ({ running }: JoiningMachine): boolean =>
+          running?.clusterId === idText(roster.clusterId) && running.report().leader !== null;
+        return { ...member, hasLeader: (await this.#request(member.peerUrls, hasLeader)) === true };
+      }),
+    );
+    const when = whenToRejoin(
+      roster.memberId,
+      views,
+      !views.some(({ id, peerUrls }) => id === roster.memberId && peerUrls.includes(this.#machine.url)),
+    );
+    if (when === "now")
+      directory.joinToken = this.issueToken(views.flatMap((each) => (each.hasLeader ? each.peerUrls : [])));
+    return when;
+  }
+
+  #discover(knowsCluster: boolean): Promise<string | null> {
+    const { name, url, node, world } = this.#machine;
+    const { process } = node;
+    const { all } = this.#fleet;
+    const handshake = async ({ host }: { readonly host: string }, asker: bigint): Promise<PeerStatus> => {
+      const status = await this.#request([peerUrlOf(host)], ({ joiner }) => joiner.#statusFor(asker));
+      if (status === null) throw new Error("no answer");
+      return status;
+    };
+    const listener = {
+      lastCall: null,
+      open: async (status: () => PeerStatus): Promise<void> => {
+        this.#listening = { process, status };
+      },
+      close: (): void => {
+        this.#listening = null;
+      },
+    };
+    const run = `${name} ${randomId(world.chance.dice("ids"))}`;
+    // Fewer machines than there are may be enough, as with a --join-count that was left at its default.
+    const count = world.chance.trait("join count", [all.length, 2, 1]);
+    const options = { name, peerUrl: url, run, count, pod: null, knowsCluster, redeem: () => Promise.resolve() };
+    const network = { addresses: () => Promise.resolve(all.map((each) => each.name)), handshake };
+    return discoverBySecret(
+      { ...options, endpoints: [{ host: "cluster", port: 2380 }] },
+      { network, listener, clock: process, timers: process, log: silentLog },
+    );
+  }
+
+  #statusFor(asker: bigint): PeerStatus | null {
+    const { running, node } = this.#machine;
+    if (running === null) return this.#listening?.process === node.process ? this.#listening.status() : null;
+    const authority = { hasKey: true, invite: (urls: readonly string[]) => this.issueToken(urls) };
+    const isServing = (): boolean => running.isOpenToClients;
+    return statusOfMember({ host: hostOf(running.member), authority, clock: node.process, isServing }, asker);
+  }
+
+  /** Silence never ends the wait, as if a service manager started the process again. */
+  #ask<Step extends "place" | "vote">(
+    code: string,
+    wants: Step,
+    choosePeers?: (named: readonly string[]) => readonly string[],
+  ): Promise<Extract<JoinAnswer, { kind: Step }>> {
+    const { url, name, node, world } = this.#machine;
+    const { process } = node;
+    const post: PostJoin = async (peer, request) => {
+      const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
+        serving && joinServiceAt(at, world, joiner.#peerClient()).answer(request);
+      const answer = await this.#request([`http://${peer}`], answerAt, 5);
+      if (answer === null) throw new Error("no answer");
+      world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
+      return answer;
+    };
+    const timers: Timers = {
+      nextTurn: (run) => process.nextTurn(run),
+      after: (delayMs, fire) =>
+        process.after(delayMs, () => {
+          world.time.wantMicrotasks();
+          fire();
+        }),
+    };
+    const client = new JoinClient(decodeJoinToken(code).peers, post, { clock: process, timers, log: silentLog });
+    return client.ask({ code, peerUrl: url, wants }, Number.POSITIVE_INFINITY, choosePeers);
+  }
+
+  /** How the join service here finds out what runs at a new member's address. */
+  #peerClient(): JoinServiceOptions["client"] {
+    const answer = ({ running }: JoiningMachine) => (running === null ? NOT_STARTED : ({ kind: "answered" } as const));
+    return {
+      members: async (urls) => (await this.#request(urls, answer)) ?? { kind: "unreachable", message: "no answer" },
+    };
+  }
+
+  #request<Answer>(
+    urls: readonly string[],
+    handle: (machine: JoiningMachine) => Answer | null | Promise<Answer | null>,
+    timeouts = 1,
+  ): Promise<Answer | null> {
+    const { node, world } = this.#machine;
+    const from: Caller = { id: node.id, process: node.process };
+    return this.#fleet.request(from, urls, timeouts * world.scenario.electionMs, handle);
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * The machines of a life-cycle world, and the network between them. Unlike a Cluster, it does not know who is a member of what: a machine
+ * has an address and a disk, its supervisor decides which member runs there, and several clusters may run at once.
+ */
+import type { NodeId } from "@quorate/raft";
+import { Calls } from "../clients/rpc-calls.ts";
+import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "../cluster/hooks.ts";
+import { SimNetwork } from "../cluster/network.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { SimProcess } from "../cluster/process.ts";
+import { ServiceManager } from "../cluster/service-manager.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { World } from "../engine/simulation-run.ts";
+
+/** The sender of a request: a machine's id, and the process that waits for the answer. */
+export interface Caller {
+  readonly id: NodeId;
+  readonly process: SimProcess;
+}
+
+/** What the network needs of a machine. */
+export interface Addressed {
+  readonly name: string;
+  readonly url: string;
+  readonly node: SimNode;
+  /** The server around the member that was opened last; null before the first. */
+  readonly server: { readonly memberId: NodeId } | null;
+  describe(): string;
+}
+
+export class Fleet<Machine extends Addressed> implements ClusterView {
+  readonly world: World;
+  /** The machines that are not scrapped. */
+  readonly all: Machine[] = [];
+  readonly nodes: SimNode[] = [];
+  readonly on: Listeners = noListeners();
+  readonly ledger = { inheritedIndex: 0 };
+  readonly network: SimNetwork;
+  readonly serviceManager: ServiceManager;
+  readonly calls: Calls;
+  /** With "secret" the machines find each other by --join-secret. With "token" they begin as one cluster, and rejoin by join tokens. */
+  readonly admission: "token" | "secret";
+  /** The clock and the timers of operators and clients. It never ends. */
+  readonly outside: SimProcess;
+  /** When a partition has last healed (ms). */
+  healedMs = 0;
+  /** For each forced start that has not yielded, the members that it has removed. The oracles tell its cluster by them. */
+  forcedOut: readonly (readonly NodeId[])[] = [];
+
+  constructor(world: World) {
+    const { time, chance, scenario } = world;
+    this.world = world;
+    this.network = new SimNetwork(this);
+    this.serviceManager = new ServiceManager(this);
+    this.calls = new Calls(this);
+    this.admission = chance.trait("admission", ["token", "token", "secret"] as const);
+    const machine = { pace: scenario.machine, clock: { rate: 1, wallAheadMs: 0 } };
+    this.outside = new SimProcess(time, chance.dice("outside"), machine, () => time.wantMicrotasks());
+  }
+
+  add(machine: Machine): void {
+    this.all.push(machine);
+    this.nodes.push(machine.node);
+  }
+
+  /** The machine is switched off for good. */
+  scrap(machine: Machine): void {
+    this.world.trace.line(machine.name, () => "IS SCRAPPED");
+    machine.node.retire();
+    this.all.splice(this.all.indexOf(machine), 1);
+  }
+
+  get machines(): readonly SimNode[] {
+    return this.nodes;
+  }
+
+  listen(hooks: ClusterHooks): () => void {
+    return addListeners(this.on, hooks);
+  }
+
+  moment(node: SimNode, name: string): void {
+    for (const listener of this.on.moment) listener(node, name);
+  }
+
+  nameOf(id: NodeId): string {
+    const found = this.all.find(({ server }) => server?.memberId === id) ?? this.all.find(({ node }) => node.id === id);
+    return found?.name ?? id.toString(16);
+  }
+
+  machineAt(urls: readonly string[]): Machine | undefined {
+    return urls.map((wanted) => this.all.find(({ url }) => url === wanted)).find((each) => each !== undefined);
+  }
+
+  /** Says in one line how every machine stands. */
+  describe(): string {
+    return this.all.map((machine) => machine.describe()).join("; ");
+  }
+
+  /** Cuts these machines off from the others, until the returned function is called. */
+  partition(side: readonly Machine[]): () => void {
+    const { network, world } = this;
+    world.trace.line("", () => `${side.map(({ name }) => name).join(" ")} CUT OFF`);
+    const others = this.all.filter((each) => !side.includes(each));
+    const cuts = side.flatMap(({ node: a }) =>
+      others.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
+    );
+    return () => {
+      world.trace.line("", () => "THE PARTITION HEALS");
+      this.healedMs = world.time.nowMs;
+      for (const undo of cuts) undo();
+    };
+  }
+
+  /**
+   * Sends a request to a peer port. `handle` runs in the process there, and returns null if nothing listens for such a request. Resolves
+   * with null without an answer in `limitMs`, and never if the caller's process ends.
+   */
+  request<Answer>(
+    from: Caller,
+    urls: readonly string[],
+    limitMs: number,
+    handle: (machine: Machine) => Answer | null | Promise<Answer | null>,
+  ): Promise<Answer | null> {
+    const { network, world } = this;
+    const { id, process } = from;
+    const to = this.machineAt(urls);
+    return new Promise((resolve) => {
+      const settle = (answer: Answer | null): void => {
+        limit.cancel();
+        world.time.wantMicrotasks();
+        resolve(answer);
+      };
+      const limit = process.after(limitMs, () => settle(null));
+      if (to === undefined) return;
+      const broken = (): void => process.deliver(() => settle(null));
+      const reply = (answer: Answer | null): void =>
+        network.convey(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
+      const arrive = (): void => {
+        if (to.node.process.isEnded) return reply(null);
+        to.node.process.deliver(() => this.watch(Promise.resolve(handle(to)).then(reply)));
+      };
+      network.convey(id, to.node.id, arrive, broken);
+    });
+  }
+
+  /** Lets asynchronous work go on after this event, and makes a violation of its failure. */
+  watch(work: Promise<unknown>): void {
+    const { time, verdict } = this.world;
+    time.wantMicrotasks();
+    work.catch((cause: unknown) => verdict.broken("no-failure", "nothing is thrown", `${cause}`, { cause }));
+  }
+
+  sleep(forMs: number): Promise<void> {
+    return new Promise((resolve) => this.outside.after(forMs, resolve));
+  }
+
+  /** Rejects with a Violation of `rule` unless the condition comes true in good time. */
+  async until(rule: string, condition: () => boolean): Promise<void> {
+    const { time, scenario, verdict } = this.world;
+    const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * scenario.electionMs;
+    while (!condition()) {
+      if (time.nowMs > untilMs) throw verdict.broken("liveness", rule, this.describe());
+      await this.sleep(scenario.heartbeatMs);
+    }
+  }
+}
+
+const WITHIN_MS = 30_000;
+const WITHIN_TIMEOUTS = 40;
+
+/** An id that nobody has had. */
+export function randomId(dice: Dice): bigint {
+  return (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
+}

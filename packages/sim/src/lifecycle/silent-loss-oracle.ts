@@ -1,0 +1,70 @@
+/**
+ * The oracle that no acknowledged write disappears silently. Each is in the surviving history, or a finding of packages/health names a
+ * member on whose machine a data directory has it. An operator who restores a backup declares that what it lacks is lost.
+ */
+import type { Finding } from "@quorate/health";
+import { keysOf } from "../recovery/snapshot-file.ts";
+import { type Holding, holdingsOf, status } from "./cluster-status.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Machine } from "./machine.ts";
+import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
+
+export class SilentLoss {
+  readonly #deployment: Deployment;
+  readonly #writers: Writers;
+  /** For each restore, the cluster that it has replaced and the keys of its backup. */
+  readonly #restores: { readonly clusterId: string; readonly keys: ReadonlySet<string> }[] = [];
+  readonly #givenUp = new Set<AcknowledgedWrite>();
+
+  constructor(deployment: Deployment, writers: Writers) {
+    this.#deployment = deployment;
+    this.#writers = writers;
+    // The replaced cluster may go on until it is fenced.
+    writers.onAcknowledged.push((write) => {
+      const isGivenUp = this.#restores.some(
+        ({ clusterId, keys }) => clusterId === write.server.clusterId && !keys.has(write.key),
+      );
+      if (isGivenUp) this.#givenUp.add(write);
+    });
+  }
+
+  /** A backup with these keys is put in the place of this cluster. */
+  declareRestore(clusterId: string, keys: ReadonlySet<string>): void {
+    this.#restores.push({ clusterId, keys });
+    for (const write of this.#writers.acknowledged) if (!keys.has(write.key)) this.#givenUp.add(write);
+  }
+
+  /**
+   * Call when these machines serve one cluster, and all others have been fenced. Resolves with the directories that the findings point to,
+   * or rejects with a Violation.
+   */
+  async judge(survivors: readonly Machine[]): Promise<Holding[]> {
+    const deployment = this.#deployment;
+    const { world } = deployment;
+    const due = this.#writers.acknowledged.filter((write) => !this.#givenUp.has(write));
+    // A member that has just acknowledged a write has applied all earlier ones.
+    const { node } = await this.#writers.insist(survivors);
+    const surviving = new Set(keysOf(node.member.state.store).map(({ key }) => key));
+    const findings = status(deployment, node.member);
+    const holdings = await holdingsOf(deployment, findings);
+    const missing = due.filter(({ key }) => !surviving.has(key));
+    const lost = missing.filter(({ key }) => !holdings.some(({ keys }) => keys.has(key)));
+    if (missing.length > 0) world.count("writesHeldElsewhere", missing.length);
+    if (lost.length === 0) return holdings;
+    const rule = "an acknowledged write is in the surviving history, or status names the member that holds it";
+    throw world.verdict.broken(
+      "no-silent-loss",
+      rule,
+      `${describeLoss(lost)}; status says: ${describeFindings(findings)}`,
+    );
+  }
+}
+
+function describeLoss(lost: readonly AcknowledgedWrite[]): string {
+  const { key, machine, server } = lost[0]!;
+  return `${lost.length} are gone, first ${key}, which ${machine.name} has acknowledged in ${server.clusterId}`;
+}
+
+function describeFindings(findings: readonly Finding[]): string {
+  return findings.map(({ title }) => title).join(" ") || "nothing";
+}

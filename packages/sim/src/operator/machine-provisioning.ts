@@ -1,0 +1,105 @@
+/**
+ * Keeps the machines in step with the members. A new member gets one, sometimes late, which joins as in production. The machine of a
+ * removed member is scrapped at once, or left to end by itself; then it may come back, and has to find out again that it was removed.
+ * That removed members end is an oracle.
+ */
+import type { Bootstrap } from "@quorate/member/testing";
+import type { Member } from "@quorate/membership";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
+import { discover, isRefusedStart } from "./cluster-discovery.ts";
+
+/** How often a removed member dials the others, and the operator looks at its machine. */
+const LOOK_EVERY_MS = 200;
+
+export class Machines implements Actor {
+  readonly #cluster: Cluster;
+  readonly #history: MemberHistory;
+  readonly #dice: Dice;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    this.#cluster = cluster;
+    this.#history = cluster.operator.history;
+    this.#dice = world.chance.dice("machines");
+    cluster.listen(this);
+    this.#history.onChange.push((change, node) => {
+      world.count(`changes ${change.kind}`);
+      const voterCount = votersOf(this.#history.latest).length;
+      world.coverage.reach(`${change.kind} leaves ${voterCount} voters`);
+      cluster.moment(node, `${change.kind} is committed`);
+      if (change.kind === "add") this.#add(change.member, node.member.state.membership.clusterId);
+      if (change.kind !== "remove") return;
+      const removed = cluster.nodes.find(({ id }) => id === change.id)!;
+      if (removed === node) world.coverage.reach(`the leader removes itself, and leaves ${voterCount} voters`);
+      world.time.after(0, () => this.#lookAtRemoved(removed));
+    });
+  }
+
+  opening(node: SimNode): void {
+    if (node.discover !== null) this.#cluster.serviceManager.excuse(node, isRefusedStart);
+  }
+
+  awaitedToServe(): Awaited | null {
+    const isLeft = this.#cluster.live().some((node) => this.#history.member(node.id) === undefined);
+    return isLeft ? { oracle: "membership", rule: "removed members end", detail: this.#cluster.describe() } : null;
+  }
+
+  awaitedToRest(): Awaited | null {
+    return this.awaitedToServe();
+  }
+
+  #add({ id, peerUrls }: Member, clusterId: bigint): void {
+    const cluster = this.#cluster;
+    const identity: Bootstrap = { kind: "join", memberId: id, clusterId, members: [], token: "" };
+    const node = cluster.addNode(new URL(peerUrls[0]!).hostname, identity);
+    node.discover = (stored) => {
+      // The operator takes the flags from the list of whichever member it asks.
+      const lists = cluster.served().map(({ member }) => member.state.membership.members());
+      const list = this.#dice.pickIfAny(lists.filter((members) => members.some((each) => each.id === id)));
+      return discover(cluster, node, { state: "existing", members: list ?? this.#history.latest.members }, stored);
+    };
+    cluster.world.count("joined");
+    const timeouts = this.#dice.between(0, this.#dice.pick([0.1, 0.1, 2, 8]));
+    cluster.serviceManager.startLater(node, timeouts * cluster.world.scenario.electionMs);
+  }
+
+  #lookAtRemoved(node: SimNode): void {
+    const { world, network, serviceManager } = this.#cluster;
+    if (node.state === "retired") return;
+    const hasEnded = node.machine.isRemoved && node.state === "down";
+    const isNeeded = this.#isNeeded(node);
+    if (hasEnded && !isNeeded && world.phase === "faults" && this.#dice.oneIn(2)) {
+      world.trace.line(node.name, () => "COMES BACK, although it was removed");
+      world.count("removedCameBack");
+      node.machine.isRemoved = false;
+      serviceManager.startLater(node, 0);
+    } else if (hasEnded || (!isNeeded && (world.phase === "faults" ? this.#dice.oneIn(20) : !this.#canLearn(node)))) {
+      world.trace.line(node.name, () => "IS SCRAPPED");
+      world.count("retired");
+      node.retire();
+      return;
+    }
+    network.redial(node);
+    world.time.after(LOOK_EVERY_MS, () => this.#lookAtRemoved(node));
+  }
+
+  /** The operator must not switch off one of two voters before the other has the removal for good (docs/guides/troubleshooting.md). */
+  #isNeeded({ id }: SimNode): boolean {
+    const list = this.#history.lists.find(({ removed }) => removed.includes(id))!;
+    const voters = votersOf(list);
+    const last = this.#cluster.live().find((node) => node.id === voters[0]);
+    if (voters.length > 1 || last === undefined) return false;
+    return last.state !== "up" || last.member.state.backend.flushedIndex < list.index;
+  }
+
+  /** Whether most of the other voters that the removed member knows are still there to tell it. */
+  #canLearn(node: SimNode): boolean {
+    if (node.state !== "up") return false;
+    const others = votersOf({ members: node.member.state.membership.members() }).filter((id) => id !== node.id);
+    return others.filter((id) => this.#history.member(id) !== undefined).length > others.length / 2;
+  }
+}

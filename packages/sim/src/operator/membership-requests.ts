@@ -1,0 +1,155 @@
+/**
+ * The operator's calls that change the members or move the leadership. Each is told in the story, and its answer is judged: an
+ * acknowledged change is in the log, and what has to be refused is refused.
+ */
+import { ERRORS } from "@quorate/api";
+import {
+  type Init,
+  MemberAddRequest,
+  MemberPromoteRequest,
+  MemberRemoveRequest,
+  MemberUpdateRequest,
+  type MessageType,
+  MoveLeaderRequest,
+} from "@quorate/api/messages";
+import type { MembershipChange } from "@quorate/membership";
+import type { NodeId } from "@quorate/raft";
+import type { CallResult, Calls } from "../clients/rpc-calls.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
+import type { SimNetwork } from "../cluster/network.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
+
+/** What the operator knows of a cluster. */
+export interface OperatedCluster extends ClusterView {
+  readonly calls: Calls;
+  readonly network: SimNetwork;
+  served(): SimNode[];
+  leader(): SimNode | null;
+}
+
+const PATIENCE_MS = 3000;
+/** After one of these answers a removal will never take effect. After any other error it still may. */
+const FINAL_REFUSALS: readonly string[] = [ERRORS.UnhealthyCluster.message, ERRORS.NotEnoughStartedMembers.message];
+
+export class Requests {
+  /** The number of calls that wait for their answers. */
+  waitingCount = 0;
+  readonly #cluster: OperatedCluster;
+  readonly #history: MemberHistory;
+  /** For each member, how many requests to remove it have not been refused. */
+  readonly #removals = new Map<NodeId, number>();
+
+  constructor(cluster: OperatedCluster, history: MemberHistory) {
+    this.#cluster = cluster;
+    this.#history = history;
+  }
+
+  /** The members that have let clients in. */
+  reachable(): SimNode[] {
+    return this.#cluster.served().filter((node) => node.machine.isReady);
+  }
+
+  /** Whether the member's removal was asked for and may still take effect, however long ago that was. */
+  mayGo(id: NodeId): boolean {
+    return (this.#removals.get(id) ?? 0) > 0;
+  }
+
+  add(at: SimNode, name: string, isLearner: boolean): void {
+    const peerURLs = [peerUrlOf(name)];
+    const what = `add ${isLearner ? "learner" : "voter"} ${name}`;
+    const isUnsafe = !isLearner && this.#leavesNoMajority(at, (voters) => (voters.length === 1 ? [] : [...voters, 0n]));
+    this.#call(at, what, "Cluster/MemberAdd", MemberAddRequest, { peerURLs, isLearner }, ({ bytes }) => {
+      if (bytes === null) return;
+      if (isUnsafe) this.#fail("the strict check refuses a change that leaves no majority connected", what);
+      this.#expect(what, (change) => change.kind === "add" && change.member.peerUrls[0] === peerURLs[0]);
+    });
+  }
+
+  promote(at: SimNode, id: NodeId): void {
+    const what = `promote ${this.#cluster.nameOf(id)}`;
+    this.#call(at, what, "Cluster/MemberPromote", MemberPromoteRequest, { ID: id }, ({ bytes }) => {
+      if (bytes !== null) this.#expect(what, (change) => change.kind === "promote" && change.id === id);
+    });
+  }
+
+  remove(at: SimNode, id: NodeId): void {
+    const what = `remove ${this.#cluster.nameOf(id)}`;
+    // Any member may be removed that is down. Whether another seems so to `at` is not known here.
+    const isUnsafe = id === at.id && this.#leavesNoMajority(at, (voters) => voters.filter((each) => each !== id));
+    this.#removals.set(id, (this.#removals.get(id) ?? 0) + 1);
+    this.#call(at, what, "Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, ({ bytes, error }) => {
+      if (FINAL_REFUSALS.includes(error?.message ?? "")) this.#removals.set(id, this.#removals.get(id)! - 1);
+      if (bytes === null) return;
+      if (isUnsafe) this.#fail("the strict check refuses a change that leaves no majority connected", what);
+      this.#expect(what, (change) => change.kind === "remove" && change.id === id);
+    });
+  }
+
+  update(at: SimNode, id: NodeId, peerURLs: readonly string[]): void {
+    const what = `give ${this.#cluster.nameOf(id)} the URLs ${peerURLs.join(" ")}`;
+    this.#call(at, what, "Cluster/MemberUpdate", MemberUpdateRequest, { ID: id, peerURLs }, ({ bytes }) => {
+      if (bytes === null) return;
+      if (peerURLs.some((url) => !url.startsWith("http://"))) this.#fail("a malformed URL is refused", what);
+      this.#expect(
+        what,
+        (change) => change.kind === "updatePeerUrls" && change.id === id && `${change.peerUrls}` === `${peerURLs}`,
+      );
+    });
+  }
+
+  moveLeader(at: SimNode, to: NodeId): void {
+    const what = `hand the leadership to ${this.#cluster.nameOf(to)}`;
+    this.#call(at, what, "Maintenance/MoveLeader", MoveLeaderRequest, { targetID: to }, ({ bytes }) => {
+      if (bytes === null) return;
+      this.#cluster.world.count("leadersMoved");
+      if (this.#history.lists.some((list) => votersOf(list).includes(to))) return;
+      this.#fail("only a voter is handed the leadership", what);
+    });
+  }
+
+  /**
+   * Whether `at` checks strictly and is a voter that is cut off from too many of the voters that there will be, as `after` makes them
+   * of those it knows. No voters: the change is an exception.
+   */
+  #leavesNoMajority(at: SimNode, after: (voters: NodeId[]) => NodeId[]): boolean {
+    if (!at.machine.settings.strictReconfigCheck || at.process.isSuspended || at.member.isLearner) return false;
+    const known = votersOf({ members: at.member.state.membership.members() });
+    const voters = after(known);
+    const connected = voters.filter((id) => id === at.id || this.#cluster.network.isConnected(at.id, id));
+    if (!known.includes(at.id) || voters.length === 0 || connected.length > voters.length / 2) return false;
+    this.#cluster.world.count("unsafeChangesAsked");
+    return true;
+  }
+
+  #call<Request extends object>(
+    at: SimNode,
+    what: string,
+    method: string,
+    type: MessageType<Request>,
+    request: Init<Request>,
+    judge: (result: CallResult) => void,
+  ): void {
+    const { world, calls } = this.#cluster;
+    world.trace.line("op", () => `asks ${at.name} to ${what}`);
+    if (this.waitingCount++ > 0) world.coverage.reach(`${method} beside another request of the operator`);
+    calls.call(at, `/etcdserverpb.${method}`, type, request, PATIENCE_MS, (result) => {
+      this.waitingCount--;
+      world.trace.line(
+        "op",
+        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`,
+      );
+      judge(result);
+    });
+    this.#cluster.moment(at, `${method} is asked`);
+  }
+
+  #expect(what: string, isIt: (change: MembershipChange) => boolean): void {
+    if (this.#history.lists.some(({ change }) => change !== null && isIt(change))) return;
+    this.#fail("an acknowledged change of members has taken effect", what);
+  }
+
+  #fail(rule: string, what: string): never {
+    throw this.#cluster.world.verdict.broken("membership", rule, `the request to ${what} has succeeded`);
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * An operator who keeps one to four observers running. The first may come with the cluster. The others come late, when the members' logs
+ * may have lost their beginnings, and so does one for each that was wiped.
+ */
+import { BootstrapError } from "@quorate/member";
+import type { Bootstrap } from "@quorate/member/testing";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { Dice } from "../engine/prng.ts";
+
+export class Observers implements Actor {
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { chance, scenario } = world;
+    this.#cluster = cluster;
+    const wanted = chance.trait("observers", [1, 2, 2, 3, 4]);
+    const add = (dice: Dice | null): void => {
+      if (dice !== null && world.phase === "faults" && cluster.liveObservers().length < wanted) this.#add(dice);
+    };
+    world.time.after(chance.trait("first observer after", [0, 0, 2]) * scenario.electionMs, () =>
+      add(world.step("firstObserver")),
+    );
+    world.every("observers", chance.trait("observers come every", [0.5, 1, 3]) * scenario.electionMs, add);
+  }
+
+  /** A disaster ends this cluster. */
+  heal(): void {
+    if (this.#cluster.world.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
+  }
+
+  /** Gives new flags to those whose members have all been replaced while they were away. */
+  awaitedToServe(): null {
+    const { lines, serviceManager, world, observers } = this.#cluster;
+    for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {
+      world.count("observersStranded");
+      serviceManager.stop(node, 0);
+    }
+    return null;
+  }
+
+  #add(dice: Dice): void {
+    const cluster = this.#cluster;
+    const { world } = cluster;
+    const memberId = (BigInt(dice.below(2 ** 31)) << 32n) | BigInt(dice.below(2 ** 31)) | 1n;
+    const identity: Bootstrap = { kind: "observer", memberId, clusterId: 0n, members: [], token: "" };
+    const node = cluster.addNode(`o${cluster.observers.length + 1}`, identity);
+    node.discover = async () => {
+      const asked = world.chance.dice("observers' discovery").pickIfAny(cluster.reachedBy(node));
+      const members = asked?.requests?.members() ?? [];
+      if (asked === null || members.length === 0) throw new BootstrapError("no member of the cluster answers");
+      return { ...identity, clusterId: asked.member.state.membership.clusterId, members };
+    };
+    world.count("observersAdded");
+    cluster.serviceManager.startLater(node, 0);
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * An operator who runs two versions at once, and the oracle "versions". It upgrades members one by one, validates, enables and cancels
+ * downgrades, and rolls members back: those whose storage is ready for it, and by mistake others. Both versions are the same code,
+ * which is told another number.
+ *
+ *   all old ──▶ mixed ──▶ all new: the cluster's version rises ──▶ downgrade enabled: it falls ──▶ mixed ──▶ all old: it ends
+ */
+import { DowngradeAction } from "@quorate/api";
+import { DowngradeRequest } from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { type DiskImage, differenceOf, imageOf } from "../cluster/disk-image.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { Violation } from "../oracles/verdict.ts";
+
+const OLD = { server: "3.6.5", cluster: "3.6.0" };
+const NEW = { server: "3.7.1", cluster: "3.7.0" };
+/** No cluster here is ever one minor version above these. */
+const BAD_TARGETS = ["3.4", "3.7", "3.8", "soon"];
+const PATIENCE_MS = 3000;
+
+export class Versions implements Actor {
+  readonly #cluster: Cluster;
+  /** The founders that have never had the new version. */
+  readonly #neverNew = new Set<SimNode>();
+  /** The members that were stopped cleanly with the new version's storage, and are to start with the old server. */
+  readonly #mistakes = new Set<SimNode>();
+  #isCancelling = false;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { chance, scenario } = world;
+    this.#cluster = cluster;
+    const isAboutThem = scenario.theme === "members" || scenario.theme === "everything";
+    const chosen = chance.trait("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
+    if (chosen === null) return;
+    // Restored data may have either version.
+    const first = cluster.ledger.era > 0 ? NEW : chosen;
+    for (const node of cluster.nodes) node.serverVersion = first.server;
+    if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
+    cluster.listen(this);
+    world.every("versions", 600, (dice) => world.phase === "faults" && this.#step(dice));
+  }
+
+  opening(node: SimNode): void {
+    const before = this.#mistakes.delete(node) ? imageOf(node.disk) : null;
+    // A member that was rolled back may meet a higher version in its database or its log. Then it gets the new server again.
+    if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
+    this.#cluster.serviceManager.excuse(node, (error) => {
+      if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
+      if (before !== null) this.#checkUntouched(node, before);
+      this.#cluster.world.count("tooOldRefused");
+      node.serverVersion = NEW.server;
+      return true;
+    });
+  }
+
+  started(node: SimNode): void {
+    this.ran(node);
+  }
+
+  ran(node: SimNode): void {
+    const { options, state } = node.member;
+    // A member that stops may still finish installing a snapshot from such a cluster.
+    if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
+    if (options.serverVersion === OLD.server) {
+      throw this.#broken("no member runs in a cluster of a higher version than its own", node.name);
+    }
+    for (const old of this.#neverNew) {
+      if (this.#cluster.operator.history.member(old.id) === undefined) continue;
+      throw this.#broken("the cluster's version rises only when all members are new", `${old.name} never was`);
+    }
+  }
+
+  /** A downgrade that some member has not made is cancelled, since no member can join before it has ended. */
+  awaitedToServe(): Awaited | null {
+    const leader = this.#cluster.leader();
+    if (leader === null || leader.member.state.membership.downgradeTarget === null) return null;
+    if (this.#cluster.live().some((node) => node.serverVersion === NEW.server)) this.#cancel(leader);
+    return this.#awaited("a downgrade ends once all is well");
+  }
+
+  awaitedToRest(): Awaited | null {
+    const due = this.#lowest().cluster;
+    const isSettled = this.#cluster.served().every(({ member: { state } }) => {
+      return state.membership.clusterVersion === due && state.storageVersion === due;
+    });
+    const rule = "at rest the cluster and all storages have the version of the oldest member";
+    return this.awaitedToServe() ?? (isSettled ? null : this.#awaited(rule));
+  }
+
+  #step(dice: Dice): void {
+    const { requests } = this.#cluster.operator;
+    const node = dice.pickIfAny(requests.reachable());
+    if (node === null) return;
+    const { membership, storageVersion } = node.member.state;
+    const isOld = node.serverVersion === OLD.server;
+    if (dice.oneIn(10)) {
+      this.#downgrade(node, dice.pick(["VALIDATE", "ENABLE", "CANCEL"] as const), dice.pick(["3.6", ...BAD_TARGETS]));
+    } else if (membership.downgradeTarget !== null) {
+      if (!isOld && storageVersion === OLD.cluster) this.#install(node, OLD.server, dice);
+    } else if (isOld) this.#install(node, NEW.server, dice);
+    else if (dice.oneIn(6)) this.#install(node, OLD.server, dice);
+    else if (storageVersion === NEW.cluster) this.#downgrade(node, dice.oneIn(3) ? "VALIDATE" : "ENABLE", "3.6");
+  }
+
+  #install(node: SimNode, version: string, dice: Dice): void {
+    const { world, serviceManager } = this.#cluster;
+    world.trace.line(node.name, () => `IS STOPPED, AND GETS VERSION ${version}`);
+    world.count(version === NEW.server ? "upgrades" : "rollbacks");
+    node.serverVersion = version;
+    this.#neverNew.delete(node);
+    serviceManager.stop(node, dice.between(0, world.scenario.electionMs), () => {
+      if (version === OLD.server && node.member.state.storageVersion === NEW.cluster) this.#mistakes.add(node);
+    });
+  }
+
+  #cancel(at: SimNode): void {
+    if (this.#isCancelling) return;
+    this.#isCancelling = true;
+    this.#downgrade(at, "CANCEL", "", () => {
+      this.#isCancelling = false;
+    });
+  }
+
+  #downgrade(at: SimNode, action: keyof typeof DowngradeAction, version: string, done?: () => void): void {
+    const { world, calls } = this.#cluster;
+    const what = action === "CANCEL" ? "cancel the downgrade" : `${action.toLowerCase()} a downgrade to ${version}`;
+    world.trace.line("op", () => `asks ${at.name} to ${what}`);
+    const request = { action: DowngradeAction[action], version };
+    calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, PATIENCE_MS, (result) => {
+      world.trace.line(
+        "op",
+        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`,
+      );
+      done?.();
+      if (result.bytes === null) return;
+      world.count(`downgrades ${action.toLowerCase()}`);
+      world.coverage.reach(`downgrade ${action}`);
+      if (action === "CANCEL" || !BAD_TARGETS.includes(version)) return;
+      throw this.#broken(
+        "a downgrade goes to the next lower minor version only",
+        `the request to ${what} has succeeded`,
+      );
+    });
+  }
+
+  #checkUntouched(node: SimNode, before: DiskImage): void {
+    // Every start removes what is left of a snapshot that was being made for a client, and of a manifest that was being written anew.
+    const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
+    const path = differenceOf(kept, imageOf(node.disk));
+    this.#cluster.world.count("tooOldLeftUntouched");
+    if (path !== null)
+      throw this.#broken("a server that is too old changes no file", `${node.name} has changed ${path}`);
+  }
+
+  #lowest(): typeof OLD {
+    return this.#cluster.live().some((node) => node.serverVersion === OLD.server) ? OLD : NEW;
+  }
+
+  #awaited(rule: string): Awaited {
+    const describe = ({ name, serverVersion, member: { state } }: SimNode): string =>
+      `${name} is ${serverVersion} in cluster ${state.membership.clusterVersion} with storage ${state.storageVersion}`;
+    return { oracle: "versions", rule, detail: this.#cluster.served().map(describe).join("; ") };
+  }
+
+  #broken(rule: string, detail: string): Violation {
+    return this.#cluster.world.verdict.broken("versions", rule, detail);
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * A rescued member takes the survivor's place in its data directory, by the product's own supervisor and steps (staging.ts), while the power
+ * fails or the process is killed between any two calls of the disk. Each time the next start goes on. In some worlds the log has a
+ * directory of its own, as with --wal-dir.
+ *
+ * The oracle: in the end the successor's files are in place, and the survivor's are kept aside, both byte for byte.
+ */
+
+import { adopt, type Files, type Host, type MemberPaths, Supervisor, stage } from "@quorate/lifecycle";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { SimDisk } from "@quorate/wal/testing";
+import { ProcessEnded } from "../cluster/process.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { copyDirectory, filesOn, makeDurably } from "./file-operations.ts";
+
+const DATA = "/data";
+const LOG = `${MEMBER_DIRECTORY}/wal`;
+const BUILT = `${DATA}/recovering/member`;
+const ATTEMPTS_CUT = 8;
+
+/** `survivor` and `successor` have the two members in their member directories. They are only read. */
+export async function takeOver(world: World, dice: Dice, survivor: SimDisk, successor: SimDisk): Promise<void> {
+  const disk = new SimDisk({ random: dice });
+  const walDirectory = dice.pick([LOG, "/log"]);
+  makeDurably(disk, MEMBER_DIRECTORY);
+  copyDirectory(survivor, MEMBER_DIRECTORY, disk, MEMBER_DIRECTORY);
+  if (walDirectory !== LOG) {
+    disk.rename(LOG, walDirectory);
+    disk.syncDirectory("/");
+  }
+  makeDurably(disk, BUILT);
+  copyDirectory(successor, MEMBER_DIRECTORY, disk, BUILT);
+
+  const files = filesOn(disk);
+  let isOffered = false;
+  const goOn = async (): Promise<void> => {
+    // The operator calls the command again until it has said that it is done.
+    if (!isOffered && disk.exists(BUILT)) {
+      stage(BUILT, DATA, "rescued", files);
+      isOffered = true;
+    }
+    await startUntilOpen(world, { dataDirectory: DATA, walDirectory }, files);
+  };
+  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) await cutShort(world, dice, disk, goOn);
+  await goOn();
+  disk.crash();
+
+  const asides = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
+  const aside = asides.map((name) => `${DATA}/aside/${name}/member`).find((path) => disk.exists(path)) ?? "/nowhere";
+  const lacking = (original: SimDisk, placeOf: (path: string) => string): string[] =>
+    original.paths().filter((path) => {
+      if (!path.startsWith(`${MEMBER_DIRECTORY}/`) || (path.startsWith(`${LOG}/`) && !path.endsWith(".wal")))
+        return false;
+      const place = placeOf(path);
+      return !disk.exists(place) || Buffer.compare(disk.contents(place), original.contents(path)) !== 0;
+    });
+  const wrong = [
+    ...lacking(successor, (path) => path.replace(LOG, walDirectory)).map((path) => `the new ${path} is not in place`),
+    ...lacking(survivor, (path) => path.replace(MEMBER_DIRECTORY, aside)).map((path) => `the old ${path} is not kept`),
+    ...disk
+      .readDirectory(walDirectory)
+      .flatMap((name) =>
+        name.endsWith(".wal") && !successor.exists(`${LOG}/${name}`) ? `the old ${name} is in the new log` : [],
+      ),
+  ];
+  if (wrong.length === 0) return;
+  throw world.verdict.broken(
+    "nothing-lost",
+    "a successor takes its place, and the old files are kept",
+    wrong.join(", "),
+  );
+}
+
+/** A start, up to the point at which the member would be opened. */
+async function startUntilOpen({ time }: World, paths: MemberPaths, files: Files): Promise<void> {
+  const perform: Host["perform"] = async (action) => {
+    time.wantMicrotasks();
+    files.makeDurably(MEMBER_DIRECTORY);
+    if (action.kind === "adopt") adopt(paths, action.staged, files);
+    else if (action.kind === "open") supervisor.stop();
+    else throw new Error(`a rescued member is asked to ${action.kind}`);
+    return { kind: "done" };
+  };
+  const supervisor = new Supervisor({ disk: files.disk, paths, perform }, "flags");
+  const exit = await supervisor.run();
+  if ("error" in exit) throw exit.error;
+}
+
+/** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
+async function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => Promise<void>): Promise<void> {
+  let left = dice.below(dice.pick([8, 30]));
+  let cut = "";
+  disk.onCall = (call, path) => {
+    if (call === "read" || call === "readDirectory" || left-- > 0) return null;
+    if (cut !== "") return new ProcessEnded();
+    cut = `${call} ${path}`;
+    if (dice.oneIn(3)) disk.kill();
+    else disk.crash();
+    return new ProcessEnded();
+  };
+  try {
+    await work();
+  } catch (error) {
+    if (cut === "") throw error;
+    world.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
+    world.count("takeOversCut");
+  }
+  disk.onCall = null;
+}

@@ -1,0 +1,195 @@
+/**
+ * --force-new-cluster, used well and by mistake.
+ *
+ *   all but one are lost ─▶ that one starts with the flag ─▶ alone, with all that its log has ─▶ the flag may be forgotten in its unit file
+ *   others run ───────────▶ one starts with the flag ──────▶ refused
+ */
+import { BootstrapError } from "@quorate/member";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import type { Actor } from "../actor.ts";
+import { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+import { copyDirectory } from "./file-operations.ts";
+import { lose, type Recovered, type Recovery } from "./recovery.ts";
+
+/** The file by which a member knows that the flag has done its work. */
+const MARK = `${MEMBER_DIRECTORY}/forced`;
+
+export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Promise<Recovered> {
+  const { old, world } = recovery;
+  const { clusterId } = survivor.member.state.membership;
+  for (const node of old.live()) lose(old, node);
+  const identity = { kind: "join", memberId: survivor.id, clusterId, members: [], token: "" } as const;
+  const next = new Cluster(world, new Map([[survivor.name, identity]]));
+  const node = next.nodes[0]!;
+  copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
+  // A flag that was used before has to be left out for one start, which does no more than this.
+  if (node.disk.exists(MARK)) node.disk.remove(MARK);
+  node.disk.syncDirectory(MEMBER_DIRECTORY);
+  setFlag(node, true);
+  world.trace.line(node.name, () => "IS FOUND AGAIN, and gets --force-new-cluster");
+  world.count("forcedClusters");
+  world.coverage.reach("a new cluster is forced");
+  return { next, actors: [new ForcedCluster(recovery, next, recovery.revisionHeldBy(survivor))] };
+}
+
+/** The operator of a forced cluster, the power failures while it begins, and the oracle for that beginning. */
+class ForcedCluster implements Actor {
+  readonly #recovery: Recovery;
+  readonly #next: Cluster;
+  readonly #node: SimNode;
+  readonly #heldRevision: number;
+  readonly #isFlagForgotten: boolean;
+  /** The end of its log when it began; null before that. */
+  #lastIndex: number | null = null;
+  #isJudged = false;
+
+  constructor(recovery: Recovery, next: Cluster, heldRevision: number) {
+    const { old, dice } = recovery;
+    this.#next = next;
+    this.#recovery = recovery;
+    this.#node = next.nodes[0]!;
+    this.#heldRevision = heldRevision;
+    this.#isFlagForgotten = !dice.oneIn(4);
+    next.ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision: old.ledger.compactRevision });
+    next.listen(this);
+    next.world.every("regrow", next.world.scenario.electionMs / 4, (each) => this.#regrow(each));
+  }
+
+  opening(node: SimNode): void {
+    const { world, dice } = this.#recovery;
+    const { serviceManager } = this.#next;
+    if (node !== this.#node) return;
+    if (this.#lastIndex !== null) {
+      // A member that could not write its mark has told the operator to remove the flag.
+      setFlag(node, this.#isFlagForgotten && node.disk.exists(MARK));
+      if (node.machine.settings.forceNewCluster) world.count("startsWithForgottenFlag");
+    } else if (world.phase === "faults" && dice.oneIn(2)) {
+      const crash = (): void => {
+        world.count("crashesWhileForcing");
+        serviceManager.end(node, "crash", world.scenario.heartbeatMs);
+      };
+      world.time.after(dice.between(0, world.scenario.machine.diskMs), crash, node.process);
+    }
+  }
+
+  started(node: SimNode): void {
+    const { old } = this.#recovery;
+    const next = this.#next;
+    if (node !== this.#node || this.#lastIndex !== null) return;
+    this.#lastIndex = node.raft.lastIndex;
+    next.ledger.inheritedIndex = this.#lastIndex;
+    // The crash may have completed the installation of a snapshot.
+    const { revision, compactRevision } = node.member.state.store;
+    next.ledger.continueFrom(old.ledger, { revision: Math.max(revision, this.#heldRevision), compactRevision });
+    const { history } = next.operator;
+    history.lists[0] = { ...history.latest, index: this.#lastIndex };
+    this.ran(node);
+  }
+
+  ran(node: SimNode): void {
+    if (this.#isJudged || node !== this.#node || node.member.state.backend.appliedIndex < this.#lastIndex!) return;
+    this.#isJudged = true;
+    const { old } = this.#recovery;
+    const next = this.#next;
+    const { verdict } = next.world;
+    const { store, membership } = node.member.state;
+    const left = old.nodes.filter(({ id }) => id !== node.id && membership.member(id) !== undefined);
+    if (left.length > 0) {
+      const detail = `${node.name} lists ${left.map(({ name }) => name)}`;
+      throw verdict.broken("one-cluster", "no old member is in a new cluster", detail);
+    }
+    if (store.revision < this.#heldRevision) {
+      const detail = `${node.name} has revision ${store.revision} of ${this.#heldRevision}`;
+      throw verdict.broken(
+        "nothing-lost",
+        "a new cluster has every committed write that its survivor had stored",
+        detail,
+      );
+    }
+    // Its URLs and the removed ids depend on entries that the old cluster may never have committed.
+    const { history } = next.operator;
+    const members = [{ id: node.id, peerUrls: membership.member(node.id)?.peerUrls ?? [], isLearner: false }];
+    history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };
+  }
+
+  /** The operator adds members again, and restarts the survivor at some time. Returns false when it has done both. */
+  #regrow(dice: Dice): boolean {
+    const { world, operator, serviceManager } = this.#next;
+    const node = this.#node;
+    if (world.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
+    if (node.member.state.membership.members().length === 1) {
+      operator.requests.add(node, operator.newName(), true);
+      return true;
+    }
+    operator.promoteLearners();
+    serviceManager.stop(node, dice.between(0, world.scenario.electionMs));
+    return false;
+  }
+}
+
+/** An operator who starts a member with the flag while others run, and the oracle that this is refused. */
+export class MistakenForce implements Actor {
+  readonly #cluster: Cluster;
+  /** The member that has the flag, or gets it at its next start. */
+  #node: SimNode | null = null;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { theme, electionMs } = world.scenario;
+    this.#cluster = cluster;
+    const isAboutIt = theme === "recovery" || theme === "members" || theme === "everything";
+    if (!isAboutIt || !world.chance.trait("mistaken force", [true, theme === "recovery", false])) return;
+    cluster.listen(this);
+    world.every("force", 4 * electionMs, (dice) => this.#step(dice));
+  }
+
+  opening(node: SimNode): void {
+    if (node !== this.#node) return;
+    const { world, serviceManager } = this.#cluster;
+    // Where no other member can be found, the flag does what it is for.
+    const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARK);
+    setFlag(node, hasFlag);
+    if (!hasFlag) {
+      this.#node = null;
+      return;
+    }
+    world.trace.line(node.name, () => "has --force-new-cluster BY MISTAKE");
+    serviceManager.excuse(node, (error) => {
+      if (error instanceof BootstrapError) world.count("forcedStartsRefused");
+      return error instanceof BootstrapError;
+    });
+  }
+
+  started(node: SimNode): void {
+    // A member whose log is empty has nobody to throw out.
+    if (node !== this.#node || !node.machine.parts.isInitialized) return;
+    const rule = "--force-new-cluster is refused while another member runs";
+    throw this.#cluster.world.verdict.broken("one-cluster", rule, `${node.name} has started`);
+  }
+
+  ended(node: SimNode): void {
+    if (node !== this.#node || !node.machine.settings.forceNewCluster) return;
+    setFlag(node, false);
+    this.#node = null;
+  }
+
+  #step(dice: Dice): void {
+    const { world, serviceManager } = this.#cluster;
+    // With entries yet to apply, the member might rightly find that it is alone.
+    const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
+      member.state.membership.members().length > 1 &&
+      member.consensus.appliedIndex === raft.lastIndex &&
+      !disk.exists(MARK);
+    const node = dice.pickIfAny(this.#cluster.served().filter(hasOthers));
+    if (node === null || world.phase !== "faults" || this.#node !== null) return;
+    serviceManager.end(node, "kill", dice.between(0, world.scenario.electionMs));
+    setFlag(node, false);
+    this.#node = node;
+  }
+}
+
+function setFlag({ machine }: SimNode, forceNewCluster: boolean): void {
+  machine.settings = { ...machine.settings, forceNewCluster };
+}

@@ -1,0 +1,117 @@
+/**
+ * Machines that ask to be let in by an invitation, and the oracle that a code is good once and only until it ends. The server's own
+ * JoinService answers them, at any member. Several machines have each code, as when somebody pastes it twice. They ask again and again,
+ * also after a refusal and after the code has ended. Certificates play no part here: every member has the secret that proves a code.
+ *
+ *   code ─▶ "place" at any member ─▶ a learner, whose machine operator/machine-provisioning.ts starts ─▶ "vote" ─▶ a voter
+ */
+
+import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
+import { encodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import type { Cluster } from "../cluster/cluster.ts";
+import { joinServiceAt, TOKEN_SECRET } from "../cluster/join-service.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import type { Dice } from "../engine/prng.ts";
+
+interface Invitation {
+  readonly number: number;
+  readonly code: string;
+  readonly memberId: bigint;
+  readonly untilMs: number;
+  /** The names of the machines that have the code. */
+  readonly holders: readonly string[];
+  /** The machine that was told that it has the place. */
+  admitted: string | null;
+  /** Whether a member was asked before the code had ended by its clock. */
+  wasAskedInTime: boolean;
+}
+
+const MEMBERS_MAX = 5;
+
+export class Invitations {
+  readonly #cluster: Cluster;
+  readonly #invitations: Invitation[] = [];
+
+  constructor(cluster: Cluster) {
+    const { world, operator } = cluster;
+    const { theme, electionMs } = world.scenario;
+    this.#cluster = cluster;
+    if (theme !== "recovery" && theme !== "everything") return;
+    if (!world.chance.trait("invitations", [true, theme === "recovery", false])) return;
+    world.every("invite", electionMs, (dice) => world.phase === "faults" && this.#step(dice));
+    operator.history.onChange.push((change) => {
+      const used = change.kind === "add" && this.#invitations.find(({ memberId }) => memberId === change.member.id);
+      if (!used) return;
+      world.count("invitationsUsed");
+      if (!used.wasAskedInTime)
+        throw this.#broken("an invitation is good only until it ends", used, "has added a member");
+    });
+  }
+
+  #step(dice: Dice): void {
+    const { operator, world } = this.#cluster;
+    const at = dice.pickIfAny(operator.requests.reachable());
+    if (at === null || !operator.isFree) return;
+    const hasRoom = operator.history.latest.members.length < MEMBERS_MAX;
+    const isNew = hasRoom && (this.#invitations.length === 0 || dice.oneIn(3));
+    const invitation = isNew ? this.#invite(at, dice) : dice.pickIfAny(this.#invitations.slice(-3));
+    if (invitation === null) return;
+    for (const name of invitation.holders) {
+      const isPlaced = name === invitation.admitted;
+      const asked = dice.oneIn(2) ? at : dice.pick(operator.requests.reachable());
+      const ask = (): void => this.#ask(asked, name, invitation, isPlaced && !dice.oneIn(4) ? "vote" : "place");
+      if (!dice.oneIn(4)) world.time.after(dice.between(0, world.scenario.network.delayMs), ask, asked.process);
+    }
+  }
+
+  #invite(at: SimNode, dice: Dice): Invitation {
+    const { operator, world } = this.#cluster;
+    const memberId = (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
+    const seconds = dice.pick([0, 2, 5, 3600]);
+    const untilMs = (Math.floor(at.process.wallMs() / 1000) + seconds) * 1000;
+    const fields = { memberId, replaces: 0n, untilMs, authority: Buffer.alloc(16), peers: [`${at.name}:2380`] };
+    const number = this.#invitations.length + 1;
+    const holders = [operator.newName(), operator.newName()];
+    const code = encodeJoinToken(fields, TOKEN_SECRET);
+    const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
+    this.#invitations.push(invitation);
+    world.coverage.reach("an invitation is made");
+    world.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
+    return invitation;
+  }
+
+  #ask(at: SimNode, name: string, invitation: Invitation, wants: "place" | "vote"): void {
+    const { world, operator } = this.#cluster;
+    const { process } = at;
+    if (at.state !== "up" || world.phase !== "faults" || !operator.isFree) return;
+    invitation.wasAskedInTime ||= process.wallMs() <= invitation.untilMs;
+    world.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
+    world.time.wantMicrotasks();
+    joinServiceAt(at, world)
+      .answer({ code: invitation.code, peerUrl: peerUrlOf(name), wants })
+      .then((answer) => process.deliver(() => this.#judge(at, name, invitation, answer)))
+      .catch((cause) => world.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
+    this.#cluster.moment(at, "a newcomer asks");
+  }
+
+  #judge(at: SimNode, name: string, invitation: Invitation, answer: JoinAnswer): void {
+    const { world, operator } = this.#cluster;
+    const why = "why" in answer ? `: ${answer.why}` : "";
+    world.trace.line(name, () => `told by ${at.name}: ${answer.kind}${why}`);
+    if (answer.kind === "refused") world.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
+    if (answer.kind === "vote") world.count("invitedVoters");
+    if (answer.kind !== "place") return;
+    invitation.admitted ??= name;
+    if (invitation.admitted !== name) {
+      throw this.#broken("an invitation is good once", invitation, `has let in ${invitation.admitted} and ${name}`);
+    }
+    const isListed = operator.history.lists.some(({ members }) =>
+      members.some(({ id, peerUrls }) => id === invitation.memberId && peerUrls.includes(peerUrlOf(name))),
+    );
+    if (!isListed) throw this.#broken("a machine that is given a place is a member", invitation, `has let in ${name}`);
+  }
+
+  #broken(rule: string, { number }: Invitation, detail: string): Error {
+    return this.#cluster.world.verdict.broken("membership", rule, `invitation ${number} ${detail}`);
+  }
+}

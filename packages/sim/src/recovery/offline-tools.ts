@@ -1,0 +1,89 @@
+/** The machine on which the operator's tools work. It runs no member. Its disk takes time, and loses what was not synced. */
+
+import { buildMember, type Contents } from "@quorate/lifecycle/disaster-recovery/restored-member";
+import { applyWholeLog, type CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
+import { type Bootstrap, type MemberOptions, openMember, type Platform as ToolWorld } from "@quorate/member";
+import { MEMBER_DIRECTORY, SimulatedMachine } from "@quorate/member/testing";
+import { singleThreadPlatform } from "@quorate/mvcc";
+import type { SimDisk } from "@quorate/wal/testing";
+import { SimProcess } from "../cluster/process.ts";
+import type { Dice } from "../engine/prng.ts";
+import type { World } from "../engine/simulation-run.ts";
+import { copyDirectory, makeDurably, writeFile } from "./file-operations.ts";
+
+const SNAPSHOT_PATH = "/data/snapshot.db";
+const BUILT_DIRECTORY = "/data/built";
+
+export class Workbench {
+  readonly #world: World;
+  readonly #dice: Dice;
+  readonly #process: SimProcess;
+  readonly #machine: SimulatedMachine;
+  readonly #tools: ToolWorld;
+
+  constructor(world: World, dice: Dice) {
+    const { time, scenario } = world;
+    const { settings, segmentBytes, fileBytes } = scenario;
+    const pace = { ...scenario.machine, stallOneIn: 0 };
+    // The tools are asynchronous functions, which go on in the microtasks after an event.
+    const process = new SimProcess(time, dice, { pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
+      time.wantMicrotasks(),
+    );
+    const defer = (run: () => void): void => process.diskDone(run);
+    this.#world = world;
+    this.#dice = dice;
+    this.#process = process;
+    this.#machine = new SimulatedMachine({ random: dice, settings, segmentBytes, fileBytes, defer });
+    this.#tools = this.#machine.worldOf({ clock: process, timers: process });
+  }
+
+  get wallMs(): number {
+    return this.#process.wallMs();
+  }
+
+  /** Puts a snapshot file on the disk, and returns its path. */
+  putSnapshot(file: Uint8Array): string {
+    writeFile(this.#machine.disk, SNAPSHOT_PATH, file);
+    return SNAPSHOT_PATH;
+  }
+
+  /** Copies a member's files as they are at this moment, and applies all of its log. `options` are that member's. */
+  async readCopy(
+    from: SimDisk,
+    options: MemberOptions,
+    path: string = MEMBER_DIRECTORY,
+  ): Promise<CopyContents & { readonly file: Buffer }> {
+    const { disk, databases, settings } = this.#machine;
+    copyDirectory(from, path, disk, MEMBER_DIRECTORY);
+    const open = async () => {
+      const parts = await openMember({
+        settings,
+        storages: databases.open((run) => this.#process.storageDone(run)),
+        databases,
+        memberDirectory: MEMBER_DIRECTORY,
+        world: this.#tools,
+        created: null,
+        identify: () => Promise.reject(new Error("the copy has no entries")),
+        findSurvivors: () => Promise.resolve([]),
+      });
+      return { parts, locks: [] };
+    };
+    const copy = await applyWholeLog(open, { ...options, ...this.#tools }, SNAPSHOT_PATH);
+    return { ...copy, file: Buffer.from(disk.contents(SNAPSHOT_PATH)) };
+  }
+
+  /** Builds a member of a new cluster, and gives its files to `to`. Often the power fails as soon as the tool calls them durable. */
+  async build(contents: Contents, bootstrap: Bootstrap, to: SimDisk, toPath: string = MEMBER_DIRECTORY): Promise<void> {
+    const { disk } = this.#machine;
+    const storage = singleThreadPlatform({ disk, schedule: (run) => this.#process.storageDone(run) });
+    makeDurably(disk, `${BUILT_DIRECTORY}/wal`);
+    await buildMember(BUILT_DIRECTORY, `${BUILT_DIRECTORY}/wal`, contents, bootstrap, { ...this.#tools, storage });
+    disk.syncDirectory(BUILT_DIRECTORY);
+    if (this.#dice.oneIn(2)) {
+      this.#world.trace.line("op", () => "has built a member, and the POWER FAILS");
+      this.#world.count("crashesAfterBuilding");
+      disk.crash();
+    }
+    copyDirectory(disk, BUILT_DIRECTORY, to, toPath);
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Watches raft in all members, for the search and for the faults. The search is told the state of the group in outline: who has
+ * which role, and whose term and log are ahead or differ. The faults are told the moments at which that changes.
+ */
+import { EntryType, index, type Message, MessageType, Role } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { mix } from "../engine/prng.ts";
+
+const MOMENTS: ReadonlyMap<number, string> = new Map([
+  [MessageType.Vote, "asks for votes"],
+  [MessageType.VoteResp, "votes"],
+  [MessageType.TimeoutNow, "hands over"],
+  [MessageType.Snap, "sends a snapshot"],
+  [MessageType.Prop, "forwards a proposal"],
+]);
+
+export class RaftSituations implements Actor {
+  readonly #cluster: Cluster;
+  /** For each member, a hash of its role, its term, and the terms of its last and its last committed entry. */
+  readonly #outlines = new Map<SimNode, number>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.listen(this);
+  }
+
+  sent(node: SimNode, message: Message): void {
+    const name = momentOf(message);
+    if (name !== undefined) this.#cluster.moment(node, name);
+    if (node.raft.lastIndex === 0) this.#cluster.moment(node, "answers without a log");
+  }
+
+  ran(node: SimNode): void {
+    const { raft } = node;
+    const outline = mix(mix(raft.role, raft.term), mix(raft.lastEntryId.term, committedTermOf(node)));
+    if (this.#outlines.get(node) === outline) return;
+    this.#outlines.set(node, outline);
+    this.#cluster.world.coverage.reachHash(this.#groupOutline());
+  }
+
+  /** A hash in which the members' names, their order and the size of the numbers do not count. */
+  #groupOutline(): number {
+    const nodes = this.#cluster.served();
+    const term = Math.max(...nodes.map(({ raft }) => raft.term));
+    const lastTerm = Math.max(...nodes.map(({ raft }) => raft.lastEntryId.term));
+    const committed = Math.max(...nodes.map(({ raft }) => raft.committed));
+    const committedTerm = Math.max(...nodes.map(committedTermOf));
+    const outlines = nodes.map(({ raft }) => {
+      const last = raft.lastEntryId;
+      const hasLostTail = last.term < committedTerm && last.index > raft.committed;
+      const claims = [
+        raft.role === Role.Leader,
+        raft.role === Role.Candidate,
+        last.term < lastTerm,
+        hasLostTail,
+        last.index > committed,
+      ];
+      return claims.reduce((bits, claim) => 2 * bits + Number(claim), Math.min(2, term - raft.term));
+    });
+    // Members in the same state count as one, or larger clusters would have all the rare situations.
+    return [...new Set(outlines)].sort((a, b) => a - b).reduce(mix, 0);
+  }
+}
+
+function committedTermOf({ machine, raft }: SimNode): number {
+  return machine.parts.logStorage.term(index(raft.committed)) ?? 0;
+}
+
+function momentOf({ type, term, reject, entries, context }: Message): string | undefined {
+  if (reject) return type === MessageType.AppResp ? "refuses entries" : undefined;
+  if (type === MessageType.Heartbeat) return context.length > 0 ? "confirms a read" : undefined;
+  if (type !== MessageType.App) return MOMENTS.get(type);
+  if (entries.length === 0) return undefined;
+  if (entries.some((entry) => entry.type !== EntryType.Normal)) return "replicates a change of members";
+  return entries[0]!.term < term ? "replicates an earlier term" : "replicates";
+}
