@@ -115,10 +115,10 @@ export class MemberServer implements Routing, Caller {
     this.clusterId = idText(parts.state.membership.clusterId);
     this.#lock = new RecoveryLock(this.process.monotonicMs());
     const { directory, node, url } = machine;
-    const world = node.machine.worldOf({ clock: this.process, timers: this.process });
+    const platform = node.machine.worldOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
-    this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, world);
-    this.#identity = new MemberIdentity(parts, url, DATA, world);
+    this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, platform);
+    this.#identity = new MemberIdentity(parts, url, DATA, platform);
     this.#monitor = new IdentityMonitor({
       identity: this.#identity,
       member: () => this.member,
@@ -139,7 +139,7 @@ export class MemberServer implements Routing, Caller {
           running === null ? null : running.#splits.answer(summary),
         ),
       electionTimeoutMs,
-      ...world,
+      ...platform,
     });
     this.#monitor.gate.attach({
       disconnect: (id) => {
