@@ -1,6 +1,6 @@
 /** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
 import type { ClusterHooks } from "./cluster/hooks.ts";
-import type { World } from "./engine/simulation-run.ts";
+import type { SimRun } from "./engine/simulation-run.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 
 /** Something that has to happen once all is well, and has not yet. */
@@ -27,7 +27,7 @@ export interface Actor extends ClusterHooks {
 
 /** The world whose phase the simulation moves on, and the actors that it asks. A disaster replaces them (recovery/disaster.ts). */
 export interface Stage {
-  world: World;
+  sim: SimRun;
   actors: readonly Actor[];
   /** It is given what an event throws. */
   serviceManager: { uncaught(error: unknown): void };

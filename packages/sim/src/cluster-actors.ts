@@ -73,7 +73,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
     cluster.operator,
 
     // Observers
-    ...(cluster.world.hasObservers ? [new ObserverRules(cluster), new Observers(cluster)] : []),
+    ...(cluster.sim.hasObservers ? [new ObserverRules(cluster), new Observers(cluster)] : []),
 
     // Backups and rescues
     new MistakenForce(cluster),

@@ -1,15 +1,15 @@
 /** The command line of the simulator; `npm run sim -- --help` shows it. */
 import { appendFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Chance } from "./engine/prng.ts";
-import { scenarioOf, THEMES, type Theme } from "./engine/run-config.ts";
+import { PrngRegistry } from "./engine/prng.ts";
+import { FAULT_PROFILES, type FaultProfile, runConfigOf } from "./engine/run-config.ts";
 import {
   DEFAULT_SECONDS,
-  formatRecipe,
-  lifecycleRecipeOf,
-  parseRecipe,
-  type Recipe,
-  recipeOf,
+  formatRunSpec,
+  lifecycleRunSpecOf,
+  parseRunSpec,
+  type RunSpec,
+  runSpecOf,
 } from "./engine/run-spec.ts";
 import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
@@ -25,7 +25,7 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
   --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
     --from SEED       the seed of the search (default 1)
     --blind           tries new worlds only, without steering
-  --theme THEME       only worlds of one theme: ${THEMES.join(", ")}
+  --theme THEME       only worlds of one theme: ${FAULT_PROFILES.join(", ")}
   --observers         only worlds with observers; a search has none without this
   --details           a story has every message between members
   --last LINES        a story has only its end
@@ -72,28 +72,28 @@ function run(): Promise<void> {
   }
   if (seeds !== undefined) return runSeeds(seeds);
   if (search !== undefined) return runSearch(numberOf("--search", search));
-  return runWorld(parseRecipe(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
+  return runWorld(parseRunSpec(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
 }
 
-async function runWorld(recipe: Recipe): Promise<void> {
-  if (values.json === true) return printJson(await simulate(recipe), 1);
-  const outcome = values.shrink === true || values.keep === true ? await simulate(recipe) : null;
-  if (outcome === null || outcome.violation === null) return tell(recipe, lastLines);
+async function runWorld(spec: RunSpec): Promise<void> {
+  if (values.json === true) return printJson(await simulate(spec), 1);
+  const outcome = values.shrink === true || values.keep === true ? await simulate(spec) : null;
+  if (outcome === null || outcome.violation === null) return tell(spec, lastLines);
   keepIfAsked(outcome);
-  await (values.shrink === true ? shrinkAndTell(outcome) : tell(recipe, lastLines));
+  await (values.shrink === true ? shrinkAndTell(outcome) : tell(spec, lastLines));
 }
 
 async function runSeeds(text: string): Promise<void> {
   const [, from, to] = /^(\d{1,9})\.\.(\d{1,9})$/.exec(text) ?? [];
   if (from === undefined || Number(from) > Number(to)) refuse(`--seeds takes FROM..TO, not ${text}`);
   const seconds = numberOf("--seconds", values.seconds ?? `${DEFAULT_SECONDS}`);
-  const themes = chosenThemes();
+  const profiles = chosenProfiles();
   const counts = new Map<string, number>();
   const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
-  for (const recipe of recipesOf(Number(from), Number(to), seconds)) {
-    if (!themes.includes(scenarioOf(new Chance(recipe.seed), recipe.isLifecycle).theme)) continue;
-    const outcome = await simulate(recipe);
+  for (const spec of runSpecsOf(Number(from), Number(to), seconds)) {
+    if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.isLifecycle).profile)) continue;
+    const outcome = await simulate(spec);
     total.worlds++;
     total.events += outcome.events;
     total.simulatedMs += outcome.simulatedMs;
@@ -120,13 +120,13 @@ async function runSeeds(text: string): Promise<void> {
   if (first !== null) await followUp(first);
 }
 
-function* recipesOf(from: number, to: number, seconds: number): Generator<Recipe> {
+function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSpec> {
   const isOnlyObserved = values.observers === true;
   for (let seed = from; seed <= to; seed++) {
-    if (!isOnlyObserved) yield recipeOf(seed, seconds);
-    if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield recipeOf(seed, seconds, true);
+    if (!isOnlyObserved) yield runSpecOf(seed, seconds);
+    if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield runSpecOf(seed, seconds, true);
     const hasLifecycle = values.theme === "lifecycle" || seed % LIFECYCLE_EVERY === 1;
-    if (hasLifecycle && !isOnlyObserved) yield lifecycleRecipeOf(seed, seconds);
+    if (hasLifecycle && !isOnlyObserved) yield lifecycleRunSpecOf(seed, seconds);
   }
 }
 
@@ -134,7 +134,7 @@ async function runSearch(seconds: number): Promise<void> {
   const search = new Search(
     numberOf("--from", values.from ?? "1"),
     values.blind !== true,
-    chosenThemes(),
+    chosenProfiles(),
     values.observers,
   );
   let outcome = await search.next();
@@ -155,9 +155,9 @@ async function followUp(failure: Outcome): Promise<void> {
 }
 
 /** The world is kept unshrunk: the numbers of single steps mean less after every change of the code. */
-function keepIfAsked({ recipe, violation }: Outcome): void {
+function keepIfAsked({ spec, violation }: Outcome): void {
   if (values.keep !== true) return;
-  const line = `${formatRecipe(recipe)}  ${violation?.rule}`;
+  const line = `${formatRunSpec(spec)}  ${violation?.rule}`;
   appendFileSync(KEPT_WORLDS, `${line}\n`);
   console.log(`added to packages/sim/regression-seeds.txt: ${line}`);
 }
@@ -166,16 +166,16 @@ async function shrinkAndTell(failure: Outcome): Promise<void> {
   const untilSeconds = processorSeconds() + SHRINK_SECONDS;
   const small = await shrink(failure, () => processorSeconds() < untilSeconds);
   console.log(`\nshrunk from ${failure.steps.length} steps to ${small.steps.length}\n`);
-  await tell(small.recipe, lastLines ?? STORY_LINES);
+  await tell(small.spec, lastLines ?? STORY_LINES);
 }
 
 /** Prints the story of a world: its first line, which describes it, and the others or the last of them. */
-async function tell(recipe: Recipe, lineCount: number | null): Promise<void> {
+async function tell(spec: RunSpec, lineCount: number | null): Promise<void> {
   const lines: string[] = [];
-  const outcome = await simulate(recipe, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
-  const [scenario, ...story] = lines;
+  const outcome = await simulate(spec, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
+  const [config, ...story] = lines;
   const leftOut = Math.max(0, story.length - (lineCount ?? story.length));
-  console.log([scenario, leftOut > 0 ? `… ${leftOut} lines …` : "", ...story.slice(leftOut)].join("\n"));
+  console.log([config, leftOut > 0 ? `… ${leftOut} lines …` : "", ...story.slice(leftOut)].join("\n"));
   if (outcome.violation === null) {
     console.log(
       `every promise was kept, in ${outcome.events} events and ${(outcome.simulatedMs / 1000).toFixed(1)} simulated seconds`,
@@ -183,19 +183,21 @@ async function tell(recipe: Recipe, lineCount: number | null): Promise<void> {
     return;
   }
   if (outcome.violation.cause !== undefined) console.log(outcome.violation.cause);
-  console.log(`\nrepeat it with: ${values["repeat-with"] ?? "npm run sim --"} ${formatRecipe(recipe)}`);
+  console.log(`\nrepeat it with: ${values["repeat-with"] ?? "npm run sim --"} ${formatRunSpec(spec)}`);
   process.exitCode = 1;
 }
 
-function printFailure({ recipe, violation }: Outcome): void {
-  console.log(`world ${formatRecipe(recipe)} FAILS ${violation?.message}`);
+function printFailure({ spec, violation }: Outcome): void {
+  console.log(`world ${formatRunSpec(spec)} FAILS ${violation?.message}`);
   process.exitCode = 1;
 }
 
-function printJson({ recipe, violation }: Outcome, runs: number): void {
-  const world = violation === null ? null : formatRecipe(recipe);
+function printJson({ spec, violation }: Outcome, runs: number): void {
+  const sim = violation === null ? null : formatRunSpec(spec);
   const detail = violation?.message.slice(violation.oracle.length + 2) ?? "";
-  console.log(JSON.stringify({ world, oracle: violation?.oracle ?? null, detail, seconds: processorSeconds(), runs }));
+  console.log(
+    JSON.stringify({ world: sim, oracle: violation?.oracle ?? null, detail, seconds: processorSeconds(), runs }),
+  );
   if (violation !== null) process.exitCode = 1;
 }
 
@@ -227,10 +229,10 @@ function parseArguments() {
   }
 }
 
-function chosenThemes(): readonly Theme[] {
+function chosenProfiles(): readonly FaultProfile[] {
   if (values.theme === "lifecycle" && values.observers === true) refuse("life-cycle worlds have no observers");
-  const themes = THEMES.filter((theme) => theme === (values.theme ?? theme));
-  return themes.length > 0 ? themes : refuse(`there is no theme ${values.theme}`);
+  const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
+  return profiles.length > 0 ? profiles : refuse(`there is no theme ${values.theme}`);
 }
 
 function numberOf(name: string, text: string): number {

@@ -8,8 +8,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Chance } from "./engine/prng.ts";
-import { formatRecipe, lifecycleRecipeOf, parseRecipe, type Recipe, recipeOf } from "./engine/run-spec.ts";
+import { PrngRegistry } from "./engine/prng.ts";
+import { formatRunSpec, lifecycleRunSpecOf, parseRunSpec, type RunSpec, runSpecOf } from "./engine/run-spec.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
@@ -23,17 +23,17 @@ const WORLDS_PER_INCIDENT = 2;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
-async function kept(recipe: Recipe): Promise<Outcome> {
-  const outcome = await simulate(recipe);
+async function kept(spec: RunSpec): Promise<Outcome> {
+  const outcome = await simulate(spec);
   if (outcome.violation !== null)
-    throw new Error(`npm run sim -- ${formatRecipe(recipe)}`, { cause: outcome.violation });
+    throw new Error(`npm run sim -- ${formatRunSpec(spec)}`, { cause: outcome.violation });
   return outcome;
 }
 
 test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async () => {
   const happened = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
-    for (const name of Object.keys((await kept(recipeOf(seed, SECONDS))).counts)) happened.add(name);
+    for (const name of Object.keys((await kept(runSpecOf(seed, SECONDS))).counts)) happened.add(name);
   }
   // A world in which nothing happens would break no promise either.
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
@@ -51,7 +51,7 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
 test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, async () => {
   const happened = new Set<string>();
   for (const seed of OBSERVED_SEEDS) {
-    for (const name of Object.keys((await kept(recipeOf(seed, OBSERVED_SECONDS, true))).counts)) happened.add(name);
+    for (const name of Object.keys((await kept(runSpecOf(seed, OBSERVED_SECONDS, true))).counts)) happened.add(name);
   }
   const wanted = ["sourcesChosen", "linesBroken", "databasesFetched", "blockadesServed", "boundsKept", "boundsRefused"];
   assert.deepEqual(
@@ -65,11 +65,11 @@ test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each 
   const seeds = Array.from({ length: 500 }, (_each, at) => at + 1);
   const chosen = INCIDENTS.flatMap((incident) =>
     seeds
-      .filter((seed) => chooseIncident(new Chance(seed).diceOfStep("incidents", 1)) === incident)
+      .filter((seed) => chooseIncident(new PrngRegistry(seed).forStep("incidents", 1)) === incident)
       .slice(0, WORLDS_PER_INCIDENT),
   );
   for (const seed of chosen) {
-    for (const name of Object.keys((await kept(lifecycleRecipeOf(seed, 1))).counts)) happened.add(name);
+    for (const name of Object.keys((await kept(lifecycleRunSpecOf(seed, 1))).counts)) happened.add(name);
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
     copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere`;
@@ -81,15 +81,15 @@ test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each 
 
 test("the worlds that have failed before keep every promise", async () => {
   const worlds = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
-  for (const world of worlds) await kept(parseRecipe(world)!);
+  for (const sim of worlds) await kept(parseRunSpec(sim)!);
 });
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {
-  for (const recipe of [recipeOf(2, 8), recipeOf(3, 8, true), lifecycleRecipeOf(1, 1)]) {
+  for (const spec of [runSpecOf(2, 8), runSpecOf(3, 8, true), lifecycleRunSpecOf(1, 1)]) {
     const traces: string[][] = [[], []];
-    const silent = await simulate(recipe);
+    const silent = await simulate(spec);
     for (const lines of traces) {
-      const loud = await simulate(recipe, { wantsDetails: true, write: (line) => lines.push(line) });
+      const loud = await simulate(spec, { wantsDetails: true, write: (line) => lines.push(line) });
       assert.deepEqual(loud, silent);
     }
     assert.ok(traces[0]!.length > 100, `${traces[0]!.length} lines`);

@@ -11,16 +11,16 @@ import type { Actor, Awaited, Stage } from "./actor.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
 import { castOf } from "./cluster-actors.ts";
-import { describeScenario } from "./engine/run-config.ts";
-import { formatRecipe, type Recipe } from "./engine/run-spec.ts";
-import { type Step, World } from "./engine/simulation-run.ts";
+import { describeRunConfig } from "./engine/run-config.ts";
+import { formatRunSpec, type RunSpec } from "./engine/run-spec.ts";
+import { SimRun, type Step } from "./engine/simulation-run.ts";
 import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
 import { lifecycleCastOf } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
 
 export interface Outcome {
-  readonly recipe: Recipe;
+  readonly spec: RunSpec;
   /** Null: every promise was kept. */
   readonly violation: Violation | null;
   readonly events: number;
@@ -43,34 +43,34 @@ const OPENING_MICROTASKS = 50;
 /** So many events without time passing are taken for a loop without end. */
 const EVENTS_PER_MS_MAX = 20_000;
 
-export async function simulate(recipe: Recipe, listener: TraceListener | null = null): Promise<Outcome> {
-  const world = new World(recipe, listener);
-  listener?.write(`world ${formatRecipe(recipe)}: ${describeScenario(world.scenario)}`);
-  const simulation = new Simulation(world);
-  await simulation.run(recipe.seconds * 1000);
+export async function simulate(spec: RunSpec, listener: TraceListener | null = null): Promise<Outcome> {
+  const sim = new SimRun(spec, listener);
+  listener?.write(`world ${formatRunSpec(spec)}: ${describeRunConfig(sim.config)}`);
+  const simulation = new Simulation(sim);
+  await simulation.run(spec.seconds * 1000);
   return {
-    recipe,
-    violation: world.verdict.violation,
+    spec,
+    violation: sim.verdict.violation,
     events: simulation.events,
-    simulatedMs: world.time.nowMs,
+    simulatedMs: sim.time.nowMs,
     servedAfterMs: simulation.servedAfterMs,
-    steps: world.steps,
-    counts: world.counts,
-    reached: world.coverage.reached,
+    steps: sim.steps,
+    counts: sim.counts,
+    reached: sim.coverage.reached,
   };
 }
 
 class Simulation implements Stage {
   events = 0;
   servedAfterMs: number | null = null;
-  world: World;
+  sim: SimRun;
   readonly #nodes: readonly { start(): void }[];
   actors: readonly Actor[];
   serviceManager: Stage["serviceManager"];
 
-  constructor(world: World) {
-    this.world = world;
-    const cluster = world.scenario.theme === "lifecycle" ? new Deployment(world) : new Cluster(world);
+  constructor(sim: SimRun) {
+    this.sim = sim;
+    const cluster = sim.config.profile === "lifecycle" ? new Deployment(sim) : new Cluster(sim);
     const cast = cluster instanceof Cluster ? [cluster.invariants, ...castOf(cluster, this)] : lifecycleCastOf(cluster);
     this.#nodes = cluster.nodes;
     this.serviceManager = cluster.serviceManager;
@@ -78,18 +78,18 @@ class Simulation implements Stage {
   }
 
   async run(faultsMs: number): Promise<void> {
-    const { verdict, trace, time } = this.world;
+    const { verdict, trace, time } = this.sim;
     try {
       for (const node of this.#nodes) node.start();
       await this.#pass(faultsMs);
       while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
       const healedMs = time.nowMs;
       trace.line("", () => "ALL HEALS");
-      this.world.phase = "healing";
+      this.sim.phase = "healing";
       for (const actor of this.actors) actor.heal?.();
       await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.awaitedToServe?.());
       this.servedAfterMs = time.nowMs - healedMs;
-      this.world.phase = "stopped";
+      this.sim.phase = "stopped";
       await this.#waitFor(RESTS_WITHIN_MS, (actor) => actor.awaitedToRest?.());
       for (const actor of this.actors) actor.verify?.();
     } catch (error) {
@@ -99,7 +99,7 @@ class Simulation implements Stage {
   }
 
   async #waitFor(limitMs: number, ask: (actor: Actor) => Awaited | null | undefined): Promise<void> {
-    const { time, verdict } = this.world;
+    const { time, verdict } = this.sim;
     const untilMs = time.nowMs + limitMs;
     for (;;) {
       // All are asked, because asking may set something going.
@@ -112,7 +112,7 @@ class Simulation implements Stage {
 
   /** Lets the events of so much time happen. */
   async #pass(forMs: number): Promise<void> {
-    const { time, verdict } = this.world;
+    const { time, verdict } = this.sim;
     let isOver = false;
     time.after(forMs, () => {
       isOver = true;

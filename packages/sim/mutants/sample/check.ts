@@ -47,9 +47,9 @@ async function runTests(file: string): Promise<void> {
 
 async function runWorlds(): Promise<void> {
   const { simulate } = await import("../../src/simulation.ts");
-  const { parseRecipe } = await import("../../src/engine/run-spec.ts");
+  const { parseRunSpec } = await import("../../src/engine/run-spec.ts");
   for (const name of names) {
-    const { violation } = await simulate(parseRecipe(name)!);
+    const { violation } = await simulate(parseRunSpec(name)!);
     record(name, violation?.oracle ?? null);
     if (violation !== null) return;
   }

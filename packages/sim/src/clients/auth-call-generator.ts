@@ -11,7 +11,7 @@ import {
   LeaseTimeToLiveRequest,
   type MessageType,
 } from "@quorate/api/messages";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { ROOT } from "../oracles/auth-model.ts";
 import { describeOperation } from "../oracles/kv-formatting.ts";
 import type { KeyRange, KvOperation, Txn } from "../oracles/kv-model.ts";
@@ -36,36 +36,36 @@ const KEYS = ["a", "b", "c"].map((name) => USER_PREFIX + name);
 const LEASE = 7n;
 
 /** With `hasLeases` the calls also use one lease, which is never renewed. */
-export function userCallOf(dice: Dice, hasLeases: boolean): UserCall {
-  if (dice.oneIn(8)) return administrationOf(dice);
-  if (hasLeases && dice.oneIn(4)) return leaseCallOf(dice);
-  const operation = dice.oneIn(4) ? txnOf(dice, hasLeases) : operationOf(dice, false, hasLeases);
+export function userCallOf(rng: Prng, hasLeases: boolean): UserCall {
+  if (rng.oneIn(8)) return administrationOf(rng);
+  if (hasLeases && rng.oneIn(4)) return leaseCallOf(rng);
+  const operation = rng.oneIn(4) ? txnOf(rng, hasLeases) : operationOf(rng, false, hasLeases);
   const isLocal = operation.kind === "range" && operation.serializable === true;
   return { ...callOf(operation), what: describeOperation(operation), needs: needsOf(operation), isLocal };
 }
 
 /** A key or a range. Only a range that is read goes beyond the users' keys. */
-export function rangeOf(dice: Dice, isRead: boolean): KeyRange {
-  const key = dice.pick(KEYS);
+export function rangeOf(rng: Prng, isRead: boolean): KeyRange {
+  const key = rng.pick(KEYS);
   const ends = [...KEYS.filter((each) => each > key), `${key}z`, "user0", ...(isRead ? ["\0"] : [])];
-  return dice.oneIn(2) ? { key } : { key, end: dice.pick(ends) };
+  return rng.oneIn(2) ? { key } : { key, end: rng.pick(ends) };
 }
 
-function operationOf(dice: Dice, isInTxn: boolean, hasLeases: boolean): KvOperation {
-  const prevKv = dice.oneIn(3);
-  if (dice.oneIn(3)) {
-    const options = isInTxn ? {} : { serializable: dice.oneIn(4), streamed: dice.oneIn(4) };
-    return { kind: "range", ...rangeOf(dice, true), limit: 1, ...options };
+function operationOf(rng: Prng, isInTxn: boolean, hasLeases: boolean): KvOperation {
+  const prevKv = rng.oneIn(3);
+  if (rng.oneIn(3)) {
+    const options = isInTxn ? {} : { serializable: rng.oneIn(4), streamed: rng.oneIn(4) };
+    return { kind: "range", ...rangeOf(rng, true), limit: 1, ...options };
   }
-  if (dice.oneIn(3)) return { kind: "delete", ...rangeOf(dice, false), prevKv };
-  return { kind: "put", key: dice.pick(KEYS), value: "", prevKv, lease: hasLeases && dice.oneIn(2) ? LEASE : 0n };
+  if (rng.oneIn(3)) return { kind: "delete", ...rangeOf(rng, false), prevKv };
+  return { kind: "put", key: rng.pick(KEYS), value: "", prevKv, lease: hasLeases && rng.oneIn(2) ? LEASE : 0n };
 }
 
 /** A branch has one operation at most, so that one missing permission often decides. */
-function txnOf(dice: Dice, hasLeases: boolean): Txn {
-  const branch = (): KvOperation[] => [dice.oneIn(4) ? txnOf(dice, hasLeases) : operationOf(dice, true, hasLeases)];
-  const compares = dice.oneIn(2) ? [] : [{ ...rangeOf(dice, true), field: "version", is: ">", operand: 0 } as const];
-  const [success, failure] = dice.pick([() => [branch(), []], () => [[], branch()], () => [branch(), branch()]])();
+function txnOf(rng: Prng, hasLeases: boolean): Txn {
+  const branch = (): KvOperation[] => [rng.oneIn(4) ? txnOf(rng, hasLeases) : operationOf(rng, true, hasLeases)];
+  const compares = rng.oneIn(2) ? [] : [{ ...rangeOf(rng, true), field: "version", is: ">", operand: 0 } as const];
+  const [success, failure] = rng.pick([() => [branch(), []], () => [[], branch()], () => [branch(), branch()]])();
   return { kind: "txn", compares, success: success!, failure: failure! };
 }
 
@@ -82,7 +82,7 @@ function needsOf(operation: KvOperation): Need[] {
   return needs;
 }
 
-function leaseCallOf(dice: Dice): UserCall {
+function leaseCallOf(rng: Prng): UserCall {
   const grant = call("Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: 5 });
   const list = call(
     "Lease/LeaseTimeToLive",
@@ -91,13 +91,13 @@ function leaseCallOf(dice: Dice): UserCall {
     { access: "read", lease: LEASE },
   );
   const revoke = call("Lease/LeaseRevoke", LeaseRevokeRequest, { ID: LEASE }, { access: "write", lease: LEASE });
-  return dice.pick([grant, grant, list, list, revoke]);
+  return rng.pick([grant, grant, list, list, revoke]);
 }
 
 /** These calls do no harm while authentication is still off. */
-function administrationOf(dice: Dice): UserCall {
-  const [user, role] = [dice.pick(USERS), dice.pick(ROLES)];
-  return dice.pick([
+function administrationOf(rng: Prng): UserCall {
+  const [user, role] = [rng.pick(USERS), rng.pick(ROLES)];
+  return rng.pick([
     call("Auth/UserList", AuthUserListRequest, {}, { user: ROOT }),
     call("Auth/RoleAdd", AuthRoleAddRequest, { name: role }, { user: ROOT }),
     call("Maintenance/HashKV", HashKVRequest, {}, { user: ROOT }),

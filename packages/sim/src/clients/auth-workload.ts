@@ -24,7 +24,7 @@ import {
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { paceMsOf } from "../engine/run-config.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
 import { ROOT } from "../oracles/auth-model.ts";
@@ -41,10 +41,10 @@ export class Users implements Actor {
   readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
-    const { chance, scenario } = cluster.world;
+    const { prngs, config } = cluster.sim;
     this.#cluster = cluster;
-    const isAboutUsers = scenario.theme === "leases" || scenario.theme === "everything";
-    if (!chance.trait("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
+    const isAboutUsers = config.profile === "leases" || config.profile === "everything";
+    if (!prngs.parameter("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
     new RootLogins(cluster);
     // The model of permissions begins without users, so it does not fit a cluster that was restored.
     if (cluster.ledger.era > 0) return;
@@ -83,8 +83,8 @@ class RootLogins {
   }
 
   #look(): void {
-    const { world, calls } = this.#cluster;
-    world.time.after(world.scenario.heartbeatMs, () => this.#look());
+    const { sim, calls } = this.#cluster;
+    sim.time.after(sim.config.heartbeatMs, () => this.#look());
     for (const at of this.#cluster.fronts()) {
       if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
       // A learner takes no log-ins, but learns of those at other members from the log.
@@ -95,13 +95,13 @@ class RootLogins {
   }
 
   #logIn(node: SimNode, at: SimNode): void {
-    const { world, calls } = this.#cluster;
+    const { sim, calls } = this.#cluster;
     const request = { name: ROOT, password: ROOT };
     this.#waitingAt.add(node);
-    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, request, 4 * world.scenario.electionMs, ({ bytes }) => {
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, request, 4 * sim.config.electionMs, ({ bytes }) => {
       this.#waitingAt.delete(node);
       if (bytes === null) return;
-      world.trace.line(ROOT, () => `has logged in at ${at.name}`);
+      sim.trace.line(ROOT, () => `has logged in at ${at.name}`);
       calls.rootTokens.set(at, AuthenticateResponse.decode(bytes).token);
     });
   }
@@ -113,22 +113,22 @@ class Administrator {
   readonly #permissions: Permissions;
 
   constructor(cluster: Cluster, permissions: Permissions) {
-    const { world } = cluster;
+    const { sim } = cluster;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    const everyMs = paceMsOf(world.scenario) * world.chance.trait("users change every", [3, 8]);
-    world.every("admin", everyMs, (dice) => this.#step(dice));
+    const everyMs = paceMsOf(sim.config) * sim.prngs.parameter("users change every", [3, 8]);
+    sim.every("admin", everyMs, (rng) => this.#step(rng));
   }
 
-  #step(dice: Dice): void {
-    const at = dice.pickIfAny(this.#cluster.fronts());
+  #step(rng: Prng): void {
+    const at = rng.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     const { isEnabled, users, roles } = this.#permissions.latest;
     const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
       this.#call(at, method, type, request);
-    const [name, role, password] = [dice.pick(USERS), dice.pick(ROLES), `p${dice.below(1000)}`];
-    const keys = bytesOfRange(dice.pick(GRANTS));
-    const permType = dice.pick([
+    const [name, role, password] = [rng.pick(USERS), rng.pick(ROLES), `p${rng.below(1000)}`];
+    const keys = bytesOfRange(rng.pick(GRANTS));
+    const permType = rng.pick([
       PermissionType.READ,
       PermissionType.WRITE,
       PermissionType.READWRITE,
@@ -146,20 +146,20 @@ class Administrator {
       if (!roles.has(role)) call("RoleAdd", AuthRoleAddRequest, { name: role });
       call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role });
       grant();
-    } else if (dice.oneIn(6)) {
+    } else if (rng.oneIn(6)) {
       const backwards = { ...keys, rangeEnd: Buffer.from("a") };
-      dice.pick([
-        () => call("UserDelete", AuthUserDeleteRequest, { name: dice.pick([ROOT, "nobody"]) }),
-        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name: dice.pick([ROOT, name]), role: ROOT }),
-        () => call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: dice.pick([role, "none"]) }),
-        () => call("RoleDelete", AuthRoleDeleteRequest, { role: dice.pick([ROOT, "none"]) }),
+      rng.pick([
+        () => call("UserDelete", AuthUserDeleteRequest, { name: rng.pick([ROOT, "nobody"]) }),
+        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name: rng.pick([ROOT, name]), role: ROOT }),
+        () => call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: rng.pick([role, "none"]) }),
+        () => call("RoleDelete", AuthRoleDeleteRequest, { role: rng.pick([ROOT, "none"]) }),
         () => call("RoleAdd", AuthRoleAddRequest, { name: role }),
         () => call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: backwards }),
         () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...backwards }),
       ])();
     } else {
       const changePassword = (): void => call("UserChangePassword", AuthUserChangePasswordRequest, { name, password });
-      dice.pick([
+      rng.pick([
         grant,
         grant,
         grant,
@@ -176,10 +176,10 @@ class Administrator {
   }
 
   #call<Request extends object>(at: SimNode, method: string, type: MessageType<Request>, request: Init<Request>): void {
-    const { world, calls } = this.#cluster;
-    world.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
+    const { sim, calls } = this.#cluster;
+    sim.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
     calls.call(at, AUTH + method, type, request, PATIENCE_MS, (result) => {
-      world.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
+      sim.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
     });
   }
 }
@@ -199,36 +199,36 @@ class LimitedUser {
     this.#name = name;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    cluster.world.every(name, 1.5 * paceMsOf(cluster.world.scenario), (dice) => this.#step(dice));
+    cluster.sim.every(name, 1.5 * paceMsOf(cluster.sim.config), (rng) => this.#step(rng));
   }
 
   /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
-  #step(dice: Dice): boolean {
+  #step(rng: Prng): boolean {
     const served = this.#cluster.fronts();
-    const at = dice.pickIfAny(served);
+    const at = rng.pickIfAny(served);
     const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
     const behind = served.find(({ member }) => member.state.auth.revision < newest);
-    if (at !== null && this.#isRefused && dice.oneIn(2)) this.#logIn(at, dice);
-    else if (behind !== undefined && dice.oneIn(2)) {
+    if (at !== null && this.#isRefused && rng.oneIn(2)) this.#logIn(at, rng);
+    else if (behind !== undefined && rng.oneIn(2)) {
       // A member that has missed a change of users may still take a token that has ended.
-      this.#cluster.world.coverage.reach("a user calls a member that has missed a change of users");
-      this.#attempt(behind, dice.pick([this.#login, this.#formerLogin]), dice);
-    } else if (at !== null) this.#attempt(at, dice.oneIn(20) ? null : this.#login, dice);
+      this.#cluster.sim.coverage.reach("a user calls a member that has missed a change of users");
+      this.#attempt(behind, rng.pick([this.#login, this.#formerLogin]), rng);
+    } else if (at !== null) this.#attempt(at, rng.oneIn(20) ? null : this.#login, rng);
     return this.#cluster.ledger.era === 0;
   }
 
-  #logIn(at: SimNode, dice: Dice): void {
-    const { world, calls, ledger } = this.#cluster;
+  #logIn(at: SimNode, rng: Prng): void {
+    const { sim, calls, ledger } = this.#cluster;
     const name = this.#name;
-    const sentMs = world.time.nowMs;
-    if (!dice.oneIn(5)) this.#password = this.#permissions.latest.users.get(name)?.password ?? "none";
+    const sentMs = sim.time.nowMs;
+    if (!rng.oneIn(5)) this.#password = this.#permissions.latest.users.get(name)?.password ?? "none";
     const password = this.#password;
     const done = (result: CallResult): void => {
-      world.trace.line(name, () => `logs in at ${at.name} with ${password}: ${errorOf(result) ?? "done"}`);
+      sim.trace.line(name, () => `logs in at ${at.name} with ${password}: ${errorOf(result) ?? "done"}`);
       if (ledger.era === 0) this.#permissions.loginAnswered(name, password, sentMs, errorOf(result));
       if (result.bytes === null) return;
-      world.count("logins");
-      world.coverage.reach("a limited user has logged in");
+      sim.count("logins");
+      sim.coverage.reach("a limited user has logged in");
       this.#formerLogin = this.#login;
       this.#login = { user: name, password, token: AuthenticateResponse.decode(result.bytes).token };
       this.#isRefused = false;
@@ -236,18 +236,18 @@ class LimitedUser {
     calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
   }
 
-  #attempt(at: SimNode, login: Login | null, dice: Dice): void {
-    if (dice.oneIn(8)) return this.#watch(at, login, dice);
-    const call = userCallOf(dice, this.#hasLeases);
+  #attempt(at: SimNode, login: Login | null, rng: Prng): void {
+    if (rng.oneIn(8)) return this.#watch(at, login, rng);
+    const call = userCallOf(rng, this.#hasLeases);
     const attempt = this.#begin(call, at, login);
     const done = (result: CallResult): void => this.#answered(attempt, errorOf(result));
     this.#cluster.calls.call(at, call.path, call.type, call.request, PATIENCE_MS, done, login?.token ?? null);
   }
 
   /** Watches for a few election timeouts, and asks that the watch ends with its rights. */
-  #watch(at: SimNode, login: Login | null, dice: Dice): void {
-    const { world, calls, ledger } = this.#cluster;
-    const range = rangeOf(dice, true);
+  #watch(at: SimNode, login: Login | null, rng: Prng): void {
+    const { sim, calls, ledger } = this.#cluster;
+    const range = rangeOf(rng, true);
     const demand: Demand = { what: `watch ${describeRange(range)}`, needs: [{ access: "read", range }], isLocal: true };
     const attempt = this.#begin(demand, at, login);
     const { process } = at;
@@ -257,31 +257,31 @@ class LimitedUser {
       const denial = cancelReason.includes(ERRORS.PermissionDenied.message)
         ? ERRORS.PermissionDenied.message
         : cancelReason;
-      if (created) world.time.after(0, () => this.#answered(attempt, canceled ? denial : null));
+      if (created) sim.time.after(0, () => this.#answered(attempt, canceled ? denial : null));
       if (ledger.era === 0) for (const { kv } of events) this.#permissions.shown(attempt, kv!.modRevision);
-      if (events.length > 0) world.count("usersShown");
+      if (events.length > 0) sim.count("usersShown");
     };
     process.deliver(() => {
       if (at.state !== "up") return;
       at.machine.openStream(call.path, call).send(WatchRequest, { createRequest: bytesOfRange(range) });
-      process.after(6 * world.scenario.electionMs, () => call.cancel());
+      process.after(6 * sim.config.electionMs, () => call.cancel());
     });
   }
 
   #begin(demand: Demand, at: SimNode, login: Login | null): Attempt {
-    const { trace, time } = this.#cluster.world;
+    const { trace, time } = this.#cluster.sim;
     const { backend, store } = at.member.state;
     trace.line(this.#name, () => `asks ${at.name}, with token ${login?.token ?? null}: ${demand.what}`);
     return { ...demand, login, at, sentMs: time.nowMs, appliedIndex: backend.appliedIndex, revision: store.revision };
   }
 
   #answered(attempt: Attempt, error: string | null): void {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     const { at, what, login } = attempt;
-    world.trace.line(this.#name, () => `told by ${at.name} of ${what}: ${error ?? "done"}`);
+    sim.trace.line(this.#name, () => `told by ${at.name} of ${what}: ${error ?? "done"}`);
     if (ledger.era === 0) this.#permissions.answered(attempt, error);
-    if (error === null && login !== null) world.count("usersAllowed");
-    if (error === ERRORS.PermissionDenied.message) world.count("usersDenied");
+    if (error === null && login !== null) sim.count("usersAllowed");
+    if (error === ERRORS.PermissionDenied.message) sim.count("usersDenied");
     if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
   }
 }

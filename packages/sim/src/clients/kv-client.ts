@@ -5,7 +5,7 @@
 import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { describeAnswer, describeOperation } from "../oracles/kv-formatting.ts";
 import type { KvOperation, ModelRefusal } from "../oracles/kv-model.ts";
 import type { History, Question } from "../oracles/strict-serializability.ts";
@@ -53,9 +53,9 @@ export class KvClient {
   }
 
   /** Gives up at once, after some election timeouts, or never. */
-  patienceMs(dice: Dice): number {
-    if (dice.oneIn(4)) return PATIENT_MS;
-    return this.#cluster.world.scenario.electionMs * (dice.oneIn(8) ? dice.between(0, 0.1) : dice.between(0.5, 4));
+  patienceMs(rng: Prng): number {
+    if (rng.oneIn(4)) return PATIENT_MS;
+    return this.#cluster.sim.config.electionMs * (rng.oneIn(8) ? rng.between(0, 0.1) : rng.between(0.5, 4));
   }
 
   /** `done` learns whether there was an answer. A read with a `bound` names no revision of its own. */
@@ -66,7 +66,7 @@ export class KvClient {
     done?: (isAnswered: boolean, result: CallResult) => void,
     bound?: Bound,
   ): void {
-    const { world, ledger, calls } = this.#cluster;
+    const { sim, ledger, calls } = this.#cluster;
     const { revision, compactRevision } = isSerializable(operation) ? at.member.state.store : ledger;
     const question = {
       client: this.name,
@@ -81,7 +81,7 @@ export class KvClient {
     const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
     this.#history.asked(question);
-    world.trace.line(
+    sim.trace.line(
       this.name,
       () =>
         `asks ${at.name}: ${describeOperation(operation)}${bound === undefined ? "" : ` ${JSON.stringify(metadata)}`}`,
@@ -94,8 +94,8 @@ export class KvClient {
       if (result.bytes === null) this.#failed(at, question, result.error);
       else {
         const answer = read(result.messages);
-        world.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
-        world.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
+        sim.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
+        sim.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
         this.#history.answered(question, answer);
       }
       done?.(result.bytes !== null, result);
@@ -105,25 +105,25 @@ export class KvClient {
 
   /** The oldest revision that keeps the bound. No write is acknowledged before it is applied, so this asks no less than the promise. */
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     // A wall clock that was set back may hide a pause in which the other clock stood still.
     if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
     let revision = ledger.revision;
-    while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= world.time.nowMs - maxAgeMs) revision--;
+    while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= sim.time.nowMs - maxAgeMs) revision--;
     return Math.max(minRevision, revision);
   }
 
   #failed(at: SimNode, question: Question, error: CallResult["error"]): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const isIt = (kind: ErrorKind): boolean => ERRORS[kind].message === error?.message;
     const outcome = error === null ? `has no answer from ${at.name}` : `told by ${at.name}: ${error.message}`;
-    world.trace.line(this.name, () => `${outcome}, to ${describeOperation(question.operation)}`);
+    sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(question.operation)}`);
     const reason = MODEL_REFUSALS.find(isIt) ?? null;
     const isRefused = reason !== null || OTHER_REFUSALS.some(isIt);
-    world.count(isRefused ? "callsRefused" : "callsUndecided");
+    sim.count(isRefused ? "callsRefused" : "callsUndecided");
     if (isRefused) this.#history.refused(question, reason);
     else if (error?.code === ERRORS.EmptyKey.code) {
-      throw world.verdict.broken("strict-serializability", "valid requests are not called invalid", error.message);
+      throw sim.verdict.broken("strict-serializability", "valid requests are not called invalid", error.message);
     }
   }
 
@@ -133,11 +133,11 @@ export class KvClient {
    */
   #demandEnd(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
-    const electionWaitMs = requiresLeader ? 2 * this.#cluster.world.scenario.electionMs : 0;
+    const electionWaitMs = requiresLeader ? 2 * this.#cluster.sim.config.electionMs : 0;
     const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
-      throw this.#cluster.world.verdict.broken("liveness", "a member ends each call in time", detail);
+      throw this.#cluster.sim.verdict.broken("liveness", "a member ends each call in time", detail);
     };
     const tick = (leftMs: number): void => {
       if (leftMs <= 0) overdue();

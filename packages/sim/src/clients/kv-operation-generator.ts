@@ -5,7 +5,7 @@
  * Revisions and operands are chosen near those in the ledger, so that compares go both ways and reads meet the edges of history.
  */
 
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { Compare, Delete, KeyRange, KvOperation, Put, Range, Txn } from "../oracles/kv-model.ts";
 import type { Ledger } from "../oracles/revision-ledger.ts";
 import { KEY_PREFIX } from "../oracles/strict-serializability.ts";
@@ -24,71 +24,71 @@ export interface KeySpace {
 const BULK_KEYS = 90;
 
 export class KvChoices {
-  readonly #dice: Dice;
+  readonly #rng: Prng;
   readonly #space: KeySpace;
   readonly #ledger: Ledger;
 
-  constructor(dice: Dice, space: KeySpace, ledger: Ledger) {
-    this.#dice = dice;
+  constructor(rng: Prng, space: KeySpace, ledger: Ledger) {
+    this.#rng = rng;
     this.#space = space;
     this.#ledger = ledger;
   }
 
   /** Every value that the operation puts begins with `mark`. */
   write(mark: string): KvOperation {
-    const dice = this.#dice;
+    const rng = this.#rng;
     const { groups, bulkOneIn } = this.#space;
     // More come early, so that short worlds have a large index too.
-    if (dice.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(mark);
-    if (dice.oneIn(20)) return this.#careless(mark);
-    if (dice.oneIn(3)) return this.#txn(mark, groups, 2);
-    return this.#change(mark, dice.pick(groups));
+    if (rng.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(mark);
+    if (rng.oneIn(20)) return this.#careless(mark);
+    if (rng.oneIn(3)) return this.#txn(mark, groups, 2);
+    return this.#change(mark, rng.pick(groups));
   }
 
   read(): KvOperation {
-    const dice = this.#dice;
-    const serializable = dice.oneIn(6);
-    if (dice.oneIn(3)) return { kind: "range", key: this.#key(), serializable };
-    if (dice.oneIn(8)) return { kind: "range", ...this.keys(), revision: -1, serializable };
-    if (dice.oneIn(6)) return { ...this.#plainRange(), serializable, streamed: true };
-    if (!dice.oneIn(5)) return { ...this.#range(), serializable };
+    const rng = this.#rng;
+    const serializable = rng.oneIn(6);
+    if (rng.oneIn(3)) return { kind: "range", key: this.#key(), serializable };
+    if (rng.oneIn(8)) return { kind: "range", ...this.keys(), revision: -1, serializable };
+    if (rng.oneIn(6)) return { ...this.#plainRange(), serializable, streamed: true };
+    if (!rng.oneIn(5)) return { ...this.#range(), serializable };
     const branch = (): Range[] => this.#some(1, 2, () => ({ ...this.#range(), serializable }));
     return { kind: "txn", compares: this.#some(0, 2, () => this.#compare()), success: branch(), failure: branch() };
   }
 
   /** A key, a group, the clients' keys, or a range that takes in the keys of other actors. */
   keys(): KeyRange {
-    const dice = this.#dice;
-    if (dice.oneIn(3)) return { key: this.#key() };
-    if (dice.oneIn(3)) return prefixed(KEY_PREFIX + dice.pick(this.#space.groups));
-    if (dice.oneIn(3)) return { key: dice.oneIn(2) ? "\0" : this.#key(), end: "\0" };
-    return dice.oneIn(3) ? { key: this.#key(), end: `${this.#key()}9` } : prefixed(KEY_PREFIX);
+    const rng = this.#rng;
+    if (rng.oneIn(3)) return { key: this.#key() };
+    if (rng.oneIn(3)) return prefixed(KEY_PREFIX + rng.pick(this.#space.groups));
+    if (rng.oneIn(3)) return { key: rng.oneIn(2) ? "\0" : this.#key(), end: "\0" };
+    return rng.oneIn(3) ? { key: this.#key(), end: `${this.#key()}9` } : prefixed(KEY_PREFIX);
   }
 
   /** A revision near the newest or the compacted one, on either side, or any in between. */
   revision(): number {
-    const dice = this.#dice;
+    const rng = this.#rng;
     const { revision, compactRevision } = this.#ledger;
-    const between = Math.floor(dice.between(compactRevision, revision));
-    return Math.max(1, dice.pick([revision + 2 - dice.below(8), compactRevision + dice.pick([-1, 0, 0, 1]), between]));
+    const between = Math.floor(rng.between(compactRevision, revision));
+    return Math.max(1, rng.pick([revision + 2 - rng.below(8), compactRevision + rng.pick([-1, 0, 0, 1]), between]));
   }
 
-  #key(group: string = this.#dice.pick(this.#space.groups)): string {
-    return `${KEY_PREFIX}${group}${this.#dice.below(this.#space.keysPerGroup)}`;
+  #key(group: string = this.#rng.pick(this.#space.groups)): string {
+    return `${KEY_PREFIX}${group}${this.#rng.below(this.#space.keysPerGroup)}`;
   }
 
   #change(mark: string, group: string): Put | Delete {
-    const dice = this.#dice;
+    const rng = this.#rng;
     const key = this.#key(group);
-    const prevKv = dice.oneIn(3);
-    if (dice.oneIn(4)) return { kind: "delete", ...(dice.oneIn(2) ? { key } : prefixed(KEY_PREFIX + group)), prevKv };
-    return { kind: "put", key, value: dice.oneIn(10) ? null : mark.padEnd(this.#space.valueBytes, "_"), prevKv };
+    const prevKv = rng.oneIn(3);
+    if (rng.oneIn(4)) return { kind: "delete", ...(rng.oneIn(2) ? { key } : prefixed(KEY_PREFIX + group)), prevKv };
+    return { kind: "put", key, value: rng.oneIn(10) ? null : mark.padEnd(this.#space.valueBytes, "_"), prevKv };
   }
 
   /** Its writes may meet in a key, in the branch that is taken or in the other. */
   #careless(mark: string): Txn {
-    const writes = this.#some(2, 4, () => this.#change(mark, this.#dice.pick(this.#space.groups)));
-    const isTaken = !this.#dice.oneIn(4);
+    const writes = this.#some(2, 4, () => this.#change(mark, this.#rng.pick(this.#space.groups)));
+    const isTaken = !this.#rng.oneIn(4);
     return { kind: "txn", compares: [], success: isTaken ? writes : [], failure: isTaken ? [] : writes };
   }
 
@@ -96,7 +96,7 @@ export class KvChoices {
   #bulk(mark: string): Txn {
     const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
     const fill = (group: string): Txn => {
-      const first = 100 + this.#dice.below(BULK_KEYS / 3);
+      const first = 100 + this.#rng.below(BULK_KEYS / 3);
       const keys = Array.from({ length: BULK_KEYS }, (_each, at) => `${KEY_PREFIX}${group}${first + at}`);
       return always(keys.map((key) => ({ kind: "put", key, value: mark })));
     };
@@ -104,58 +104,58 @@ export class KvChoices {
   }
 
   #txn(mark: string, groups: readonly string[], depth: number): Txn {
-    const dice = this.#dice;
+    const rng = this.#rng;
     const branch = (least: number): KvOperation[] => {
       const free = [...groups];
       return this.#some(least, 3, () => {
-        if (free.length === 0 || dice.oneIn(3)) return this.#range();
-        if (depth > 0 && dice.oneIn(5)) return this.#txn(mark, free.splice(0, 2), depth - 1);
-        return this.#change(mark, free.splice(dice.below(free.length), 1)[0]!);
+        if (free.length === 0 || rng.oneIn(3)) return this.#range();
+        if (depth > 0 && rng.oneIn(5)) return this.#txn(mark, free.splice(0, 2), depth - 1);
+        return this.#change(mark, free.splice(rng.below(free.length), 1)[0]!);
       });
     };
     return { kind: "txn", compares: this.#some(0, 2, () => this.#compare()), success: branch(1), failure: branch(0) };
   }
 
   #compare(): Compare {
-    const dice = this.#dice;
+    const rng = this.#rng;
     const key = this.#key();
-    const field = dice.pick(["value", "version", "createRevision", "modRevision", "lease"] as const);
+    const field = rng.pick(["value", "version", "createRevision", "modRevision", "lease"] as const);
     const absent = field === "value" ? "" : field === "lease" ? 0n : 0;
-    const operand = this.#ledger.keyAt(key, this.#ledger.revision - dice.below(3))?.[field] ?? absent;
+    const operand = this.#ledger.keyAt(key, this.#ledger.revision - rng.below(3))?.[field] ?? absent;
     return {
-      ...(dice.oneIn(4) ? this.keys() : { key }),
+      ...(rng.oneIn(4) ? this.keys() : { key }),
       field,
-      is: dice.pick(["=", "=", "=", "!=", "<", ">"]),
+      is: rng.pick(["=", "=", "=", "!=", "<", ">"]),
       operand,
     };
   }
 
   /** A range with the options that RangeStream takes. */
   #plainRange(): Range {
-    const dice = this.#dice;
+    const rng = this.#rng;
     return {
       kind: "range",
       ...this.keys(),
-      ...(dice.oneIn(3) && { revision: this.revision() }),
-      ...(dice.oneIn(3) && { limit: dice.pick([1, 2, 3, 15]) }),
-      keysOnly: dice.oneIn(6),
-      countOnly: dice.oneIn(10),
+      ...(rng.oneIn(3) && { revision: this.revision() }),
+      ...(rng.oneIn(3) && { limit: rng.pick([1, 2, 3, 15]) }),
+      keysOnly: rng.oneIn(6),
+      countOnly: rng.oneIn(10),
     };
   }
 
   #range(): Range {
-    const dice = this.#dice;
-    const sortBy = dice.pick(["key", "value", "version", "createRevision", "modRevision"] as const);
-    const bound = dice.pick(["minModRevision", "maxModRevision", "minCreateRevision", "maxCreateRevision"]);
+    const rng = this.#rng;
+    const sortBy = rng.pick(["key", "value", "version", "createRevision", "modRevision"] as const);
+    const bound = rng.pick(["minModRevision", "maxModRevision", "minCreateRevision", "maxCreateRevision"]);
     return {
       ...this.#plainRange(),
-      ...(dice.oneIn(3) && { sortBy, descending: dice.oneIn(2) }),
-      ...(dice.oneIn(5) && { [bound]: this.revision() }),
+      ...(rng.oneIn(3) && { sortBy, descending: rng.oneIn(2) }),
+      ...(rng.oneIn(5) && { [bound]: this.revision() }),
     };
   }
 
   #some<T>(least: number, most: number, make: () => T): T[] {
-    return Array.from({ length: least + this.#dice.below(most - least + 1) }, make);
+    return Array.from({ length: least + this.#rng.below(most - least + 1) }, make);
   }
 }
 

@@ -4,7 +4,7 @@ import { Role } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { Range } from "../oracles/kv-model.ts";
 import { History, KEY_PREFIX } from "../oracles/strict-serializability.ts";
 import { KvClient } from "./kv-client.ts";
@@ -31,34 +31,34 @@ export class Workload implements Actor {
   readonly #probed = new Map<SimNode, boolean>();
 
   constructor(cluster: Cluster) {
-    const { chance, scenario, verdict } = cluster.world;
-    const { theme } = scenario;
-    const isAboutKeys = theme === "storage" || theme === "everything";
+    const { prngs, config, verdict } = cluster.sim;
+    const { profile } = config;
+    const isAboutKeys = profile === "storage" || profile === "everything";
     this.#cluster = cluster;
     this.#history = new History(cluster.ledger, verdict);
     // Compactions in tiny batches would take minutes over so many keys.
-    const mayBulk = isAboutKeys && scenario.settings.compactionBatchLimit! > 100;
-    const bulkOneIn = mayBulk ? chance.trait("bulk", [0, 50, 100]) : 0;
+    const mayBulk = isAboutKeys && config.settings.compactionBatchLimit! > 100;
+    const bulkOneIn = mayBulk ? prngs.parameter("bulk", [0, 50, 100]) : 0;
     this.#space = {
-      groups: [...(bulkOneIn > 0 ? "abcd" : chance.trait("key groups", ["a", "ab", "abcd"]))],
-      keysPerGroup: chance.trait("keys per group", [1, 2, 5]),
-      valueBytes: chance.trait("value bytes", [0, 30, 60]),
+      groups: [...(bulkOneIn > 0 ? "abcd" : prngs.parameter("key groups", ["a", "ab", "abcd"]))],
+      keysPerGroup: prngs.parameter("keys per group", [1, 2, 5]),
+      valueBytes: prngs.parameter("value bytes", [0, 30, 60]),
       bulkOneIn,
     };
     this.#prober = new KvClient("probe", cluster, this.#history);
     this.#clients = [this.#prober];
-    for (let number = chance.trait("kv clients", [2, 3, 4]); number > 0; number--) this.#addKvClient(`c${number}`);
-    const watchClients = chance.trait(
+    for (let number = prngs.parameter("kv clients", [2, 3, 4]); number > 0; number--) this.#addKvClient(`c${number}`);
+    const watchClients = prngs.parameter(
       "watch clients",
-      isAboutKeys || cluster.world.hasObservers ? [1, 2, 3] : [0, 1, 1],
+      isAboutKeys || cluster.sim.hasObservers ? [1, 2, 3] : [0, 1, 1],
     );
     for (let number = watchClients; number > 0; number--) this.#addWatchClient(`w${number}`);
-    const upkeepMs = scenario.electionMs * chance.trait("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
+    const upkeepMs = config.electionMs * prngs.parameter("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
     const upkeep = new UpkeepClient(cluster);
-    if (upkeepMs > 0) cluster.world.every("upkeep", upkeepMs, (dice) => upkeep.step(dice, this.#choices(dice)));
-    if (cluster.world.hasObservers) this.#addBoundedReader();
-    if (scenario.isExtreme) this.#addWiper(upkeep);
-    if (theme === "reads" || chance.trait("probes", [true, false, false, false])) this.#lookForStaleReads();
+    if (upkeepMs > 0) cluster.sim.every("upkeep", upkeepMs, (rng) => upkeep.step(rng, this.#choices(rng)));
+    if (cluster.sim.hasObservers) this.#addBoundedReader();
+    if (config.isExtreme) this.#addWiper(upkeep);
+    if (profile === "reads" || prngs.parameter("probes", [true, false, false, false])) this.#lookForStaleReads();
   }
 
   awaitedToServe(): Awaited | null {
@@ -86,67 +86,67 @@ export class Workload implements Actor {
     this.#history.verify();
   }
 
-  #choices(dice: Dice): KvChoices {
-    return new KvChoices(dice, this.#space, this.#cluster.ledger);
+  #choices(rng: Prng): KvChoices {
+    return new KvChoices(rng, this.#space, this.#cluster.ledger);
   }
 
   #addKvClient(name: string): void {
     const cluster = this.#cluster;
-    const { chance, scenario } = cluster.world;
+    const { prngs, config } = cluster.sim;
     const client = new KvClient(name, cluster, this.#history);
-    const inFlightMax = chance.trait(`calls of ${name}`, [1, 3, 8]);
-    const habit = chance.trait(`habit of ${name}`, ["wanders", "wanders", "stays", "follows leaders"] as const);
-    const readsInTen = scenario.theme === "reads" ? 6 : 4;
+    const inFlightMax = prngs.parameter(`calls of ${name}`, [1, 3, 8]);
+    const habit = prngs.parameter(`habit of ${name}`, ["wanders", "wanders", "stays", "follows leaders"] as const);
+    const readsInTen = config.profile === "reads" ? 6 : 4;
     let at: SimNode | null = null;
     let writes = 0;
     this.#clients.push(client);
-    cluster.world.every(name, scenario.heartbeatMs * chance.trait("think", [0.5, 1, 3]), (dice) => {
+    cluster.sim.every(name, config.heartbeatMs * prngs.parameter("think", [0.5, 1, 3]), (rng) => {
       if (client.inFlight >= inFlightMax) return;
       // A client that follows leaders stays with one for as long as that believes that it leads.
       const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
-      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? dice.pickIfAny(cluster.fronts());
+      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? rng.pickIfAny(cluster.fronts());
       if (at === null) return;
-      const choices = this.#choices(dice);
-      const operation = dice.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
-      client.ask(at, operation, client.patienceMs(dice));
+      const choices = this.#choices(rng);
+      const operation = rng.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
+      client.ask(at, operation, client.patienceMs(rng));
     });
   }
 
   /** Reads without a round, but no older than some time or revision. It seeks out whoever lags most. */
   #addBoundedReader(): void {
     const cluster = this.#cluster;
-    const { world, ledger } = cluster;
-    const { heartbeatMs, electionMs } = world.scenario;
+    const { sim, ledger } = cluster;
+    const { heartbeatMs, electionMs } = sim.config;
     const client = new KvClient("bounded", cluster, this.#history);
     const read: Range = { kind: "range", ...prefixed(KEY_PREFIX), serializable: true };
-    const counted = (isAnswered: boolean): void => world.count(isAnswered ? "boundsKept" : "boundsRefused");
+    const counted = (isAnswered: boolean): void => sim.count(isAnswered ? "boundsKept" : "boundsRefused");
     this.#clients.push(client);
-    world.every(client.name, 2 * heartbeatMs, (dice) => {
+    sim.every(client.name, 2 * heartbeatMs, (rng) => {
       const fronts = cluster.fronts().sort((a, b) => a.member.state.store.revision - b.member.state.store.revision);
-      const at = dice.oneIn(2) ? fronts[0] : dice.pickIfAny(fronts);
+      const at = rng.oneIn(2) ? fronts[0] : rng.pickIfAny(fronts);
       if (!at || client.inFlight >= PROBES_IN_FLIGHT_MAX) return;
-      const maxAgeMs = dice.pick([0, heartbeatMs, electionMs, electionMs, 3 * electionMs, Number.POSITIVE_INFINITY]);
-      const minRevision = dice.oneIn(2) ? 0 : Math.max(0, ledger.revision - dice.below(4));
-      client.ask(at, read, client.patienceMs(dice), counted, { maxAgeMs, minRevision });
+      const maxAgeMs = rng.pick([0, heartbeatMs, electionMs, electionMs, 3 * electionMs, Number.POSITIVE_INFINITY]);
+      const minRevision = rng.oneIn(2) ? 0 : Math.max(0, ledger.revision - rng.below(4));
+      client.ask(at, read, client.patienceMs(rng), counted, { maxAgeMs, minRevision });
     });
   }
 
   #addWatchClient(name: string): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const client = new WatchClient(name, this.#cluster);
-    const everyMs = world.scenario.electionMs * world.chance.trait(`pace of ${name}`, [0.2, 0.5, 2]);
+    const everyMs = sim.config.electionMs * sim.prngs.parameter(`pace of ${name}`, [0.2, 0.5, 2]);
     this.#watchClients.push(client);
-    world.every(name, everyMs, (dice) => client.step(dice, this.#choices(dice)));
+    sim.every(name, everyMs, (rng) => client.step(rng, this.#choices(rng)));
   }
 
   /** Empties the store now and then, but for the keys of leases and locks. A store without keys is hashed by a rule of its own. */
   #addWiper(upkeep: UpkeepClient): void {
     const cluster = this.#cluster;
-    const { world, ledger, calls } = cluster;
+    const { sim, ledger, calls } = cluster;
     const client = new KvClient("wiper", cluster, this.#history);
-    const patienceMs = 2 * world.scenario.electionMs;
+    const patienceMs = 2 * sim.config.electionMs;
     this.#clients.push(client);
-    world.every(client.name, 2 * world.scenario.electionMs, () => {
+    sim.every(client.name, 2 * sim.config.electionMs, () => {
       const at = cluster.leader();
       if (at === null) return;
       upkeep.hashAroundCompaction(at, ledger.revision);
@@ -157,10 +157,10 @@ export class Workload implements Actor {
     });
     ledger.onChange(({ revision, events }, node) => {
       if (events.some(({ state }) => state !== null) || ledger.keysAt(revision).length > 0) return;
-      world.count("storesEmptied");
-      world.coverage.reach("the store has no keys");
-      node.process.after(world.scenario.heartbeatMs, () => {
-        if (world.phase === "stopped" || node.state !== "up" || world.step("emptied") === null) return;
+      sim.count("storesEmptied");
+      sim.coverage.reach("the store has no keys");
+      node.process.after(sim.config.heartbeatMs, () => {
+        if (sim.phase === "stopped" || node.state !== "up" || sim.step("emptied") === null) return;
         upkeep.hashAroundCompaction(node, revision);
       });
     });
@@ -169,18 +169,18 @@ export class Workload implements Actor {
   /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */
   #lookForStaleReads(): void {
     const cluster = this.#cluster;
-    const { world } = cluster;
+    const { sim } = cluster;
     const probe = (node: SimNode, situation: string): void => {
-      if (world.phase !== "faults" || this.#prober.inFlight >= PROBES_IN_FLIGHT_MAX) return;
-      const dice = world.step(this.#prober.name);
-      if (dice === null) return;
-      world.coverage.reach(`read at ${situation}`);
-      this.#prober.ask(node, COUNT, world.scenario.electionMs * dice.between(0.5, 3));
+      if (sim.phase !== "faults" || this.#prober.inFlight >= PROBES_IN_FLIGHT_MAX) return;
+      const rng = sim.step(this.#prober.name);
+      if (rng === null) return;
+      sim.coverage.reach(`read at ${situation}`);
+      this.#prober.ask(node, COUNT, sim.config.electionMs * rng.between(0.5, 3));
     };
     cluster.ledger.onChange((_change, first) => {
       for (const node of cluster.fronts()) {
         if (node.raft.term >= first.raft.term) continue;
-        if (believesToLead(node)) world.count("readsAtDeposedLeaders");
+        if (believesToLead(node)) sim.count("readsAtDeposedLeaders");
         probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");
       }
     });

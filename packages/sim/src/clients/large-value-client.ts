@@ -8,7 +8,7 @@ import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeRespons
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { describeKey, isSameKey, isSameList, keyStateOf, textOf } from "../oracles/revision-ledger.ts";
 
 const PREFIX = "d/";
@@ -32,14 +32,15 @@ export class BulkClient implements Actor {
   #waitingPuts = 0;
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { theme } = world.scenario;
+    const { sim } = cluster;
+    const { profile } = sim.config;
     this.#cluster = cluster;
-    this.#quotaBytes = theme === "storage" ? world.chance.trait("quota", QUOTAS_BYTES) : 0;
-    this.#compactsForSpace = this.#quotaBytes > 0 && world.chance.trait("compacts for space", [false, false, true]);
-    if (theme !== "storage" && (theme !== "everything" || world.chance.trait("small values", [true, false]))) return;
+    this.#quotaBytes = profile === "storage" ? sim.prngs.parameter("quota", QUOTAS_BYTES) : 0;
+    this.#compactsForSpace = this.#quotaBytes > 0 && sim.prngs.parameter("compacts for space", [false, false, true]);
+    if (profile !== "storage" && (profile !== "everything" || sim.prngs.parameter("small values", [true, false])))
+      return;
     cluster.listen({ opening: (node) => this.#setQuota(node) });
-    world.every("bulk", world.chance.trait("large values every", [100, 300]), (dice) => this.#call(dice));
+    sim.every("bulk", sim.prngs.parameter("large values every", [100, 300]), (rng) => this.#call(rng));
   }
 
   awaitedToRest(): Awaited | null {
@@ -66,46 +67,46 @@ export class BulkClient implements Actor {
     };
   }
 
-  #call(dice: Dice): void {
-    const { calls, world } = this.#cluster;
-    const at = dice.pickIfAny(this.#cluster.fronts());
+  #call(rng: Prng): void {
+    const { calls, sim } = this.#cluster;
+    const at = rng.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     this.#countAlarms();
-    const isLate = world.time.nowMs > WRITES_FOR_MS;
-    if (isLate && !this.#isAlarmed && !dice.oneIn(10)) return;
-    if (this.#isAlarmed || dice.oneIn(30)) {
-      world.trace.line("bulk", () => `deletes its keys through ${at.name}`);
+    const isLate = sim.time.nowMs > WRITES_FOR_MS;
+    if (isLate && !this.#isAlarmed && !rng.oneIn(10)) return;
+    if (this.#isAlarmed || rng.oneIn(30)) {
+      sim.trace.line("bulk", () => `deletes its keys through ${at.name}`);
       calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, PATIENCE_MS, () => {});
-    } else if (isLate || dice.oneIn(3)) this.#read(at);
-    else this.#put(at, `${PREFIX}${dice.below(KEY_COUNT)}`, randomValue(dice));
+    } else if (isLate || rng.oneIn(3)) this.#read(at);
+    else this.#put(at, `${PREFIX}${rng.below(KEY_COUNT)}`, randomValue(rng));
   }
 
   #put(at: SimNode, key: string, value: Buffer): void {
-    const { calls, ledger, world } = this.#cluster;
+    const { calls, ledger, sim } = this.#cluster;
     const { era } = ledger;
-    world.trace.line("bulk", () => `puts ${value.length} bytes under ${key} through ${at.name}`);
+    sim.trace.line("bulk", () => `puts ${value.length} bytes under ${key} through ${at.name}`);
     this.#waitingPuts++;
     calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value }, PATIENCE_MS, ({ bytes }) => {
       this.#waitingPuts--;
       if (bytes === null || ledger.era !== era) return;
       const { revision } = PutResponse.decode(bytes, 0, bytes.length).header!;
-      world.count("largePuts");
+      sim.count("largePuts");
       if (ledger.keyAt(key, revision)?.value === textOf(value)) return;
-      throw world.verdict.broken("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
+      throw sim.verdict.broken("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
     });
   }
 
   #read(at: SimNode): void {
-    const { calls, ledger, world } = this.#cluster;
+    const { calls, ledger, sim } = this.#cluster;
     const { era } = ledger;
     calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { ...ALL, serializable: true }, PATIENCE_MS, ({ bytes }) => {
       if (bytes === null || ledger.era !== era) return;
       const { header, kvs } = RangeResponse.decode(bytes, 0, bytes.length);
       const found = kvs.map(keyStateOf);
-      world.count("largeReads");
+      sim.count("largeReads");
       if (isSameList(found, ledger.keysAt(header!.revision, PREFIX), isSameKey)) return;
       const detail = `${at.name} answers [${found.map(describeKey)}] at revision ${header!.revision}`;
-      throw world.verdict.broken("nothing-lost", "what is read from a disk is what was written", detail);
+      throw sim.verdict.broken("nothing-lost", "what is read from a disk is what was written", detail);
     });
   }
 
@@ -113,14 +114,14 @@ export class BulkClient implements Actor {
     const leader = this.#cluster.leader();
     if (leader === null || this.#quotaBytes === 0) return;
     const isAlarmed = leader.member.state.alarms.list(AlarmType.NOSPACE).length > 0;
-    if (isAlarmed !== this.#isAlarmed) this.#cluster.world.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
+    if (isAlarmed !== this.#isAlarmed) this.#cluster.sim.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
     this.#isAlarmed = isAlarmed;
   }
 }
 
 /** Repeats a run of random letters, so that values compress from very well to not at all. */
-function randomValue(dice: Dice): Buffer {
-  const sizeBytes = 200 + dice.below(dice.pick([600, 600, 6000]));
-  const run = Uint8Array.from({ length: dice.pick([5, 60, 800]) }, () => 97 + dice.below(26));
+function randomValue(rng: Prng): Buffer {
+  const sizeBytes = 200 + rng.below(rng.pick([600, 600, 6000]));
+  const run = Uint8Array.from({ length: rng.pick([5, 60, 800]) }, () => 97 + rng.below(26));
   return Buffer.alloc(sizeBytes, run);
 }

@@ -71,9 +71,9 @@ export class LeaseCalls {
     this.#call(at, what, `${LEASE}LeaseGrant`, LeaseGrantRequest, { ID, TTL }, ({ bytes }, sentMs) => {
       if (bytes === null) return done(null);
       const granted = LeaseGrantResponse.decode(bytes);
-      if (ID === 0n) this.#cluster.world.trace.line(this.#name, () => `has lease ${granted.ID}`);
+      if (ID === 0n) this.#cluster.sim.trace.line(this.#name, () => `has lease ${granted.ID}`);
       this.#oracles.lives.promised(granted.ID, sentMs, granted.TTL);
-      this.#cluster.world.count("leasesGranted");
+      this.#cluster.sim.count("leasesGranted");
       done(granted.ID);
     });
   }
@@ -87,28 +87,28 @@ export class LeaseCalls {
 
   /** Changes keys of the lease clients. `lease` is the only one that the operation attaches keys to. */
   write(at: SimNode, operation: KvOperation, lease: bigint): void {
-    const { world } = this.#cluster;
-    const sentMs = world.time.nowMs;
+    const { sim } = this.#cluster;
+    const sentMs = sim.time.nowMs;
     this.#keys.ask(at, operation, PATIENCE_MS, (isAnswered, { error }) => {
-      if (isAnswered) world.count("leasedKeysWritten");
+      if (isAnswered) sim.count("leasedKeysWritten");
       else if (error?.message === ERRORS.LeaseNotFound.message) this.#gone(lease, sentMs);
     });
   }
 
   timeToLive(at: SimNode, ID: bigint): void {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     const what = `tell the time of lease ${ID}`;
     const oldestRevision = this.#oracles.lives.oldestLedRevision();
     this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
       if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
-        throw world.verdict.broken("liveness", "a follower asks the next leader for a time to live", at.name);
+        throw sim.verdict.broken("liveness", "a follower asks the next leader for a time to live", at.name);
       }
       if (result.bytes === null) return;
       const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
       if (grantedTTL === 0) return this.#gone(ID, sentMs);
-      world.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
+      sim.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
       this.#oracles.lives.toldKeys(ID, oldestRevision, keys.map(textOf));
-      if (ledger.era === 0 && this.#oracles.deadlines.toldRemaining(ID, sentMs, TTL)) world.count("timesToLive");
+      if (ledger.era === 0 && this.#oracles.deadlines.toldRemaining(ID, sentMs, TTL)) sim.count("timesToLive");
     });
   }
 
@@ -120,15 +120,15 @@ export class LeaseCalls {
 
   /** Renews a lease on the client's stream. If it has none that is open and answers, it opens one at `otherwiseAt`. */
   renew(id: bigint, otherwiseAt: SimNode): void {
-    const { world } = this.#cluster;
-    if (world.time.nowMs - (this.#line?.silentSinceMs ?? NEVER) > world.scenario.electionMs) this.hangUp();
+    const { sim } = this.#cluster;
+    if (sim.time.nowMs - (this.#line?.silentSinceMs ?? NEVER) > sim.config.electionMs) this.hangUp();
     if (this.#line === null || this.#line.process.isEnded || this.#line.stream?.call.isOpen === false) {
       this.#line = { at: otherwiseAt, process: otherwiseAt.process, stream: null, silentSinceMs: NEVER, waiting: [] };
     }
     const line = this.#line;
-    const sentMs = world.time.nowMs;
+    const sentMs = sim.time.nowMs;
     line.silentSinceMs = Math.min(line.silentSinceMs, sentMs);
-    world.trace.line(this.#name, () => `asks ${line.at.name} to renew lease ${id}`);
+    sim.trace.line(this.#name, () => `asks ${line.at.name} to renew lease ${id}`);
     line.process.deliver(() => {
       if (line.at.state !== "up" || line.stream?.call.isOpen === false) return;
       line.stream ??= this.#open(line);
@@ -149,7 +149,7 @@ export class LeaseCalls {
 
   #open(line: Line): FakeStream {
     const { at, waiting } = line;
-    const { world, calls } = this.#cluster;
+    const { sim, calls } = this.#cluster;
     const call = calls.newCall(at, `${LEASE}LeaseKeepAlive`);
     const stream = at.machine.openStream(call.path, call);
     call.onMessage = () => {
@@ -158,15 +158,15 @@ export class LeaseCalls {
       line.silentSinceMs = NEVER;
       ended();
       // The member may be in the midst of applying an entry, and sends its answers after that.
-      world.time.after(0, () => {
-        world.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
+      sim.time.after(0, () => {
+        sim.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
         if (TTL === 0) return this.#gone(id, sentMs);
-        world.count("leasesRenewed");
+        sim.count("leasesRenewed");
         this.#oracles.lives.promised(id, sentMs, TTL);
       });
     };
     call.onEnd = () => {
-      world.trace.line(this.#name, () => `loses its keep-alive stream to ${at.name}: ${call.status?.message}`);
+      sim.trace.line(this.#name, () => `loses its keep-alive stream to ${at.name}: ${call.status?.message}`);
       for (const { ended } of waiting.splice(0)) ended();
     };
     return stream;
@@ -185,12 +185,12 @@ export class LeaseCalls {
     request: Init<Request>,
     done: (result: CallResult, sentMs: number) => void,
   ): void {
-    const { world, calls } = this.#cluster;
-    const sentMs = world.time.nowMs;
-    world.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
+    const { sim, calls } = this.#cluster;
+    const sentMs = sim.time.nowMs;
+    sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
     calls.call(at, path, type, request, PATIENCE_MS, (result) => {
       const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
-      world.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
+      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
       done(result, sentMs);
     });
   }

@@ -2,7 +2,7 @@
 import { RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { KvOperation, Txn } from "../oracles/kv-model.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
 import { LEASED_PREFIX } from "../oracles/strict-serializability.ts";
@@ -43,12 +43,12 @@ export class LeaseClient {
       this.#held = this.#held.filter((each) => each.id !== id);
       this.#goneId = id;
     };
-    cluster.world.every(`l${number}`, everyMs, (dice) => this.#step(dice));
-    const { scenario, chance } = cluster.world;
+    cluster.sim.every(`l${number}`, everyMs, (rng) => this.#step(rng));
+    const { config, prngs } = cluster.sim;
     // Compactions in tiny batches would take minutes over so many keys.
-    const mayBulk = number === 1 && scenario.settings.compactionBatchLimit! > 100 && scenario.applyPace > 1;
+    const mayBulk = number === 1 && config.settings.compactionBatchLimit! > 100 && config.applyPace > 1;
     this.#bulksLeft = mayBulk ? 1 : 0;
-    if (scenario.theme === "leases" && chance.trait("renewals meet checkpoints", [true, false, false, false])) {
+    if (config.profile === "leases" && prngs.parameter("renewals meet checkpoints", [true, false, false, false])) {
       cluster.listen(this);
     }
   }
@@ -64,62 +64,62 @@ export class LeaseClient {
 
   /** The leader has just proposed checkpoints, and these renewals reach it before those are applied. */
   #renewAll(node: SimNode): void {
-    const { world } = this.#cluster;
-    const dice = world.phase === "faults" ? world.step(`r${this.#number}`) : null;
-    if (dice === null || !dice.oneIn(2)) return;
-    world.time.after(0, () => {
+    const { sim } = this.#cluster;
+    const rng = sim.phase === "faults" ? sim.step(`r${this.#number}`) : null;
+    if (rng === null || !rng.oneIn(2)) return;
+    sim.time.after(0, () => {
       if (node.state !== "up") return;
       this.#calls.hangUp();
       for (const { id } of this.#held) this.#calls.renew(id, node);
     });
   }
 
-  #step(dice: Dice): void {
-    const replaced = dice.oneIn(3) ? this.#replacedLeader() : null;
-    const at = replaced ?? dice.pickIfAny(this.#cluster.fronts());
+  #step(rng: Prng): void {
+    const replaced = rng.oneIn(3) ? this.#replacedLeader() : null;
+    const at = replaced ?? rng.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     const calls = this.#calls;
-    const held = dice.pickIfAny(this.#held);
-    if (held === null || dice.oneIn(this.#held.length < LEASES_MAX ? 5 : 40)) return this.#grant(at, dice);
-    const choice = dice.below(100);
+    const held = rng.pickIfAny(this.#held);
+    if (held === null || rng.oneIn(this.#held.length < LEASES_MAX ? 5 : 40)) return this.#grant(at, rng);
+    const choice = rng.below(100);
     if (choice < 10 || replaced !== null) calls.hangUp();
-    if (choice < 55 && this.#cluster.world.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
+    if (choice < 55 && this.#cluster.sim.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
     else if (choice < 75) calls.timeToLive(at, held.id);
-    else if (choice < 94) calls.write(at, this.#operation(held.id, dice), held.id);
+    else if (choice < 94) calls.write(at, this.#operation(held.id, rng), held.id);
     else if (choice < 97) calls.revoke(at, held.id);
     else calls.list(at);
   }
 
   /** Every way in which a key comes to a lease, stays on it or leaves it. */
-  #operation(lease: bigint, dice: Dice): KvOperation {
+  #operation(lease: bigint, rng: Prng): KvOperation {
     const mark = `l${this.#number}.${++this.#writeCount}`;
     const change = (key: string): KvOperation => {
-      const prevKv = dice.oneIn(4);
-      if (dice.oneIn(6)) return { kind: "delete", key, prevKv };
-      const value = dice.oneIn(6) ? null : mark;
-      return { kind: "put", key, value, prevKv, lease: dice.pick([lease, lease, lease, lease, 0n, null]) };
+      const prevKv = rng.oneIn(4);
+      if (rng.oneIn(6)) return { kind: "delete", key, prevKv };
+      const value = rng.oneIn(6) ? null : mark;
+      return { kind: "put", key, value, prevKv, lease: rng.pick([lease, lease, lease, lease, 0n, null]) };
     };
     const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
-    if (this.#bulksLeft > 0 && dice.oneIn(4)) {
+    if (this.#bulksLeft > 0 && rng.oneIn(4)) {
       this.#bulksLeft--;
       const fill = (key: string): Txn =>
         always(Array.from({ length: BULK_KEYS }, (_each, at) => ({ kind: "put", key: key + at, value: mark, lease })));
       return always(KEYS.slice(0, 3).map(fill));
     }
-    const key = dice.pick(KEYS);
-    if (dice.oneIn(20)) return { kind: "delete", ...prefixed(dice.pick([key, LEASED_PREFIX])) };
-    if (!dice.oneIn(3)) return change(key);
-    const compares = [{ key, field: "lease", is: dice.pick(["=", "!=", "<", ">"] as const), operand: lease } as const];
+    const key = rng.pick(KEYS);
+    if (rng.oneIn(20)) return { kind: "delete", ...prefixed(rng.pick([key, LEASED_PREFIX])) };
+    if (!rng.oneIn(3)) return change(key);
+    const compares = [{ key, field: "lease", is: rng.pick(["=", "!=", "<", ">"] as const), operand: lease } as const];
     return { kind: "txn", compares, success: KEYS.filter((each) => each <= key).map(change), failure: [change(key)] };
   }
 
-  #grant(at: SimNode, dice: Dice): void {
-    const { time } = this.#cluster.world;
+  #grant(at: SimNode, rng: Prng): void {
+    const { time } = this.#cluster.sim;
     const own = BigInt(10 * ++this.#grantCount + this.#number);
-    const id = dice.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
-    const neglectedMs = time.nowMs + dice.pick([0, 2000, 10_000, 60_000]);
-    const next = dice.oneIn(3) ? null : dice.pick(this.#cluster.fronts());
-    this.#calls.grant(at, id, dice.pick(TTLS_SECONDS), (granted) => {
+    const id = rng.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
+    const neglectedMs = time.nowMs + rng.pick([0, 2000, 10_000, 60_000]);
+    const next = rng.oneIn(3) ? null : rng.pick(this.#cluster.fronts());
+    this.#calls.grant(at, id, rng.pick(TTLS_SECONDS), (granted) => {
       if (granted === null) return;
       this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, neglectedMs }];
       if (next === null || next.state !== "up") return;
@@ -132,7 +132,7 @@ export class LeaseClient {
   #replacedLeader(): SimNode | null {
     const leader = this.#cluster.leader();
     const replaced = this.#cluster.fronts().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
-    if (replaced !== null) this.#cluster.world.coverage.reach("a replaced leader is asked about leases");
+    if (replaced !== null) this.#cluster.sim.coverage.reach("a replaced leader is asked about leases");
     return replaced;
   }
 }

@@ -15,21 +15,21 @@ import { LeaseClient } from "./lease-client.ts";
 import { LockClient } from "./lock-client.ts";
 
 export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
-  const { chance, scenario } = cluster.world;
-  const isAboutLeases = scenario.theme === "leases";
-  const hasLeases = scenario.theme === "everything" || chance.trait("leases", [true, false, false, false, false]);
+  const { prngs, config } = cluster.sim;
+  const isAboutLeases = config.profile === "leases";
+  const hasLeases = config.profile === "everything" || prngs.parameter("leases", [true, false, false, false, false]);
   if (!isAboutLeases && !hasLeases) return [];
   const requests = new AppliedRequests(cluster);
   const leader = new AbleLeader(cluster);
   const lives = new LeaseLives(cluster, requests, leader);
   const deadlines = new LeaseDeadlines(cluster, requests, lives, leader);
   const queues = new LockQueues(cluster, lives, leader);
-  const history = new History(cluster.ledger, cluster.world.verdict, LEASED_PREFIX);
+  const history = new History(cluster.ledger, cluster.sim.verdict, LEASED_PREFIX);
   const oracles = { lives, deadlines, leader, history };
-  const everyMs = paceMsOf(scenario) * (isAboutLeases ? 1 : 2);
+  const everyMs = paceMsOf(config) * (isAboutLeases ? 1 : 2);
   for (let number = isAboutLeases ? 3 : 1; number > 0; number--) new LeaseClient(number, cluster, oracles, everyMs);
   addCrowd(cluster, oracles);
-  const queue = chance.trait("queue", [LOCK, ELECTION] as const);
+  const queue = prngs.parameter("queue", [LOCK, ELECTION] as const);
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
   );
@@ -61,14 +61,14 @@ class Janitor implements Actor {
   }
 
   awaitedToRest(): Awaited | null {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const at = this.#cluster.leader();
     if (at === null) return null;
     const { lessor } = at.member.state;
     const long = lessor.leases().filter((id) => lessor.timeToLive(id)!.grantedTtlSeconds > AWAITED_TTL_SECONDS);
     if (long.length === 0) return null;
     if (time.nowMs >= this.#nextMs) {
-      this.#nextMs = time.nowMs + 2 * scenario.electionMs;
+      this.#nextMs = time.nowMs + 2 * config.electionMs;
       for (const id of long) this.#calls.revoke(at, id);
     }
     return { oracle: "liveness", rule: "leases can be revoked once all is well", detail: `lease ${long[0]}` };
@@ -77,18 +77,18 @@ class Janitor implements Actor {
 
 /** Once in some worlds, many leases are granted together and never renewed. */
 function addCrowd(cluster: Cluster, oracles: LeaseOracles): void {
-  const { world } = cluster;
-  const { chance, scenario } = world;
+  const { sim } = cluster;
+  const { prngs, config } = sim;
   // Members that send or apply one entry at a time would be busy with a thousand for the rest of the world.
-  const isRoomy = scenario.applyPace > 100 && Object.keys(scenario.raftLimits).length === 0;
-  const size = chance.trait("crowd", isRoomy ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
+  const isRoomy = config.applyPace > 100 && Object.keys(config.raftLimits).length === 0;
+  const size = prngs.parameter("crowd", isRoomy ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);
   if (size === 0) return;
-  world.every("crowd", 2 * scenario.electionMs, () => {
+  sim.every("crowd", 2 * config.electionMs, () => {
     const at = cluster.leader();
     if (at === null) return true;
     for (let i = 0; i < size; i++) calls.grant(at, 0n, 1, () => {});
-    world.count("leaseCrowds");
+    sim.count("leaseCrowds");
     return false;
   });
 }

@@ -23,7 +23,7 @@ import {
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
 import { ELECTION, FENCED, LOCK, type LockQueues } from "../oracles/lock-queues.ts";
 import { keyStateOf, textOf } from "../oracles/revision-ledger.ts";
@@ -76,7 +76,7 @@ export class LockClient implements Actor {
     this.#leases.onGone = (id) => {
       if (this.#lease === id) this.#lease = null;
     };
-    cluster.world.every(options.name, options.everyMs, (dice) => this.#step(dice));
+    cluster.sim.every(options.name, options.everyMs, (rng) => this.#step(rng));
   }
 
   awaitedToRest(): Awaited | null {
@@ -84,47 +84,47 @@ export class LockClient implements Actor {
     return { oracle: "one-holder", rule: "waiters get the lock or an error in the end", detail: this.#name };
   }
 
-  #step(dice: Dice): void {
-    const { world, ledger } = this.#cluster;
-    const at = dice.pickIfAny(this.#cluster.fronts());
-    if (at === null || world.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
+  #step(rng: Prng): void {
+    const { sim, ledger } = this.#cluster;
+    const at = rng.pickIfAny(this.#cluster.fronts());
+    if (at === null || sim.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
     const lease = this.#lease;
-    if (dice.oneIn(10)) this.#leases.hangUp();
-    if (lease !== null && dice.oneIn(2)) this.#leases.renew(lease, at);
-    if (this.#queue === ELECTION && dice.oneIn(6)) this.#lookOn(at, dice);
-    else if (this.#holding !== null) this.#hold(at, this.#holding, dice);
+    if (rng.oneIn(10)) this.#leases.hangUp();
+    if (lease !== null && rng.oneIn(2)) this.#leases.renew(lease, at);
+    if (this.#queue === ELECTION && rng.oneIn(6)) this.#lookOn(at, rng);
+    else if (this.#holding !== null) this.#hold(at, this.#holding, rng);
     else if (this.#isWaiting) {
-      if (lease === null || !dice.oneIn(5)) return;
-      world.coverage.reach("a waiter ends its session");
+      if (lease === null || !rng.oneIn(5)) return;
+      sim.coverage.reach("a waiter ends its session");
       this.#leases.revoke(at, lease);
-    } else if (lease === null) this.#grant(at, dice);
-    else this.#acquire(dice.oneIn(3) ? at : (this.#cluster.leader() ?? at), lease, dice);
+    } else if (lease === null) this.#grant(at, rng);
+    else this.#acquire(rng.oneIn(3) ? at : (this.#cluster.leader() ?? at), lease, rng);
   }
 
-  #grant(at: SimNode, dice: Dice): void {
+  #grant(at: SimNode, rng: Prng): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
-    this.#leases.grant(at, 0n, dice.pick([2, AWAITED_TTL_SECONDS, AWAITED_TTL_SECONDS]), (id) => {
+    this.#leases.grant(at, 0n, rng.pick([2, AWAITED_TTL_SECONDS, AWAITED_TTL_SECONDS]), (id) => {
       this.#isGranting = false;
       this.#lease = id;
     });
   }
 
-  #acquire(at: SimNode, lease: bigint, dice: Dice): void {
-    const { time, scenario } = this.#cluster.world;
+  #acquire(at: SimNode, lease: bigint, rng: Prng): void {
+    const { time, config } = this.#cluster.sim;
     const { process } = at;
     const name = Buffer.from(this.#queue);
     const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
-    const patienceMs = dice.oneIn(2) ? dice.between(0, 2 * scenario.electionMs) : FOR_EVER_MS;
-    const pauseMs = this.#isFlighty ? 0 : dice.pick([0, 5000, 5000]);
-    const keepMs = this.#isFlighty ? 0 : dice.pick([0, 0, 5000]);
+    const patienceMs = rng.oneIn(2) ? rng.between(0, 2 * config.electionMs) : FOR_EVER_MS;
+    const pauseMs = this.#isFlighty ? 0 : rng.pick([0, 5000, 5000]);
+    const keepMs = this.#isFlighty ? 0 : rng.pick([0, 0, 5000]);
     const ended = ({ bytes, error }: CallResult): void => {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
       if (bytes === null) {
         // A paused member may have answered before it learns that the client is gone.
         wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
-        if (wait.outcome === "gave up") this.#cluster.world.count("waitersGaveUp");
+        if (wait.outcome === "gave up") this.#cluster.sim.count("waitersGaveUp");
         if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onGone(lease);
         if (error === null) this.#pausedUntilMs = time.nowMs + pauseMs;
         return;
@@ -136,7 +136,7 @@ export class LockClient implements Actor {
       const token = this.#queues.toldHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
       this.#keepsUntilMs = time.nowMs + keepMs;
-      this.#cluster.world.count("locksHeld");
+      this.#cluster.sim.count("locksHeld");
       if (this.#isFlighty && this.#former?.key === wait.key) this.#release(at, this.#former);
     };
     this.#isWaiting = true;
@@ -146,19 +146,19 @@ export class LockClient implements Actor {
     else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, patienceMs);
   }
 
-  #hold(at: SimNode, holding: Holding, dice: Dice): void {
-    const { time, trace } = this.#cluster.world;
-    const choice = this.#isFlighty ? 9 : dice.below(10);
+  #hold(at: SimNode, holding: Holding, rng: Prng): void {
+    const { time, trace } = this.#cluster.sim;
+    const choice = this.#isFlighty ? 9 : rng.below(10);
     if (choice < 3) this.#write(at, holding);
     else if (choice < 4) {
-      const forMs = dice.between(2000, 8000);
+      const forMs = rng.between(2000, 8000);
       trace.line(this.#name, () => `pauses for ${forMs.toFixed(0)} ms with token ${holding.token}`);
       this.#pausedUntilMs = time.nowMs + forMs;
     } else if (choice < 6 && this.#former !== null) {
-      if (this.#queue === ELECTION && dice.oneIn(2)) this.#release(at, this.#former);
+      if (this.#queue === ELECTION && rng.oneIn(2)) this.#release(at, this.#former);
       else this.#write(at, this.#former);
     } else if (choice < 7 && this.#queue === ELECTION) {
-      const request = { leader: leaderKeyOf(holding), value: Buffer.from(`v${dice.below(1000)}`) };
+      const request = { leader: leaderKeyOf(holding), value: Buffer.from(`v${rng.below(1000)}`) };
       const sentMs = time.nowMs;
       this.#call(at, `proclaim ${request.value}`, `${ELECTIONS}Proclaim`, ProclaimRequest, request, ({ bytes }) => {
         if (bytes !== null) this.#queues.toldHolder(holding.key, holding.token, sentMs);
@@ -178,7 +178,7 @@ export class LockClient implements Actor {
       success: [{ requestPut: { key: Buffer.from(FENCED + this.#queue), value: Buffer.from(`${token}`) } }],
     };
     this.#call(at, `write with token ${token}`, "/etcdserverpb.KV/Txn", TxnRequest, request, ({ bytes }) => {
-      if (bytes !== null) this.#cluster.world.count(TxnResponse.decode(bytes).succeeded ? "fencedWrites" : "fencedOff");
+      if (bytes !== null) this.#cluster.sim.count(TxnResponse.decode(bytes).succeeded ? "fencedWrites" : "fencedOff");
     });
   }
 
@@ -191,11 +191,11 @@ export class LockClient implements Actor {
   }
 
   /** Asks who leads the election, or observes it from here on. */
-  #lookOn(at: SimNode, dice: Dice): void {
-    const { world, calls, ledger } = this.#cluster;
+  #lookOn(at: SimNode, rng: Prng): void {
+    const { sim, calls, ledger } = this.#cluster;
     const request = { name: Buffer.from(ELECTION) };
-    const sentMs = world.time.nowMs;
-    if (dice.oneIn(2)) {
+    const sentMs = sim.time.nowMs;
+    if (rng.oneIn(2)) {
       this.#call(at, "name the leader", `${ELECTIONS}Leader`, LeaderRequest, request, ({ bytes, error }) => {
         const kv = bytes === null ? undefined : LeaderResponse.decode(bytes).kv;
         if (kv !== undefined) this.#queues.toldHolder(textOf(kv.key), kv.createRevision, sentMs);
@@ -208,13 +208,13 @@ export class LockClient implements Actor {
     let token = 0;
     call.onMessage = () => {
       const leader = keyStateOf(LeaderResponse.decode(call.messages.pop()!).kv!);
-      world.trace.line(
+      sim.trace.line(
         this.#name,
         () => `observes at ${at.name}: ${leader.key} leads with token ${leader.createRevision}`,
       );
       if (ledger.era === 0) this.#queues.observed(leader, token);
       token = leader.createRevision;
-      world.count("leadersObserved");
+      sim.count("leadersObserved");
     };
     this.#stopObserving();
     this.#stopObserving = () => process.deliver(() => call.cancel());
@@ -232,11 +232,11 @@ export class LockClient implements Actor {
     done: (result: CallResult) => void = () => {},
     patienceMs: number = PATIENCE_MS,
   ): void {
-    const { world, calls, ledger } = this.#cluster;
-    world.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
+    const { sim, calls, ledger } = this.#cluster;
+    sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
     calls.call(at, path, type, request, patienceMs, (result) => {
       const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
-      world.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
+      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
       if (ledger.era === 0) done(result);
     });
   }

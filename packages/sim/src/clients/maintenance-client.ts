@@ -3,7 +3,7 @@ import { ERRORS } from "@quorate/api";
 import { CompactionRequest, DefragmentRequest, HashKVRequest, HashKVResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { KvChoices } from "./kv-operation-generator.ts";
 
 const NAME = "upkeep";
@@ -26,14 +26,14 @@ export class UpkeepClient {
 
   /** A member that takes a compaction up again must arrive at the hash of the others, or at none. */
   started(node: SimNode): void {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     const { pendingCompactions, compactRevision } = node.member.state.store;
     if (pendingCompactions === 0) return;
     const isAtDelete = ledger.change(compactRevision)?.events.some(({ state }) => state === null) === true;
-    world.coverage.reach(`a start within a compaction${isAtDelete ? " at a delete" : ""}`);
-    world.count("compactionsResumed");
-    node.process.after(world.scenario.electionMs, () => {
-      if (world.phase === "stopped" || world.step("rehash") === null) return;
+    sim.coverage.reach(`a start within a compaction${isAtDelete ? " at a delete" : ""}`);
+    sim.count("compactionsResumed");
+    node.process.after(sim.config.electionMs, () => {
+      if (sim.phase === "stopped" || sim.step("rehash") === null) return;
       for (const each of this.#cluster.fronts()) this.#hash(each, compactRevision);
     });
   }
@@ -43,14 +43,14 @@ export class UpkeepClient {
     this.#cluster.moment(node, "part of a compaction commits");
   }
 
-  step(dice: Dice, choices: KvChoices): void {
+  step(rng: Prng, choices: KvChoices): void {
     const served = this.#cluster.fronts();
-    const at = dice.pickIfAny(served);
+    const at = rng.pickIfAny(served);
     if (at === null) return;
-    const revision = dice.pick([choices.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
-    if (dice.oneIn(8)) this.#defragment(at);
-    else if (dice.oneIn(6)) for (const node of served) this.#hash(node, revision);
-    else this.#compact(at, revision, dice.oneIn(3));
+    const revision = rng.pick([choices.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
+    if (rng.oneIn(8)) this.#defragment(at);
+    else if (rng.oneIn(6)) for (const node of served) this.#hash(node, revision);
+    else this.#compact(at, revision, rng.oneIn(3));
   }
 
   /** Compares the hashes of a revision before and after a compaction there. */
@@ -62,17 +62,17 @@ export class UpkeepClient {
   }
 
   #defragment(at: SimNode): void {
-    const { world, calls } = this.#cluster;
-    world.trace.line(NAME, () => `defragments ${at.name}`);
+    const { sim, calls } = this.#cluster;
+    sim.trace.line(NAME, () => `defragments ${at.name}`);
     calls.call(at, "/etcdserverpb.Maintenance/Defragment", DefragmentRequest, {}, PATIENCE_MS, ({ bytes }) => {
-      if (bytes !== null) world.count("defragmentations");
+      if (bytes !== null) sim.count("defragmentations");
     });
   }
 
   #compact(at: SimNode, revision: number, physical: boolean, done?: () => void): void {
-    const { world, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.#cluster;
     const { era, revision: newest, compactRevision: compacted } = ledger;
-    world.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
+    sim.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
     const request = { revision, physical };
     calls.call(at, "/etcdserverpb.KV/Compact", CompactionRequest, request, PATIENCE_MS, ({ bytes, error }) => {
       if (era !== ledger.era) return;
@@ -81,28 +81,28 @@ export class UpkeepClient {
         (bytes !== null && (revision <= compacted || !isCompacted)) ||
         (error?.message === ERRORS.Compacted.message && !isCompacted) ||
         (error?.message === ERRORS.FutureRevision.message && revision <= newest);
-      if (bytes !== null) world.count("compactions");
-      if (bytes !== null && world.phase !== "stopped") done?.();
+      if (bytes !== null) sim.count("compactions");
+      if (bytes !== null && sim.phase !== "stopped") done?.();
       if (!isWrong) return;
       const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
-      throw world.verdict.broken("strict-serializability", "compactions are answered as the history stands", detail);
+      throw sim.verdict.broken("strict-serializability", "compactions are answered as the history stands", detail);
     });
   }
 
   #hash(at: SimNode, revision: number): void {
-    const { world, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.#cluster;
     const { era } = ledger;
     calls.call(at, "/etcdserverpb.Maintenance/HashKV", HashKVRequest, { revision }, PATIENCE_MS, ({ bytes }) => {
       if (bytes === null) return;
       const { hash, hashRevision, compactRevision } = HashKVResponse.decode(bytes, 0, bytes.length);
       const point = `revision ${hashRevision}, compacted at ${compactRevision}`;
-      world.trace.line(NAME, () => `told by ${at.name}: hash ${hash} of ${point}`);
+      sim.trace.line(NAME, () => `told by ${at.name}: hash ${hash} of ${point}`);
       const first = this.#hashes.get(`${era} ${point}`);
       if (first === undefined) this.#hashes.set(`${era} ${point}`, { hash, name: at.name });
-      else if (first.hash === hash) world.count("hashesCompared");
+      else if (first.hash === hash) sim.count("hashesCompared");
       else {
         const detail = `${at.name} has ${hash} for ${point}, and ${first.name} had ${first.hash}`;
-        throw world.verdict.broken("equal-state", "hashes of the same revisions are equal", detail);
+        throw sim.verdict.broken("equal-state", "hashes of the same revisions are equal", detail);
       }
     });
   }

@@ -63,7 +63,7 @@ export class Calls {
     token?: string | null,
     metadata?: Metadata,
   ): void {
-    const { time } = this.#cluster.world;
+    const { time } = this.#cluster.sim;
     const { process } = at;
     if (process.isEnded) {
       time.after(0, () => done(NO_ANSWER));

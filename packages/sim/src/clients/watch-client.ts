@@ -9,7 +9,7 @@ import type { Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { describeEvents, keyStateOf } from "../oracles/revision-ledger.ts";
 import { type WatchedEvent, WatchHistory } from "../oracles/watch-history.ts";
 import type { KvChoices } from "./kv-operation-generator.ts";
@@ -45,13 +45,13 @@ export class WatchClient {
     cluster.listen(this);
   }
 
-  step(dice: Dice, choices: KvChoices): void {
+  step(rng: Prng, choices: KvChoices): void {
     const connection = this.#connection;
     if (connection !== null) this.#demandEvents(connection);
-    if (this.#watchers.length === 0 || dice.oneIn(3)) this.#addWatcher(dice, choices);
+    if (this.#watchers.length === 0 || rng.oneIn(3)) this.#addWatcher(rng, choices);
     else if (connection === null) return;
-    else if (dice.oneIn(8)) this.#connect(dice);
-    else if (dice.oneIn(5) && connection.call.isReading) this.#stall(connection, dice);
+    else if (rng.oneIn(8)) this.#connect(rng);
+    else if (rng.oneIn(5) && connection.call.isReading) this.#stall(connection, rng);
     else this.#send(connection, { progressRequest: {} });
   }
 
@@ -91,33 +91,33 @@ export class WatchClient {
       const due = this.#watchers.includes(watcher) ? watcher.dueUpTo(state.store.revision) : [];
       if (due.length === 0) continue;
       const detail = `${this.#name}, watching ${watcher.describe()} at ${at.name}, lacks ${describeEvents(due)}`;
-      throw this.#cluster.world.verdict.broken("watches", "no watcher is forgotten", detail);
+      throw this.#cluster.sim.verdict.broken("watches", "no watcher is forgotten", detail);
     }
   }
 
-  #addWatcher(dice: Dice, choices: KvChoices): void {
-    const { ledger, world } = this.#cluster;
-    if (this.#watchers.length === WATCHERS_MAX) this.#cancel(dice.pick(this.#watchers));
+  #addWatcher(rng: Prng, choices: KvChoices): void {
+    const { ledger, sim } = this.#cluster;
+    if (this.#watchers.length === WATCHERS_MAX) this.#cancel(rng.pick(this.#watchers));
     const wish = {
       ...choices.keys(),
-      prevKv: dice.oneIn(2),
-      noPut: dice.oneIn(8),
-      noDelete: dice.oneIn(8),
-      fragment: dice.oneIn(2),
-      progressNotify: dice.oneIn(3),
+      prevKv: rng.oneIn(2),
+      noPut: rng.oneIn(8),
+      noDelete: rng.oneIn(8),
+      fragment: rng.oneIn(2),
+      progressNotify: rng.oneIn(3),
     };
     if ((wish.end ?? "").length > 1 && wish.end! <= wish.key) return;
-    const start = dice.pick([0, 0, choices.revision(), choices.revision(), ledger.revision + 1 + dice.below(30)]);
-    const watcher = new WatchHistory(this.#name, wish, dice.oneIn(20) ? -1 : start, { ledger, verdict: world.verdict });
+    const start = rng.pick([0, 0, choices.revision(), choices.revision(), ledger.revision + 1 + rng.below(30)]);
+    const watcher = new WatchHistory(this.#name, wish, rng.oneIn(20) ? -1 : start, { ledger, verdict: sim.verdict });
     this.#watchers.push(watcher);
-    if (this.#connection === null) this.#connect(dice);
+    if (this.#connection === null) this.#connect(rng);
     else this.#create(this.#connection, watcher);
   }
 
   #create(connection: Connection, watcher: WatchHistory): void {
     const { wish } = watcher;
     const filters = [...(wish.noPut ? [FilterType.NOPUT] : []), ...(wish.noDelete ? [FilterType.NODELETE] : [])];
-    this.#cluster.world.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
+    this.#cluster.sim.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
     connection.creating.push(watcher);
     this.#send(connection, { createRequest: { ...wish, ...bytesOfRange(wish), filters, startRevision: watcher.next } });
   }
@@ -130,9 +130,9 @@ export class WatchClient {
     }
   }
 
-  #stall({ call, process, at }: Connection, dice: Dice): void {
-    const { trace, scenario } = this.#cluster.world;
-    const forMs = scenario.electionMs * dice.between(0.2, 5);
+  #stall({ call, process, at }: Connection, rng: Prng): void {
+    const { trace, config } = this.#cluster.sim;
+    const forMs = config.electionMs * rng.between(0.2, 5);
     trace.line(this.#name, () => `reads nothing from ${at.name} for ${forMs.toFixed(0)} ms`);
     call.isReading = false;
     process.after(forMs, () => {
@@ -141,15 +141,15 @@ export class WatchClient {
     });
   }
 
-  #connect(dice: Dice): void {
+  #connect(rng: Prng): void {
     this.#hangUp();
     if (this.#watchers.length === 0) return;
-    const at = dice.pickIfAny(this.#cluster.fronts());
+    const at = rng.pickIfAny(this.#cluster.fronts());
     if (at === null) return this.#connectLater();
     const { process } = at;
-    const { calls, world } = this.#cluster;
+    const { calls, sim } = this.#cluster;
     // A stream with a greatest age is ended when its member falls behind, and the client moves on.
-    const metadata = world.hasObservers && dice.oneIn(2) ? { [MAX_AGE]: `${world.scenario.electionMs}ms` } : {};
+    const metadata = sim.hasObservers && rng.oneIn(2) ? { [MAX_AGE]: `${sim.config.electionMs}ms` } : {};
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", undefined, metadata);
     const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };
     this.#connection = connection;
@@ -166,10 +166,10 @@ export class WatchClient {
   }
 
   #connectLater(): void {
-    const { time, chance, scenario } = this.#cluster.world;
-    const dice = chance.dice(this.#name);
-    time.after(dice.between(0, scenario.electionMs), () => {
-      if (this.#connection === null) this.#connect(dice);
+    const { time, prngs, config } = this.#cluster.sim;
+    const rng = prngs.get(this.#name);
+    time.after(rng.between(0, config.electionMs), () => {
+      if (this.#connection === null) this.#connect(rng);
     });
   }
 
@@ -197,7 +197,7 @@ export class WatchClient {
   }
 
   #take(connection: Connection, response: WatchResponse): void {
-    const { trace, verdict } = this.#cluster.world;
+    const { trace, verdict } = this.#cluster.sim;
     const { watchId, events } = response;
     const revision = response.header?.revision ?? 0;
     if (response.created) return this.#created(connection, response);
@@ -214,7 +214,7 @@ export class WatchClient {
     } else {
       const told = events.map(watchedEventOf);
       trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(told)}`);
-      this.#cluster.world.count(response.fragment ? "watchFragments" : "watchResponses");
+      this.#cluster.sim.count(response.fragment ? "watchFragments" : "watchResponses");
       watcher.told(told, response.fragment);
     }
   }
@@ -231,23 +231,20 @@ export class WatchClient {
   }
 
   #progressed(watcher: WatchHistory, revision: number): void {
-    this.#cluster.world.trace.detail(
-      this.#name,
-      () => `told of progress to ${revision}, watching ${watcher.describe()}`,
-    );
-    this.#cluster.world.count("watchProgress");
+    this.#cluster.sim.trace.detail(this.#name, () => `told of progress to ${revision}, watching ${watcher.describe()}`);
+    this.#cluster.sim.count("watchProgress");
     watcher.progressed(revision);
   }
 
   #cancelled(connection: Connection, watcher: WatchHistory, response: WatchResponse): void {
     const { watchId, compactRevision, cancelReason } = response;
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     connection.created.delete(watchId);
     if (!this.#watchers.includes(watcher)) return;
     // Only authentication gives a reason.
     if (cancelReason !== "") return this.#lose(connection);
-    world.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
-    world.count("watchersCompacted");
+    sim.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
+    sim.count("watchersCompacted");
     watcher.compacted(compactRevision);
     this.#send(connection, { cancelRequest: { watchId } });
     this.#create(connection, watcher);

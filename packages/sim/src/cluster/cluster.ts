@@ -6,7 +6,7 @@ import type { Exit } from "@quorate/lifecycle";
 import { type Bootstrap, identityOf, type MemberParts, type ProcessPlatform } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/rpc-calls.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { Operator } from "../operator/operator.ts";
 import { Durability } from "../oracles/durability.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
@@ -21,7 +21,7 @@ import { ServiceManager } from "./service-manager.ts";
 import { SimHost } from "./supervisor-host.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
-  readonly world: World;
+  readonly sim: SimRun;
   readonly nodes: SimNode[] = [];
   /** Every machine of an observer there has been. */
   readonly observers: SimNode[] = [];
@@ -37,8 +37,8 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly repairs: SimRepairs = new SimRepairs(this);
 
   /** `founders` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
-  constructor(world: World, founders: ReadonlyMap<string, Bootstrap> = foundersOf(world.scenario.memberCount)) {
-    this.world = world;
+  constructor(sim: SimRun, founders: ReadonlyMap<string, Bootstrap> = foundersOf(sim.config.memberCount)) {
+    this.sim = sim;
     this.network = new SimNetwork(this);
     this.lines = new SimLines(this, this.network, () =>
       this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
@@ -163,7 +163,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   started(node: SimNode): void {
-    this.world.trace.line(
+    this.sim.trace.line(
       node.name,
       () => `is up at term ${node.raft.term}, applied ${node.member.state.backend.appliedIndex}`,
     );
@@ -186,7 +186,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
       const asked = this.served().find((node) => node.id === id);
       return asked !== undefined && this.network.isConnected(from.id, id) ? asked.member.options.serverVersion : null;
     };
-    this.world.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
+    this.sim.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
   }
 }
 
@@ -199,7 +199,7 @@ export function besideCluster(
 ): SimNode {
   const ignore = (): void => {};
   const owner: SimNodeOwner = {
-    world: cluster.world,
+    sim: cluster.sim,
     hostOf: (node) => new SimHost(node, owner, cluster.repairs),
     linksOf: (node) => cluster.linksOf(node),
     ...{ opening: ignore, opened: ignore, failed: ignore, started: ignore, ran: ignore, ended: ignore },

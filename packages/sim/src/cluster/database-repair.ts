@@ -8,7 +8,7 @@ import {
   Mending,
 } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import type { Durability } from "../oracles/durability.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
@@ -17,7 +17,7 @@ import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
 type Answer = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
 
 interface RepairedCluster {
-  readonly world: World;
+  readonly sim: SimRun;
   readonly network: SimNetwork;
   readonly durability: Durability;
   live(): SimNode[];
@@ -42,13 +42,13 @@ export class SimRepairs implements Repairs {
 
   async repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean> {
     const { machine, process, disk } = node;
-    const { world, durability } = this.#cluster;
-    const machineWorld = machine.worldOf({ clock: process, timers: process });
-    const log = new LogOfMember(machine.settings.walDirectory, machineWorld);
+    const { sim, durability } = this.#cluster;
+    const platform = machine.worldOf({ clock: process, timers: process });
+    const log = new LogOfMember(machine.settings.walDirectory, platform);
     const mending = new Mending({
       memberDirectory: MEMBER_DIRECTORY,
       log,
-      world: machineWorld,
+      world: platform,
       databasesAt: (directory) => machine.databases.setAt(directory, (run) => process.storageDone(run)),
     });
     let isFetched = true;
@@ -60,8 +60,8 @@ export class SimRepairs implements Repairs {
     if (disk.exists(`${MEMBER_DIRECTORY}/mended`)) durability.mends(node.id);
     const isRepaired = isFetched && (await mending.finish());
     log.close();
-    world.trace.line(node.name, () => (isRepaired ? "has the database of another member" : "gets no other database"));
-    world.count(isRepaired ? "mendings" : "repairsDeclined");
+    sim.trace.line(node.name, () => (isRepaired ? "has the database of another member" : "gets no other database"));
+    sim.count(isRepaired ? "mendings" : "repairsDeclined");
     return isRepaired;
   }
 
@@ -88,7 +88,7 @@ export class SimRepairs implements Repairs {
 
   /** `done` is called once, in an event of the asking process. */
   #ask(from: SimNode, to: SimNode, wish: DatabaseWish, done: (answer: Answer) => void): void {
-    const { network, world } = this.#cluster;
+    const { network, sim } = this.#cluster;
     const { process } = from;
     const isOpen = (): boolean => to.state === "up" && !network.isCut(from.id, to.id) && !network.isCut(to.id, from.id);
     let isOver = false;
@@ -96,7 +96,7 @@ export class SimRepairs implements Repairs {
       process.after(delayMs, () => {
         if (isOver) return;
         isOver = true;
-        world.time.wantMicrotasks();
+        sim.time.wantMicrotasks();
         done(answer);
       });
     };
@@ -107,7 +107,7 @@ export class SimRepairs implements Repairs {
         const answer = answerOf(to, outcome);
         answerAfter(network.pace.delayMs, isOpen() ? answer : UNREACHABLE);
       });
-    world.time.after(network.pace.delayMs, arrive, to.process);
+    sim.time.after(network.pace.delayMs, arrive, to.process);
   }
 }
 

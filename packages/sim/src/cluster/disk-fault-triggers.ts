@@ -16,14 +16,14 @@ export class DiskMoments implements Actor {
   }
 
   opening(node: SimNode): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     /** The size of the manifest that the start has just cut at its last whole edit; 0 if there is none. */
     let uncutBytes = 0;
     node.calls.watch((call, path, error) => {
       if (error !== null) return;
       if (call === "truncate" && path.endsWith("/manifest")) uncutBytes = node.disk.contents(path).length;
       else if (call === "sync" && uncutBytes > 0) {
-        if (node.disk.contents(path).length < uncutBytes) world.count("manifestsTorn");
+        if (node.disk.contents(path).length < uncutBytes) sim.count("manifestsTorn");
         uncutBytes = 0;
       } else if (call === "open" || call === "rename") this.#named(node, call, path);
       else if (call === "remove" && node.machine.databases.workAt(path) !== null)
@@ -60,7 +60,7 @@ export class DiskMoments implements Actor {
     const isTidying = node.machine.databases.workAt(path) === "tidying";
     if (path.endsWith(".rev")) {
       if (isTidying) this.#tell(node, "rewrites", "file is rewritten");
-      else this.#cluster.world.count("revisionFiles");
+      else this.#cluster.sim.count("revisionFiles");
     } else if (path.endsWith(".broken")) this.#tell(node, "logsTorn", "torn log is cut");
     else if (call !== "rename") return;
     else if (path.endsWith("/manifest.new") && isTidying) this.#tell(node, "manifestsReplaced", "manifest is replaced");
@@ -70,8 +70,8 @@ export class DiskMoments implements Actor {
   }
 
   #tell(node: SimNode, count: string, moment: string): void {
-    this.#cluster.world.count(count);
-    this.#cluster.world.coverage.reach(moment);
+    this.#cluster.sim.count(count);
+    this.#cluster.sim.coverage.reach(moment);
     this.#cluster.moment(node, moment);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
 import type { SimDiskCall } from "@quorate/wal/testing";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** Sees a call before it happens, and may return an error for it to fail with. An "open" creates its file. */
@@ -13,14 +13,14 @@ export type CallFault = (call: SimDiskCall, path: string) => Error | null;
 export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
 export class DiskCalls {
-  readonly #world: World;
+  readonly #sim: SimRun;
   readonly #faults = new Set<CallFault>();
   #watchers: CallWatcher[] = [];
   #isCutOff = false;
   #isUnwatched = false;
 
-  constructor({ disk }: SimulatedMachine, world: World) {
-    this.#world = world;
+  constructor({ disk }: SimulatedMachine, sim: SimRun) {
+    this.#sim = sim;
     disk.onCall = (call, path) => {
       if (this.#isUnwatched) return null;
       if (this.#isCutOff) return new ProcessEnded();
@@ -62,7 +62,7 @@ export class DiskCalls {
   /** The process ends in the midst of its work. Whatever its code still asks of the disk in this event fails with the returned error. */
   cutOff(): ProcessEnded {
     this.#isCutOff = true;
-    this.#world.time.after(0, () => {
+    this.#sim.time.after(0, () => {
       this.#isCutOff = false;
     });
     return new ProcessEnded();

@@ -1,6 +1,6 @@
 /** How the parts of a cluster, its actors and its oracles learn what happens in it. */
 import type { Entry, Message, NodeId } from "@quorate/raft";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
@@ -46,7 +46,7 @@ export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
 
 /** What the cluster's own parts know of it. */
 export interface ClusterView {
-  readonly world: World;
+  readonly sim: SimRun;
   /** Every machine of a member there has been, in the order of their making. */
   readonly nodes: readonly SimNode[];
   /** Those, and then the observers'. */

@@ -1,7 +1,7 @@
 /** The product's join service at a simulated member. Certificates play no part: every member has the secret that proves a join token. */
 import { hostOf, JoinService, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { silentLog } from "@quorate/platform";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 
 export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's voters");
@@ -12,7 +12,7 @@ export const NOT_STARTED = { kind: "unreachable", message: "has not started", is
 /** A join service keeps nothing between two requests. Without `client`, every new machine answers that it has not started. */
 export function joinServiceAt(
   { member, process }: SimNode,
-  { time, scenario }: World,
+  { time, config }: SimRun,
   client?: JoinServiceOptions["client"],
 ): JoinService {
   // The join service is an asynchronous function, which goes on in the microtasks after an event.
@@ -36,7 +36,7 @@ export function joinServiceAt(
     },
     client: client ?? {
       members: () =>
-        new Promise((resolve) => process.after(2 * scenario.network.delayMs, () => thenGoOn(resolve)(NOT_STARTED))),
+        new Promise((resolve) => process.after(2 * config.network.delayMs, () => thenGoOn(resolve)(NOT_STARTED))),
     },
     clock: process,
     log: silentLog,

@@ -12,9 +12,9 @@
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { NetworkPace } from "../engine/run-config.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import { type Carrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
@@ -22,7 +22,7 @@ import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */
 interface Link {
-  readonly dice: Dice;
+  readonly rng: Prng;
   /** The numbers of faults that cut it and that stall it. */
   cuts: number;
   /** The numbers of faults that make it lose all messages, and all with entries, without the sender noticing. */
@@ -45,17 +45,17 @@ export class SimNetwork implements Carrier {
   /** No message that was made late arrives after this time. */
   lastLateArrivalMs = 0;
   readonly #cluster: ClusterView;
-  readonly #world: World;
-  readonly #dice: Dice;
+  readonly #sim: SimRun;
+  readonly #rng: Prng;
   readonly #endpoints: Map<NodeId, SimEndpoint> = new Map();
   readonly #links: Map<NodeId, Map<NodeId, Link>> = new Map();
   #snapshotCount = 0;
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    this.#world = cluster.world;
-    this.#dice = cluster.world.chance.dice("network");
-    this.pace = { ...cluster.world.scenario.network };
+    this.#sim = cluster.sim;
+    this.#rng = cluster.sim.prngs.get("network");
+    this.pace = { ...cluster.sim.config.network };
     cluster.listen(this);
   }
 
@@ -106,15 +106,15 @@ export class SimNetwork implements Carrier {
     const link = this.#link(from, to);
     link.stalls++;
     return () => {
-      if (--link.stalls === 0) for (const arrive of link.held.splice(0)) this.#world.time.after(0, arrive);
+      if (--link.stalls === 0) for (const arrive of link.held.splice(0)) this.#sim.time.after(0, arrive);
     };
   }
 
   /** The connection breaks, `to` notices, and some of the last messages of `from` come once more, however old they are. */
   echo(from: NodeId, to: NodeId): void {
-    const { echoes, dice } = this.#link(from, to);
+    const { echoes, rng } = this.#link(from, to);
     this.#listening(to)?.unreachable(from);
-    for (const travel of echoes.values()) if (dice.oneIn(2)) travel();
+    for (const travel of echoes.values()) if (rng.oneIn(2)) travel();
   }
 
   /** The member dials all that it can reach. */
@@ -134,10 +134,10 @@ export class SimNetwork implements Carrier {
   ended({ id, isObserver }: SimNode): void {
     if (isObserver) return;
     const ids = [...this.#endpoints.keys()];
-    const believed = this.#dice.oneIn(10) ? (this.#dice.pickIfAny(ids) ?? id) : id;
+    const believed = this.#rng.oneIn(10) ? (this.#rng.pickIfAny(ids) ?? id) : id;
     for (const other of ids) {
-      if (other === believed || this.isCut(other, id) || this.isCut(id, other) || this.#dice.oneIn(3)) continue;
-      this.#world.time.after(this.pace.delayMs, () => this.#listening(other)?.gone(believed));
+      if (other === believed || this.isCut(other, id) || this.isCut(id, other) || this.#rng.oneIn(3)) continue;
+      this.#sim.time.after(this.pace.delayMs, () => this.#listening(other)?.gone(believed));
     }
   }
 
@@ -148,10 +148,10 @@ export class SimNetwork implements Carrier {
     const { pace } = this;
     const link = this.#link(from.id, to);
     const isSwallowed = link.swallowsAll > 0 || (link.swallowsEntries > 0 && message.entries.length > 0);
-    const isLost = isSwallowed || link.cuts > 0 || link.dice.oneIn(pace.lostOneIn);
-    this.#world.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
+    const isLost = isSwallowed || link.cuts > 0 || link.rng.oneIn(pace.lostOneIn);
+    this.#sim.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
     if (isLost) {
-      if (!isSwallowed && link.dice.oneIn(3)) from.unreachable(to);
+      if (!isSwallowed && link.rng.oneIn(3)) from.unreachable(to);
       return;
     }
     const bytes = encodeMessage(message);
@@ -159,37 +159,37 @@ export class SimNetwork implements Carrier {
     travel();
     if (message.type === MessageType.Prop) return;
     link.echoes.set(4 * message.type + 2 * Number(message.reject) + Number(message.context.length > 0), travel);
-    if (link.dice.oneIn(pace.doubledOneIn)) travel();
+    if (link.rng.oneIn(pace.doubledOneIn)) travel();
   }
 
   /** Carries a request or an answer that is no message of raft. If it is lost, `broken` is sometimes called instead of `arrive`. */
   convey(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
     const { pace } = this;
     const link = this.#link(from, to);
-    const dice = this.#world.chance.dice("requests between members");
-    const lateMs = dice.oneIn(pace.lateOneIn) ? dice.between(0, pace.lateMs) : 0;
+    const rng = this.#sim.prngs.get("requests between members");
+    const lateMs = rng.oneIn(pace.lateOneIn) ? rng.between(0, pace.lateMs) : 0;
     const end = (): void => {
       if (link.stalls > 0) link.held.push(end);
-      else if (link.cuts + link.swallowsAll === 0 && !dice.oneIn(pace.lostOneIn)) arrive();
-      else if (dice.oneIn(2)) broken();
+      else if (link.cuts + link.swallowsAll === 0 && !rng.oneIn(pace.lostOneIn)) arrive();
+      else if (rng.oneIn(2)) broken();
     };
-    this.#world.time.after(pace.delayMs * dice.between(0.5, 1.5) + lateMs, end);
+    this.#sim.time.after(pace.delayMs * rng.between(0.5, 1.5) + lateMs, end);
   }
 
   /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
   snapshotForm(): "bbolt" | "files" {
-    const form = this.#dice.oneIn(2) ? "bbolt" : "files";
-    this.#world.count(form === "bbolt" ? "snapshotsAsBbolt" : "snapshotsAsFiles");
+    const form = this.#rng.oneIn(2) ? "bbolt" : "files";
+    this.#sim.count(form === "bbolt" ? "snapshotsAsBbolt" : "snapshotsAsFiles");
     return form;
   }
 
   /** Carries a file in place of a MsgSnap. */
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void {
-    const { time, trace } = this.#world;
+    const { time, trace } = this.#sim;
     const to = from.machineOf(snapshot.message.to);
     for (const listener of this.#cluster.on.sent) listener(from.node, snapshot.message);
     trace.line(from.node.name, () => `sends ${this.#describe(snapshot.message)}, ${snapshot.sizeBytes} bytes`);
-    const isBroken = this.#dice.oneIn(this.pace.snapshotBrokenOneIn);
+    const isBroken = this.#rng.oneIn(this.pace.snapshotBrokenOneIn);
     const tookMs = this.pace.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
     const bytes = encodeMessage(snapshot.message);
     time.after(tookMs, () => {
@@ -216,8 +216,8 @@ export class SimNetwork implements Carrier {
         answer(error === null ? "finished" : "failed");
       });
       // A leader whose connection breaks while the receiver is at work sends the same file again.
-      if (this.pace.snapshotBrokenOneIn > 0 && this.#dice.oneIn(2)) {
-        time.after(this.#dice.between(0, 2 * target.node.pace.storageMs), () => {
+      if (this.pace.snapshotBrokenOneIn > 0 && this.#rng.oneIn(2)) {
+        time.after(this.#rng.between(0, 2 * target.node.pace.storageMs), () => {
           const again = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
           if (this.#listening(to) !== target || !store(target.node.disk, again, file)) return;
           target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), again, () => {});
@@ -235,22 +235,22 @@ export class SimNetwork implements Carrier {
 
   #travel(from: SimEndpoint, to: NodeId, bytes: Uint8Array, link: Link): void {
     const { pace } = this;
-    const { time, trace, scenario } = this.#world;
-    const { dice } = link;
-    let arrivalMs = time.nowMs + pace.delayMs * (1 + pace.jitter * dice.between(-1, 1));
-    if (dice.oneIn(pace.lateOneIn)) {
-      arrivalMs += dice.between(0, pace.lateMs);
+    const { time, trace, config } = this.#sim;
+    const { rng } = link;
+    let arrivalMs = time.nowMs + pace.delayMs * (1 + pace.jitter * rng.between(-1, 1));
+    if (rng.oneIn(pace.lateOneIn)) {
+      arrivalMs += rng.between(0, pace.lateMs);
       const lateMs = arrivalMs - time.nowMs;
-      if (lateMs > scenario.electionMs)
+      if (lateMs > config.electionMs)
         trace.line(from.node.name, () => `a message for ${this.#cluster.nameOf(to)} takes ${lateMs.toFixed(0)} ms`);
       this.lastLateArrivalMs = Math.max(this.lastLateArrivalMs, arrivalMs);
     }
-    if (!dice.oneIn(pace.overtakenOneIn)) {
+    if (!rng.oneIn(pace.overtakenOneIn)) {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
       link.lastArrivalMs = arrivalMs;
     }
     // If the link is cut while the message is under way, it may have passed already.
-    const isPastCuts = dice.oneIn(2);
+    const isPastCuts = rng.oneIn(2);
     const arrive = (): void => {
       const target = this.#listening(to);
       if (link.stalls > 0) link.held.push(arrive);
@@ -274,7 +274,7 @@ export class SimNetwork implements Carrier {
     let link = links.get(to);
     if (link === undefined) {
       link = {
-        dice: this.#world.chance.dice(`link ${from} ${to}`),
+        rng: this.#sim.prngs.get(`link ${from} ${to}`),
         cuts: 0,
         swallowsAll: 0,
         swallowsEntries: 0,

@@ -22,7 +22,7 @@ import {
 import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
 import type { MachinePace } from "../engine/run-config.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { makeDurably } from "../recovery/file-operations.ts";
 import { DiskCalls } from "./disk-interceptor.ts";
 import { type MachineClock, SimProcess } from "./process.ts";
@@ -54,7 +54,7 @@ export interface Repairs {
 }
 
 export interface SimNodeOwner {
-  readonly world: World;
+  readonly sim: SimRun;
   /** The owner starts each member after {@link started}, when it sees fit. Default: the node does, in the next event. */
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
@@ -98,28 +98,28 @@ export class SimNode {
   readonly #identity: Bootstrap;
 
   constructor(owner: SimNodeOwner, name: string, identity: Bootstrap) {
-    const { scenario, chance } = owner.world;
-    const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = scenario;
+    const { config, prngs } = owner.sim;
+    const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = config;
     this.#owner = owner;
     this.name = name;
     this.id = identity.memberId;
     this.isObserver = identity.kind === "observer";
     this.#identity = identity;
-    this.pace = { ...scenario.machine };
-    this.clock = { rate: 1 + clockDrift * chance.dice(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
+    this.pace = { ...config.machine };
+    this.clock = { rate: 1 + clockDrift * prngs.get(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
     this.process = this.#newProcess();
     this.process.end();
     this.machine = new SimulatedMachine({
-      random: chance.dice(`machine of ${name}`),
+      random: prngs.get(`machine of ${name}`),
       settings: { ...settings, name },
       raftLimits,
       segmentBytes,
       fileBytes,
-      checkpointPace: { dueRevisions: chance.trait("checkpoint every", [20, 200]), slice: 10 },
+      checkpointPace: { dueRevisions: prngs.parameter("checkpoint every", [20, 200]), slice: 10 },
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
-    this.calls = new DiskCalls(this.machine, owner.world);
+    this.calls = new DiskCalls(this.machine, owner.sim);
     this.host = owner.hostOf(this);
   }
 
@@ -155,7 +155,7 @@ export class SimNode {
     this.process = process;
     this.#makeSnapshotDirectory();
     owner.opening(this);
-    owner.world.time.wantMicrotasks();
+    owner.sim.time.wantMicrotasks();
   }
 
   /** A crash may have lost the directory if it was not synced yet, and a quarantine takes it along. */
@@ -208,7 +208,7 @@ export class SimNode {
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
     this.#makeSnapshotDirectory();
-    this.historyId ??= owner.world.historyId;
+    this.historyId ??= owner.sim.historyId;
     const member = await this.machine.openOver({
       clock: process,
       timers: process,
@@ -220,10 +220,10 @@ export class SimNode {
       memberOptions: {
         serverVersion: this.serverVersion,
         identity: { historyId: this.historyId, process: 0n },
-        applyPace: owner.world.scenario.applyPace,
-        snapshotHoldMs: owner.world.scenario.snapshotHoldMs,
-        watchLimits: owner.world.scenario.watchLimits,
-        lineLimits: owner.world.scenario.lineLimits,
+        applyPace: owner.sim.config.applyPace,
+        snapshotHoldMs: owner.sim.config.snapshotHoldMs,
+        watchLimits: owner.sim.config.watchLimits,
+        lineLimits: owner.sim.config.lineLimits,
       },
       opened: (parts) => owner.opened(this, parts),
     });
@@ -242,12 +242,12 @@ export class SimNode {
   }
 
   #newProcess(): SimProcess {
-    const { world } = this.#owner;
+    const { sim } = this.#owner;
     const ran = (): void => {
-      if (this.state === "opening") world.time.wantMicrotasks();
+      if (this.state === "opening") sim.time.wantMicrotasks();
       else if (!process.isEnded) this.#owner.ran(this);
     };
-    const process = new SimProcess(world.time, world.chance.dice(`process of ${this.name}`), this, ran);
+    const process = new SimProcess(sim.time, sim.prngs.get(`process of ${this.name}`), this, ran);
     return process;
   }
 }

@@ -14,7 +14,7 @@ import {
   type UpstreamLink,
 } from "@quorate/member/testing";
 import { NO_NODE } from "@quorate/raft";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNetwork, SNAPSHOT_BYTES_PER_MS, store } from "./network.ts";
 import { CHECKPOINT_PATH, peerUrlOf, type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
@@ -56,7 +56,7 @@ export class SimLines {
   readonly #memberUrls: () => readonly string[];
   readonly #cluster: ClusterView;
   readonly #network: SimNetwork;
-  readonly #dice: Dice;
+  readonly #rng: Prng;
   /** Those that have not broken. */
   readonly #connections = new Set<Connection>();
   readonly #breaksOneIn: number;
@@ -66,8 +66,8 @@ export class SimLines {
     this.#memberUrls = memberUrls;
     this.#cluster = cluster;
     this.#network = network;
-    this.#dice = cluster.world.chance.dice("lines");
-    this.#breaksOneIn = cluster.world.chance.trait("lines break", BREAKS_ONE_IN);
+    this.#rng = cluster.sim.prngs.get("lines");
+    this.#breaksOneIn = cluster.sim.prngs.parameter("lines break", BREAKS_ONE_IN);
     cluster.listen(this);
   }
 
@@ -100,7 +100,7 @@ export class SimLines {
   ended(_node: SimNode, process: SimProcess): void {
     for (const each of this.#connections) {
       if (each.there.from.process !== process && each.there.to.process !== process) continue;
-      this.#cluster.world.time.after(this.#dice.between(0, 2 * this.#network.pace.delayMs), () => this.#break(each));
+      this.#cluster.sim.time.after(this.#rng.between(0, 2 * this.#network.pace.delayMs), () => this.#break(each));
     }
   }
 
@@ -131,19 +131,19 @@ export class SimLines {
 
   /** A machine without the process refuses the connection, and one without power says nothing. */
   #refused({ process }: End, owner: LineOwner): Line {
-    if (this.#dice.oneIn(4)) return UNKNOWN_HOST;
+    if (this.#rng.oneIn(4)) return UNKNOWN_HOST;
     const refusal = process.after(2 * this.#network.pace.delayMs, () => owner.closed("connection refused"));
     return { ...UNKNOWN_HOST, close: () => refusal.cancel() };
   }
 
   #send(connection: Connection, way: Way, arrive: () => void): void {
     if (!this.#connections.has(connection)) return;
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const { pace } = this.#network;
-    const dice = this.#dice;
-    let delayMs = pace.delayMs * (1 + pace.jitter * dice.between(-1, 1));
-    if (dice.oneIn(pace.lostOneIn)) delayMs += dice.between(0, 2 * scenario.heartbeatMs);
-    if (dice.oneIn(pace.lateOneIn)) delayMs += dice.between(0, pace.lateMs);
+    const rng = this.#rng;
+    let delayMs = pace.delayMs * (1 + pace.jitter * rng.between(-1, 1));
+    if (rng.oneIn(pace.lostOneIn)) delayMs += rng.between(0, 2 * config.heartbeatMs);
+    if (rng.oneIn(pace.lateOneIn)) delayMs += rng.between(0, pace.lateMs);
     if (way.sent.push({ dueMs: time.nowMs + delayMs, arrive }) === 1)
       time.after(delayMs, () => this.#pass(connection, way));
   }
@@ -151,12 +151,12 @@ export class SimLines {
   /** The oldest of what is on this way is due. */
   #pass(connection: Connection, way: Way): void {
     if (!this.#connections.has(connection)) return;
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const { from, to, sent, arrived } = way;
     const { waitingBytes } = way === connection.there ? connection.ofObserver : connection.ofMember;
     if (this.#network.isBlocked(from.node.id, to.node.id, waitingBytes > SMALL_BYTES)) {
-      if (this.#dice.oneIn(this.#breaksOneIn)) this.#break(connection);
-      else time.after(scenario.heartbeatMs / 2, () => this.#pass(connection, way));
+      if (this.#rng.oneIn(this.#breaksOneIn)) this.#break(connection);
+      else time.after(config.heartbeatMs / 2, () => this.#pass(connection, way));
       return;
     }
     while (sent.length > 0 && sent[0]!.dueMs <= time.nowMs) {
@@ -168,18 +168,18 @@ export class SimLines {
 
   #break(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const { there, back, ofObserver, ofMember } = connection;
     if (ofObserver.owner !== null && ofMember.owner !== null) {
-      world.count("linesBroken");
-      world.trace.detail(there.from.node.name, () => `loses its line to ${there.to.node.name}`);
+      sim.count("linesBroken");
+      sim.trace.detail(there.from.node.name, () => `loses its line to ${there.to.node.name}`);
     }
     for (const [{ to, arrived }, line] of [
       [there, ofMember],
       [back, ofObserver],
     ] as const) {
-      if (this.#dice.oneIn(4)) continue;
-      to.process.after(this.#dice.between(0, this.#dice.pick([0, 0, world.scenario.electionMs])), () => {
+      if (this.#rng.oneIn(4)) continue;
+      to.process.after(this.#rng.between(0, this.#rng.pick([0, 0, sim.config.electionMs])), () => {
         const { owner } = line;
         arrived.length = 0;
         line.close();
@@ -194,7 +194,7 @@ export class SimLines {
     leastIndex: number,
     done: (outcome: FetchedDatabase | Error) => void,
   ): () => void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const network = this.#network;
     const { node, process } = observer;
     let isOver = false;
@@ -204,7 +204,7 @@ export class SimLines {
         isOver = true;
         limit.cancel();
         const outcome = outcomeOf();
-        world.trace.line(node.name, () =>
+        sim.trace.line(node.name, () =>
           outcome instanceof Error
             ? `gets no database: ${outcome.message}`
             : `has fetched the database at ${outcome.metadata.index}`,
@@ -219,7 +219,7 @@ export class SimLines {
       fail("connection refused");
       return () => {};
     }
-    world.trace.line(node.name, () => `asks ${giver.node.name} for its database`);
+    sim.trace.line(node.name, () => `asks ${giver.node.name} for its database`);
     const { disk } = giver.node;
     const checkpoint = leastIndex === 1 && disk.exists(CHECKPOINT_PATH) ? disk.contents(CHECKPOINT_PATH) : undefined;
     const ask = (): void =>
@@ -233,12 +233,12 @@ export class SimLines {
           const save = (): FetchedDatabase | Error => {
             const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#fetchCount}`;
             if (!store(node.disk, path, bytes)) return new Error("its disk fails");
-            world.count("databasesFetched");
-            if (checkpoint !== undefined) world.count("checkpointsFetched");
+            sim.count("databasesFetched");
+            if (checkpoint !== undefined) sim.count("checkpointsFetched");
             this.#cluster.moment(node, "snapshot arrives");
             return { path, metadata: snapshot.message.snapshot!.metadata, checkpoint };
           };
-          if (this.#dice.oneIn(network.pace.snapshotBrokenOneIn)) broken();
+          if (this.#rng.oneIn(network.pace.snapshotBrokenOneIn)) broken();
           else network.convey(giver.node.id, node.id, () => end(save), broken);
         });
       });

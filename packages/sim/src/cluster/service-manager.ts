@@ -22,7 +22,7 @@ export class ServiceManager implements Actor {
   /** Ends the member by a power failure or by kill -9, and starts it again after `downMs`. */
   end(node: SimNode, how: "crash" | "kill", downMs: number): void {
     if (node.process.isEnded) return;
-    this.#cluster.world.trace.line(node.name, () => (how === "crash" ? "POWER FAILS" : "IS KILLED"));
+    this.#cluster.sim.trace.line(node.name, () => (how === "crash" ? "POWER FAILS" : "IS KILLED"));
     if (how === "crash") node.crash();
     else node.kill();
     this.startLater(node, downMs);
@@ -31,7 +31,7 @@ export class ServiceManager implements Actor {
   /** Stops the member cleanly, and starts it again `downMs` after it has ended. `stopped` is called if all went well. */
   stop(node: SimNode, downMs: number, stopped?: () => void): void {
     if (node.state !== "up") return;
-    this.#cluster.world.trace.line(node.name, () => "IS STOPPED");
+    this.#cluster.sim.trace.line(node.name, () => "IS STOPPED");
     const { process } = node;
     node.stop((error) => {
       if (error !== null) this.judge(node, "members stop cleanly", error, process);
@@ -42,7 +42,7 @@ export class ServiceManager implements Actor {
 
   /** Starts a member that is down after this time, or at once when the faults are over. */
   startLater(node: SimNode, downMs: number): void {
-    const { time, phase } = this.#cluster.world;
+    const { time, phase } = this.#cluster.sim;
     const { process } = node;
     time.after(phase === "faults" ? downMs : 10, () => {
       if (node.process === process) this.#start(node);
@@ -57,7 +57,7 @@ export class ServiceManager implements Actor {
 
   heal(): void {
     // Other actors mend the machines in this same event.
-    this.#cluster.world.time.after(0, () => {
+    this.#cluster.sim.time.after(0, () => {
       for (const node of this.#cluster.machines) this.#start(node);
     });
   }
@@ -70,23 +70,23 @@ export class ServiceManager implements Actor {
   exited(node: SimNode, exit: Exit): void {
     if ("error" in exit) return this.#failed(node, "members start over what they stored", exit.error);
     const { isRemoved } = node.machine;
-    this.#cluster.world.trace.line(node.name, () => `ENDS, having been ${isRemoved ? "removed" : exit.kind}`);
+    this.#cluster.sim.trace.line(node.name, () => `ENDS, having been ${isRemoved ? "removed" : exit.kind}`);
     node.kill();
     if (!isRemoved) this.startLater(node, 0);
   }
 
   /** The node's process has failed, or could not open its member. Throws a Violation unless that is excused. */
   #failed(node: SimNode, rule: string, error: unknown): void {
-    const { trace, chance, scenario } = this.#cluster.world;
+    const { trace, prngs, config } = this.#cluster.sim;
     this.judge(node, rule, error);
     trace.line(node.name, () => `ENDS: ${error}`);
     node.kill();
-    this.startLater(node, chance.dice("supervisor").between(0.1, 3) * scenario.electionMs);
+    this.startLater(node, prngs.get("supervisor").between(0.1, 3) * config.electionMs);
   }
 
   /** An event has thrown, which ends the process that it belongs to. Throws the error on unless that is excused. */
   uncaught(error: unknown): void {
-    const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.world.time.process);
+    const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.sim.time.process);
     if (node === undefined || this.#excused.get(node.process)?.(error) !== true) throw error;
     this.#failed(node, "nothing is thrown", error);
   }
@@ -95,12 +95,12 @@ export class ServiceManager implements Actor {
   judge(node: SimNode, rule: string, error: unknown, process: SimProcess = node.process): void {
     if (this.#accepted.has(error) || this.#excused.get(process)?.(error) === true)
       return void this.#accepted.add(error);
-    throw this.#cluster.world.verdict.broken("no-failure", rule, `${node.name}: ${error}`, { cause: error });
+    throw this.#cluster.sim.verdict.broken("no-failure", rule, `${node.name}: ${error}`, { cause: error });
   }
 
   #start(node: SimNode): void {
     if (node.state !== "down") return;
-    this.#cluster.world.trace.line(node.name, () => "STARTS");
+    this.#cluster.sim.trace.line(node.name, () => "STARTS");
     node.start();
   }
 }

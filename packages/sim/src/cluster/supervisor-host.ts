@@ -129,7 +129,7 @@ export class SimHost implements Host, NodeHost {
     serving.isChecking = true;
     this.#process.after(CHECK_EVERY_MS, () => {
       serving.isChecking = false;
-      this.#owner.world.time.wantMicrotasks();
+      this.#owner.sim.time.wantMicrotasks();
       if (this.#serving === serving) this.#watch(serving.monitor.check());
     });
   }
@@ -141,7 +141,7 @@ export class SimHost implements Host, NodeHost {
   }
 
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
-    const { time, trace, coverage } = this.#owner.world;
+    const { time, trace, coverage } = this.#owner.sim;
     this.isInterrupted = false;
     if (action.kind !== "open" && action.kind !== "serve") {
       trace.line(this.#node.name, () => `is told by its supervisor: ${action.kind}`);
@@ -188,8 +188,8 @@ export class SimHost implements Host, NodeHost {
         makeDurably(node.disk, SNAPSHOT_DIRECTORY);
         return DONE;
       case "follow": {
-        const world = node.machine.worldOf({ clock: this.#process, timers: this.#process });
-        environment.onFiles((files) => stage(buildFollower(DATA, action, files, world), DATA, "following", files));
+        const platform = node.machine.worldOf({ clock: this.#process, timers: this.#process });
+        environment.onFiles((files) => stage(buildFollower(DATA, action, files, platform), DATA, "following", files));
         node.follow?.(action.memberId);
         return DONE;
       }
@@ -240,7 +240,7 @@ export class SimHost implements Host, NodeHost {
         this.#owner.failed(this.#node, rule, error);
         throwIfBroken(error);
         this.#hasFailed = true;
-        this.#owner.world.time.wantMicrotasks();
+        this.#owner.sim.time.wantMicrotasks();
         resolve(kind === "repair" ? DECLINED : { kind: "failed", error });
       });
     });
@@ -251,12 +251,12 @@ export class SimHost implements Host, NodeHost {
     if (this.#hasFailed) this.#release();
     const process = this.#process;
     // An oracle may read the database of a member that has been closed.
-    const whileOpen = (work: (world: MarkerWorld) => void): void => void (process.isEnded || this.#onMarkers(work));
+    const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));
     await node.open({
-      damaged: (error) => whileOpen((world) => writeMarker(DATA, "corrupt", damageText(error), world)),
-      damageGone: () => whileOpen((world) => removeMarker(DATA, "corrupt", world)),
+      damaged: (error) => whileOpen((platform) => writeMarker(DATA, "corrupt", damageText(error), platform)),
+      damageGone: () => whileOpen((platform) => removeMarker(DATA, "corrupt", platform)),
     });
-    this.#owner.world.time.wantMicrotasks();
+    this.#owner.sim.time.wantMicrotasks();
     if (!process.isEnded) recallCorruption(node.member, DATA, node.disk);
   }
 
@@ -268,7 +268,7 @@ export class SimHost implements Host, NodeHost {
       offered: () => void (this.#serving?.monitor === monitor && this.interrupt({ kind: "repairOffered" })),
     });
     monitor.backOff(repairDelayMs);
-    if (repairDelayMs > 0) this.#owner.world.count("repairBackoffs");
+    if (repairDelayMs > 0) this.#owner.sim.count("repairBackoffs");
     return new Promise((end) => {
       this.#serving = { monitor, end, isChecking: false };
     });
@@ -276,14 +276,14 @@ export class SimHost implements Host, NodeHost {
 
   #endServing(interruption: Interruption): void {
     this.isInterrupted = true;
-    this.#owner.world.time.wantMicrotasks();
+    this.#owner.sim.time.wantMicrotasks();
     this.#abortClose?.();
     this.#serving?.end({ kind: "interrupted", interruption, hasServed: this.#node.machine.isReady });
     this.#serving = null;
   }
 
   async #close(): Promise<void> {
-    const { time } = this.#owner.world;
+    const { time } = this.#owner.sim;
     if (!this.#hasFailed) {
       const error = await new Promise<Error | null>((resolve) => {
         this.#abortClose = () => resolve(null);
@@ -306,12 +306,12 @@ export class SimHost implements Host, NodeHost {
   }
 
   /** No fault strikes here: corruption may be found in an oracle's hook, in which a process must not end. */
-  #onMarkers(work: (world: MarkerWorld) => void): void {
+  #onMarkers(work: (platform: MarkerDeps) => void): void {
     this.#node.calls.unwatched(() => work({ disk: this.disk, log: silentLog }));
   }
 
   #watch(work: Promise<void>): void {
-    const { verdict } = this.#owner.world;
+    const { verdict } = this.#owner.sim;
     work.catch((cause: unknown) => {
       if (verdict.violation !== null) return;
       verdict.broken("no-failure", "a supervisor keeps its invariants", `${this.#node.name}: ${cause}`, { cause });
@@ -337,4 +337,4 @@ function fixedIdentity(node: SimNode): HostEnvironment {
   };
 }
 
-type MarkerWorld = Parameters<typeof writeMarker>[3];
+type MarkerDeps = Parameters<typeof writeMarker>[3];

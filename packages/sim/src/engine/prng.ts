@@ -5,7 +5,7 @@
 import type { Random } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 
-export class Dice implements Random {
+export class Prng implements Random {
   #random: SeededRandom;
 
   constructor(seed: number) {
@@ -52,40 +52,40 @@ export class Dice implements Random {
   }
 }
 
-export class Chance {
-  readonly #worldSeed: number;
+export class PrngRegistry {
+  readonly #runSeed: number;
   #seed: number;
-  readonly #named = new Map<string, Dice>();
+  readonly #named = new Map<string, Prng>();
 
   constructor(seed: number) {
-    this.#worldSeed = seed;
+    this.#runSeed = seed;
     this.#seed = seed;
   }
 
   /** The generator of this name, the same at every call. A branch reseeds it. */
-  dice(name: string): Dice {
-    let dice = this.#named.get(name);
-    if (dice === undefined) {
-      dice = new Dice(hashOf(this.#seed, name));
-      this.#named.set(name, dice);
+  get(name: string): Prng {
+    let get = this.#named.get(name);
+    if (get === undefined) {
+      get = new Prng(hashOf(this.#seed, name));
+      this.#named.set(name, get);
     }
-    return dice;
+    return get;
   }
 
   /** A new generator for the choices of one step. */
-  diceOfStep(actor: string, number: number): Dice {
-    return new Dice(mix(hashOf(this.#seed, actor), number));
+  forStep(actor: string, number: number): Prng {
+    return new Prng(mix(hashOf(this.#seed, actor), number));
   }
 
   /** Chooses a property of the world. The same name always gives the same, also after a branch. */
-  trait<T>(name: string, choices: readonly T[]): T {
-    return new Dice(hashOf(this.#worldSeed, name)).pick(choices);
+  parameter<T>(name: string, choices: readonly T[]): T {
+    return new Prng(hashOf(this.#runSeed, name)).pick(choices);
   }
 
   /** From here on all generators draw from another seed. */
   branch(seed: number): void {
     this.#seed = mix(this.#seed, seed);
-    for (const [name, dice] of this.#named) dice.reseed(hashOf(this.#seed, name));
+    for (const [name, get] of this.#named) get.reseed(hashOf(this.#seed, name));
   }
 }
 

@@ -6,13 +6,13 @@
  * far, so each world has some troubles often and others not at all.
  */
 import type { LineLimits, MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
-import type { Chance } from "./prng.ts";
+import type { PrngRegistry } from "./prng.ts";
 
 /** A seed draws one of these. */
-const SEED_THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
+const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
 /** Every seed also has a world about the life cycle of members. */
-export const THEMES: readonly Theme[] = [...SEED_THEMES, "lifecycle"];
-export type Theme = (typeof SEED_THEMES)[number] | "lifecycle";
+export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle"];
+export type FaultProfile = (typeof SEED_PROFILES)[number] | "lifecycle";
 
 /** How the links behave; "one in" 0 means never. */
 export interface NetworkPace {
@@ -42,8 +42,8 @@ export interface MachinePace {
   stallOneIn: number;
 }
 
-export interface Scenario {
-  readonly theme: Theme;
+export interface RunConfig {
+  readonly profile: FaultProfile;
   /** A third of the worlds about storage go to extremes: they have settings, faults and a client of their own. */
   readonly isExtreme: boolean;
   readonly memberCount: number;
@@ -70,64 +70,64 @@ export interface Scenario {
 /** A window holds eight frames. */
 const TINY_LINES: LineLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
-export function scenarioOf(chance: Chance, isLifecycle = false): Scenario {
-  const trait = chance.trait.bind(chance);
-  const theme = isLifecycle ? "lifecycle" : trait("theme", SEED_THEMES);
-  const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
-  const heartbeatMs = trait("heartbeat", [50, 100, 100, 100, 100, 100]);
-  const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
+export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
+  const parameter = prngs.parameter.bind(prngs);
+  const profile = isLifecycle ? "lifecycle" : parameter("theme", SEED_PROFILES);
+  const isAboutRaft = profile === "elections" || profile === "reads" || profile === "members";
+  const heartbeatMs = parameter("heartbeat", [50, 100, 100, 100, 100, 100]);
+  const electionTicks = parameter("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
   // Hundreds of leases at once need members that send and apply many entries at a time.
-  const isRoomy = theme === "leases" && trait("roomy", [true, false, false]);
+  const isRoomy = profile === "leases" && parameter("roomy", [true, false, false]);
   // Members whose clocks, disks and links are all alike do the same at the same time, such as standing for election.
-  const isLockstep = isAboutRaft && trait("lockstep", [true, false, false, false, false, false]);
-  const isUnreliable = !isLockstep && trait("unreliable", [true, true, false]);
-  const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
-  const lateTimeouts = trait("late by", [0.5, 2, 6]);
-  const scenario: Scenario = {
-    theme,
+  const isLockstep = isAboutRaft && parameter("lockstep", [true, false, false, false, false, false]);
+  const isUnreliable = !isLockstep && parameter("unreliable", [true, true, false]);
+  const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? parameter(name, choices) : 0);
+  const lateTimeouts = parameter("late by", [0.5, 2, 6]);
+  const config: RunConfig = {
+    profile,
     isExtreme: false,
-    memberCount: trait("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
+    memberCount: parameter("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs,
     settings: {
       heartbeatMs,
       electionTicks,
-      preVote: trait("pre-vote", [true, true, true, false]),
-      strictReconfigCheck: trait("strict", [true, false, false]),
-      snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
-      snapshotCatchupEntries: trait("catch-up entries", theme === "storage" ? [1, 1, 1, 10] : [1, 1, 10, 100]),
+      preVote: parameter("pre-vote", [true, true, true, false]),
+      strictReconfigCheck: parameter("strict", [true, false, false]),
+      snapshotCount: parameter("snapshot count", [5, 20, 100, 1000]),
+      snapshotCatchupEntries: parameter("catch-up entries", profile === "storage" ? [1, 1, 1, 10] : [1, 1, 10, 100]),
       progressNotifyMs: 2 * electionMs,
-      flushIntervalMs: trait("flush interval", theme === "storage" ? [50, 100, 100, 1000] : [100, 1000]),
-      leaseCheckpointMs: trait("lease checkpoints", [null, 1000, 1000]),
-      fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
-      compactionBatchLimit: trait("compaction batch", [3, 3, 1000]),
-      compactionSleepMs: trait("compaction sleep", [10, 50, 50]),
+      flushIntervalMs: parameter("flush interval", profile === "storage" ? [50, 100, 100, 1000] : [100, 1000]),
+      leaseCheckpointMs: parameter("lease checkpoints", [null, 1000, 1000]),
+      fastLeaseKeepAlive: parameter("fast keep-alive", [true, true, false]),
+      compactionBatchLimit: parameter("compaction batch", [3, 3, 1000]),
+      compactionSleepMs: parameter("compaction sleep", [10, 50, 50]),
     },
     raftLimits: isRoomy
       ? {}
-      : trait<Partial<RaftLimits>>("raft limits", [
+      : parameter<Partial<RaftLimits>>("raft limits", [
           {},
           { maxSizePerMessageBytes: 1 },
           { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
           { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
         ]),
-    segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
-    fileBytes: trait("file", [512, 2048, 16_384]),
-    snapshotHoldMs: theme === "storage" ? electionMs : 30_000,
-    applyPace: isRoomy ? 4096 : trait("apply pace", [1, 1, 2, 5, 4096]),
-    watchLimits: trait<WatchLimits>("watch limits", [
+    segmentBytes: parameter("segment", [16, 16, 64, 256]) * 1024,
+    fileBytes: parameter("file", [512, 2048, 16_384]),
+    snapshotHoldMs: profile === "storage" ? electionMs : 30_000,
+    applyPace: isRoomy ? 4096 : parameter("apply pace", [1, 1, 2, 5, 4096]),
+    watchLimits: parameter<WatchLimits>("watch limits", [
       {},
       { backlogBytes: 2048, fragmentBytes: 150 },
       { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
     ]),
-    lineLimits: trait<LineLimits | undefined>("line limits", [
+    lineLimits: parameter<LineLimits | undefined>("line limits", [
       undefined,
       { windowBytes: 16_384, confirmedBytes: 512, frameBytes: 4096 },
       ...(isRoomy ? [] : [TINY_LINES, { ...TINY_LINES, frameBytes: 1 }]),
     ]),
     network: {
-      delayMs: isLockstep ? heartbeatMs / 4 : trait("delay", [0.5, 5, heartbeatMs / 4]),
+      delayMs: isLockstep ? heartbeatMs / 4 : parameter("delay", [0.5, 5, heartbeatMs / 4]),
       jitter: isLockstep ? 0 : 0.5,
       lostOneIn: oneIn("lost", [0, 20, 100]),
       doubledOneIn: oneIn("doubled", [0, 20, 100]),
@@ -135,25 +135,25 @@ export function scenarioOf(chance: Chance, isLifecycle = false): Scenario {
       // A late message holds up those behind it, so very late ones are rare.
       lateOneIn: oneIn("late", [0, 40 * lateTimeouts, 200 * lateTimeouts]),
       lateMs: electionMs * lateTimeouts,
-      snapshotBrokenOneIn: trait("broken snapshots", [0, 2, 5]),
+      snapshotBrokenOneIn: parameter("broken snapshots", [0, 2, 5]),
     },
     machine: {
-      turnMs: trait("turn", [0.05, 0.05, 1, heartbeatMs / 10]),
-      diskMs: isLockstep ? 0.5 : trait("disk", [0.5, 3, 15]),
-      storageMs: trait("storage", [1, 10, 40]),
-      stallOneIn: trait("disk stalls", [0, 0, 50, 500]),
+      turnMs: parameter("turn", [0.05, 0.05, 1, heartbeatMs / 10]),
+      diskMs: isLockstep ? 0.5 : parameter("disk", [0.5, 3, 15]),
+      storageMs: parameter("storage", [1, 10, 40]),
+      stallOneIn: parameter("disk stalls", [0, 0, 50, 500]),
     },
-    clockDrift: isLockstep ? 0 : trait("drift", [0, 0.02, 0.1]),
+    clockDrift: isLockstep ? 0 : parameter("drift", [0, 0.02, 0.1]),
   };
-  if (isLifecycle) return lifecycleOf(scenario, chance);
-  return theme === "storage" && trait("extreme", [true, false, false]) ? extremeOf(scenario) : scenario;
+  if (isLifecycle) return lifecycleOf(config, prngs);
+  return profile === "storage" && parameter("extreme", [true, false, false]) ? extremeOf(config) : config;
 }
 
 /**
  * Entries come in small batches, and the database commits each entry sooner than the log can write the mark of the last. So marks queue
  * up between saves, and the log is cut amid a batch.
  */
-function extremeOf(usual: Scenario): Scenario {
+function extremeOf(usual: RunConfig): RunConfig {
   return {
     ...usual,
     isExtreme: true,
@@ -170,14 +170,14 @@ function extremeOf(usual: Scenario): Scenario {
  * A third of these worlds have slow links, with round trips of 0.5 or 1.2 s and timeouts that are set for them. Links lose nothing unless
  * they are cut, as over TCP, so that an oracle knows when two machines can talk.
  */
-function lifecycleOf(usual: Scenario, chance: Chance): Scenario {
-  const delayMs = chance.trait("distance", [0.5, 5, 25, 25, 250, 600]);
+function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
+  const delayMs = prngs.parameter("distance", [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
   const reliable = { lostOneIn: 0, doubledOneIn: 0, overtakenOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
   return {
     ...usual,
-    memberCount: chance.trait("machines", [3, 3, 3, 3, 5]),
+    memberCount: prngs.parameter("machines", [3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs: heartbeatMs * electionTicks,
     settings: { ...usual.settings, heartbeatMs, electionTicks, preVote: true, strictReconfigCheck: true },
@@ -191,17 +191,17 @@ function lifecycleOf(usual: Scenario, chance: Chance): Scenario {
 }
 
 /** How far apart the writes of each of several clients may be without the log falling ever further behind. */
-export function paceMsOf({ heartbeatMs, raftLimits, network, machine }: Scenario): number {
+export function paceMsOf({ heartbeatMs, raftLimits, network, machine }: RunConfig): number {
   const roundTripMs = 2 * network.delayMs + machine.diskMs;
   return Math.max(heartbeatMs, raftLimits.maxInflightMessages === 1 ? 10 * roundTripMs : 0);
 }
 
 /** Describes the scenario in a few lines. */
-export function describeScenario(scenario: Scenario): string {
-  const { theme, memberCount, settings, raftLimits, applyPace, network, machine, clockDrift, fileBytes } = scenario;
+export function describeRunConfig(config: RunConfig): string {
+  const { profile, memberCount, settings, raftLimits, applyPace, network, machine, clockDrift, fileBytes } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
-    `theme ${theme}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
+    `theme ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
     `members   ${list({ ...settings, ...raftLimits, applyPace, fileBytes })}`,
     `network   ${list(network)}`,
     `machines  ${list(machine)}`,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { formatRecipe, parseRecipe, recipeOf } from "./run-spec.ts";
+import { formatRunSpec, parseRunSpec, runSpecOf } from "./run-spec.ts";
 
 test("a recipe reads back as it was written", () => {
   for (const text of [
@@ -13,16 +13,16 @@ test("a recipe reads back as it was written", () => {
     "42@",
     "42:8s/10=1@faults.2.5,kv1.9-11.13",
   ]) {
-    assert.equal(formatRecipe(parseRecipe(text)!), text);
+    assert.equal(formatRunSpec(parseRunSpec(text)!), text);
   }
-  assert.deepEqual(parseRecipe("42"), recipeOf(42));
-  assert.deepEqual(parseRecipe("1@a.3-5.1")?.only, new Map([["a", [1, 3, 4, 5]]]));
+  assert.deepEqual(parseRunSpec("42"), runSpecOf(42));
+  assert.deepEqual(parseRunSpec("1@a.3-5.1")?.only, new Map([["a", [1, 3, 4, 5]]]));
 });
 
 test("what is no recipe, or would fill the memory, is refused", () => {
   const texts = ["", "x", "-1", "1.5", "4294967296", "1:8", "1:99999999s", "1/5", "1@a", "1@a.1,", "1@a.1-99999999999"];
   assert.deepEqual(
-    texts.filter((text) => parseRecipe(text) !== null),
+    texts.filter((text) => parseRunSpec(text) !== null),
     [],
   );
 });

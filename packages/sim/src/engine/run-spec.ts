@@ -18,7 +18,7 @@ export interface Branch {
 /** By actor, the numbers of its steps, ascending. */
 export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 
-export interface Recipe {
+export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
   /** Its theme is "lifecycle", whatever the seed's own theme is. It has no observers. */
@@ -34,20 +34,20 @@ export interface Recipe {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RECIPE = /^([ol]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([ol]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
-export function recipeOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): Recipe {
+export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): RunSpec {
   return { seed, hasObservers, isLifecycle: false, seconds, branches: [], only: null };
 }
 
-export function lifecycleRecipeOf(seed: number, seconds: number = DEFAULT_SECONDS): Recipe {
-  return { ...recipeOf(seed, seconds), isLifecycle: true };
+export function lifecycleRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
+  return { ...runSpecOf(seed, seconds), isLifecycle: true };
 }
 
 /** Null if the text is no recipe. */
-export function parseRecipe(text: string): Recipe | null {
-  const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RECIPE.exec(text) ?? [];
+export function parseRunSpec(text: string): RunSpec | null {
+  const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RUN_SPEC.exec(text) ?? [];
   if (seed === undefined || Number(seed) >= 2 ** 32 || Number(seconds) > SECONDS_MAX) return null;
   const branches = [...branchesText.matchAll(/(\d+)=(\d+)/g)]
     .map(([, atMs, each]) => ({ atMs: Number(atMs), seed: Number(each) }))
@@ -64,7 +64,7 @@ export function parseRecipe(text: string): Recipe | null {
   };
 }
 
-export function formatRecipe({ seed, hasObservers, isLifecycle, seconds, branches, only }: Recipe): string {
+export function formatRunSpec({ seed, hasObservers, isLifecycle, seconds, branches, only }: RunSpec): string {
   const name = `${hasObservers ? "o" : isLifecycle ? "l" : ""}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");

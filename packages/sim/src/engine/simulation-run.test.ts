@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseRecipe } from "./run-spec.ts";
-import { World } from "./simulation-run.ts";
+import { parseRunSpec } from "./run-spec.ts";
+import { SimRun } from "./simulation-run.ts";
 
 /** Each step of two actors in the first 20 seconds, with its time and its first random choice. */
-function stepsOf(recipe: string): string[] {
-  const world = new World(parseRecipe(recipe)!, null);
+function stepsOf(spec: string): string[] {
+  const sim = new SimRun(parseRunSpec(spec)!, null);
   const steps: string[] = [];
   for (const actor of ["a", "b"]) {
-    world.every(actor, 200, (dice) => {
-      steps.push(`${actor}.${world.steps.at(-1)!.number} ${world.time.nowMs} ${dice.below(1e9)}`);
+    sim.every(actor, 200, (rng) => {
+      steps.push(`${actor}.${sim.steps.at(-1)!.number} ${sim.time.nowMs} ${rng.below(1e9)}`);
     });
   }
-  while (world.time.nowMs < 20_000) world.time.step();
+  while (sim.time.nowMs < 20_000) sim.time.step();
   return steps;
 }
 

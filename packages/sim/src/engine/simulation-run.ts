@@ -11,9 +11,9 @@
  */
 import { Verdict } from "../oracles/verdict.ts";
 import { Coverage } from "../search/coverage.ts";
-import { Chance, type Dice } from "./prng.ts";
-import { type Scenario, scenarioOf } from "./run-config.ts";
-import type { Recipe } from "./run-spec.ts";
+import { type Prng, PrngRegistry } from "./prng.ts";
+import { type RunConfig, runConfigOf } from "./run-config.ts";
+import type { RunSpec } from "./run-spec.ts";
 import { SimTime } from "./simulated-time.ts";
 import { Trace, type TraceListener } from "./trace.ts";
 
@@ -29,12 +29,12 @@ export interface Step {
 /** Steps are this many times as far apart in a calm as in a storm. */
 const CALM_FACTOR = 12;
 
-export class World {
+export class SimRun {
   readonly time: SimTime;
   readonly verdict: Verdict;
   readonly coverage: Coverage;
-  readonly chance: Chance;
-  readonly scenario: Scenario;
+  readonly prngs: PrngRegistry;
+  readonly config: RunConfig;
   readonly trace: Trace;
   /** How often things have happened, by name. Tests look here to see that worlds get as far as they should. */
   readonly counts: Record<string, number>;
@@ -46,28 +46,28 @@ export class World {
   #isHushed = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
-  readonly #recipe: Recipe;
+  readonly #spec: RunSpec;
 
   /** `before` is for {@link handOver}. */
-  constructor(recipe: Recipe, listener: TraceListener | null, before: World | null = null) {
-    this.#recipe = recipe;
+  constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
+    this.#spec = spec;
     this.time = before?.time ?? new SimTime();
     this.verdict = before?.verdict ?? new Verdict();
     this.coverage = before?.coverage ?? new Coverage(this.time);
     this.counts = before?.counts ?? {};
     this.steps = before?.steps ?? [];
     this.#numbers = before === null ? new Map() : before.#numbers;
-    this.chance = before?.chance ?? new Chance(recipe.seed);
-    this.scenario = scenarioOf(this.chance, recipe.isLifecycle);
+    this.prngs = before?.prngs ?? new PrngRegistry(spec.seed);
+    this.config = runConfigOf(this.prngs, spec.isLifecycle);
     this.trace = before?.trace ?? new Trace(this.time, listener);
-    this.#only = recipe.only && new Map([...recipe.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
-    for (const { atMs, seed } of before === null ? recipe.branches : [])
-      this.time.after(atMs, () => this.chance.branch(seed));
+    this.#only = spec.only && new Map([...spec.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
+    for (const { atMs, seed } of before === null ? spec.branches : [])
+      this.time.after(atMs, () => this.prngs.branch(seed));
     this.#changeWeatherLater();
   }
 
   get hasObservers(): boolean {
-    return this.#recipe.hasObservers;
+    return this.#spec.hasObservers;
   }
 
   get isStorm(): boolean {
@@ -75,9 +75,9 @@ export class World {
   }
 
   /** Stops this world for its cluster's actors. Returns the world of the cluster that takes its place, with a phase and weather of its own. */
-  handOver(): World {
+  handOver(): SimRun {
     this.phase = "stopped";
-    return new World(this.#recipe, null, this);
+    return new SimRun(this.#spec, null, this);
   }
 
   /** Makes the world still until the returned function is called. */
@@ -96,31 +96,31 @@ export class World {
    * Calls `act` for each step of the actor until the world has stopped, or until `act` returns false. The steps come `meanMs` apart
    * in a storm, whether or not the one before has ended. The actor's name consists of letters and digits.
    */
-  every(actor: string, meanMs: number, act: (dice: Dice) => unknown): void {
-    const timing = this.chance.dice(`timing of ${actor}`);
+  every(actor: string, meanMs: number, act: (rng: Prng) => unknown): void {
+    const timing = this.prngs.get(`timing of ${actor}`);
     const tick = (): void => {
       if (this.phase === "stopped") return;
       const isStill = (this.#weather === "still" || this.#isHushed) && this.phase === "faults";
-      const dice = (this.isStorm || timing.oneIn(CALM_FACTOR)) && !isStill ? this.step(actor) : null;
-      if (dice === null || act(dice) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
+      const rng = (this.isStorm || timing.oneIn(CALM_FACTOR)) && !isStill ? this.step(actor) : null;
+      if (rng === null || act(rng) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
     };
     this.time.after(timing.between(0, 2 * meanMs), tick);
   }
 
   /** Begins the actor's next step, and returns the generator for its choices; null if the recipe leaves the step out. */
-  step(actor: string): Dice | null {
+  step(actor: string): Prng | null {
     const number = (this.#numbers.get(actor) ?? 0) + 1;
     this.#numbers.set(actor, number);
     if (this.#only !== null && this.#only.get(actor)?.has(number) !== true) return null;
     this.steps.push({ actor, number });
-    return this.chance.diceOfStep(actor, number);
+    return this.prngs.forStep(actor, number);
   }
 
   #changeWeatherLater(): void {
-    const dice = this.chance.dice("weather");
-    const timeouts = dice.between(3, this.#weather === "calm" ? 25 : 15);
-    this.time.after(timeouts * this.scenario.electionMs, () => {
-      this.#weather = this.#weather === "storm" ? dice.pick(["calm", "still"]) : "storm";
+    const rng = this.prngs.get("weather");
+    const timeouts = rng.between(3, this.#weather === "calm" ? 25 : 15);
+    this.time.after(timeouts * this.config.electionMs, () => {
+      this.#weather = this.#weather === "storm" ? rng.pick(["calm", "still"]) : "storm";
       this.#changeWeatherLater();
     });
   }

@@ -6,8 +6,8 @@ import type { SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** Where a process ends: `later` calls after the next one that fits the pattern, which is matched with {@link describeCall}. */
 interface Cut {
@@ -45,38 +45,38 @@ export const AWAITS_CALL_MS = 10_000;
 export const CUT_FAULTS: readonly Fault[] = [
   {
     name: "cutShort",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs: downMs, undoLater } = strike;
-      const later = dice.pick([0, 0, 1, dice.below(4), dice.below(12), dice.below(12)]);
-      const how = dice.oneIn(3) ? "kill" : "crash";
-      undoLater(arm(cluster, victim, { pattern: dice.pick(PATTERNS), later, how, downMs }), AWAITS_CALL_MS);
-      if (how === "kill" || dice.oneIn(4)) failPowerAfterNextStart(strike);
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs: downMs, undoLater } = strike;
+      const later = rng.pick([0, 0, 1, rng.below(4), rng.below(12), rng.below(12)]);
+      const how = rng.oneIn(3) ? "kill" : "crash";
+      undoLater(arm(cluster, victim, { pattern: rng.pick(PATTERNS), later, how, downMs }), AWAITS_CALL_MS);
+      if (how === "kill" || rng.oneIn(4)) failPowerAfterNextStart(strike);
     },
   },
   {
     // What a killed process has not synced is there for the next one, which must not rely on it.
     name: "killThenCrash",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, victim, dice, undoLater } = strike;
-      const [pattern, later] = dice.pick<[RegExp, number]>([
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, victim, rng, undoLater } = strike;
+      const [pattern, later] = rng.pick<[RegExp, number]>([
         [/^rename .*manifest/, 1],
         [/^rename /, 1],
         [/^syncDirectory/, 0],
         [/^(sync|writeDurably) /, 0],
       ]);
-      undoLater(arm(cluster, victim, { pattern, later, how: "kill", downMs: dice.between(0, 200) }), AWAITS_CALL_MS);
+      undoLater(arm(cluster, victim, { pattern, later, how: "kill", downMs: rng.between(0, 200) }), AWAITS_CALL_MS);
       failPowerAfterNextStart(strike);
     },
   },
 ];
 
 /** The victim's next process loses power: while it starts, or before a sync would have made up for what the start left out. */
-export function failPowerAfterNextStart({ cluster, victim, dice, lastsMs, undoLater }: Strike): void {
-  const [when, pattern, later] = dice.pick<["opening" | "started", RegExp, number]>([
-    ["opening", /./, dice.below(15)],
-    ["started", /./, dice.below(30)],
+export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLater }: FaultContext): void {
+  const [when, pattern, later] = rng.pick<["opening" | "started", RegExp, number]>([
+    ["opening", /./, rng.below(15)],
+    ["started", /./, rng.below(30)],
     ["started", /^syncDirectory .*\/db/, 0],
     ["started", /^syncDirectory .*\/db/, 0],
   ]);
@@ -102,56 +102,56 @@ export class Cuts implements Actor {
   readonly #installationsOneIn: number;
 
   constructor(cluster: Cluster) {
-    const { chance, scenario } = cluster.world;
-    const isOften = scenario.theme === "storage" && !scenario.isExtreme;
-    const choices = isOften ? [2, 4, 8] : scenario.theme === "everything" ? [0, 0, 4] : [0];
+    const { prngs, config } = cluster.sim;
+    const isOften = config.profile === "storage" && !config.isExtreme;
+    const choices = isOften ? [2, 4, 8] : config.profile === "everything" ? [0, 0, 4] : [0];
     this.#cluster = cluster;
-    this.#firstStartsOneIn = chance.trait("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
-    this.#startsOneIn = chance.trait("starts are cut", choices);
-    this.#installationsOneIn = isOften ? 1.5 : chance.trait("installations are cut", choices);
+    this.#firstStartsOneIn = prngs.parameter("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
+    this.#startsOneIn = prngs.parameter("starts are cut", choices);
+    this.#installationsOneIn = isOften ? 1.5 : prngs.parameter("installations are cut", choices);
     cluster.listen(this);
   }
 
   opening(node: SimNode): void {
     const isFirst = node.requests === null;
-    const dice = this.#step("starts", isFirst ? this.#firstStartsOneIn : this.#startsOneIn);
+    const rng = this.#step("starts", isFirst ? this.#firstStartsOneIn : this.#startsOneIn);
     // A first start takes some thirty calls, of which the first make the log. A later start takes a few.
-    if (dice !== null) this.#arm(node, dice, dice.below(isFirst ? dice.pick([8, 35]) : 10));
+    if (rng !== null) this.#arm(node, rng, rng.below(isFirst ? rng.pick([8, 35]) : 10));
   }
 
   moment(node: SimNode, name: string): void {
     const brief = BRIEF_MOMENTS.get(name);
     if (brief !== undefined) {
-      const dice = this.#step("moments", brief.rarity * this.#startsOneIn);
-      if (dice !== null) this.#arm(node, dice, dice.below(brief.calls));
+      const rng = this.#step("moments", brief.rarity * this.#startsOneIn);
+      if (rng !== null) this.#arm(node, rng, rng.below(brief.calls));
       return;
     }
     const isMending = name === "whole database is fetched";
     if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
     // The last step of an installation is the rarest and the most delicate.
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
-    const dice = this.#step("installations", isMending ? 2 : oneIn);
-    if (dice === null) return;
-    const { world, serviceManager } = this.#cluster;
-    const { electionMs } = world.scenario;
-    if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.pick([1, dice.below(4), dice.below(30)]));
+    const rng = this.#step("installations", isMending ? 2 : oneIn);
+    if (rng === null) return;
+    const { sim, serviceManager } = this.#cluster;
+    const { electionMs } = sim.config;
+    if (isMending || rng.oneIn(2)) this.#arm(node, rng, rng.pick([1, rng.below(4), rng.below(30)]));
     // The leader's log goes on meanwhile.
-    else if (name === "snapshot arrives") world.time.after(dice.between(0, electionMs), node.process.hangStorage());
+    else if (name === "snapshot arrives") sim.time.after(rng.between(0, electionMs), node.process.hangStorage());
     else {
-      world.count("stopsInInstallations");
-      node.process.deliver(() => serviceManager.stop(node, dice.between(0, electionMs)));
+      sim.count("stopsInInstallations");
+      node.process.deliver(() => serviceManager.stop(node, rng.between(0, electionMs)));
     }
   }
 
-  #step(actor: string, oneIn: number): Dice | null {
-    const { world } = this.#cluster;
-    const dice = oneIn > 0 && world.phase === "faults" ? world.step(actor) : null;
-    return dice !== null && dice.between(0, oneIn) < 1 ? dice : null;
+  #step(actor: string, oneIn: number): Prng | null {
+    const { sim } = this.#cluster;
+    const rng = oneIn > 0 && sim.phase === "faults" ? sim.step(actor) : null;
+    return rng !== null && rng.between(0, oneIn) < 1 ? rng : null;
   }
 
-  #arm(node: SimNode, dice: Dice, later: number): void {
-    const downMs = dice.between(0, this.#cluster.world.scenario.electionMs);
-    arm(this.#cluster, node, { pattern: /./, later, how: dice.oneIn(3) ? "kill" : "crash", downMs });
+  #arm(node: SimNode, rng: Prng, later: number): void {
+    const downMs = rng.between(0, this.#cluster.sim.config.electionMs);
+    arm(this.#cluster, node, { pattern: /./, later, how: rng.oneIn(3) ? "kill" : "crash", downMs });
   }
 }
 
@@ -161,17 +161,17 @@ export function describeCall(node: SimNode, call: SimDiskCall, path: string): st
 }
 
 /** Lays the cut for the node's present process, and returns the function that takes it away. */
-function arm({ world, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
+function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
   const { process } = node;
   let left: number | null = null;
   const disarm = node.calls.intercept((call, path) => {
     const text = describeCall(node, call, path);
     if (left === null && pattern.test(text)) left = later;
-    if (left === null || left-- > 0 || world.phase !== "faults") return null;
+    if (left === null || left-- > 0 || sim.phase !== "faults") return null;
     disarm();
-    world.count(node.state === "opening" ? "startsCut" : "callsCut");
-    world.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
-    world.trace.line(node.name, () => `does not get through: ${text}`);
+    sim.count(node.state === "opening" ? "startsCut" : "callsCut");
+    sim.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
+    sim.trace.line(node.name, () => `does not get through: ${text}`);
     if (call === "writeDurably") {
       // The bytes are in memory by now, and the write ends in a later event.
       process.deliver(() => serviceManager.end(node, how, downMs));

@@ -8,7 +8,7 @@ import { TxnRequest } from "@quorate/api/messages";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SECTOR_BYTES } from "@quorate/wal/testing";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** A byte of a file, and what it is changed to. */
 interface Flip {
@@ -28,27 +28,27 @@ const LOG_DAMAGE = ["WalCorrupt", "WalVersion"];
 export const ROT_FAULTS: readonly Fault[] = [
   {
     name: "rottenDatabase",
-    themes: ["storage"],
-    strike(strike) {
-      const { victim, dice } = strike;
-      const pattern = dice.oneIn(4) ? MANIFEST : REVISION_FILE;
+    profiles: ["storage"],
+    inject(strike) {
+      const { victim, rng } = strike;
+      const pattern = rng.oneIn(4) ? MANIFEST : REVISION_FILE;
       if (!hasRottenDatabase(victim) && !writeOff(strike)) return false;
       const isUnderEntry =
-        pattern === REVISION_FILE && strike.cluster.world.chance.trait("rot under an entry", [true, false]);
+        pattern === REVISION_FILE && strike.cluster.sim.prngs.parameter("rot under an entry", [true, false]);
       return isUnderEntry ? rotUnderEntry(strike) : rotFiles(strike, pattern);
     },
   },
   {
     name: "rottenLog",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, victim, dice } = strike;
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, victim, rng } = strike;
       // A replacement keeps the operator busy for long.
-      if (!dice.oneIn(3) || !writeOff(strike)) return false;
+      if (!rng.oneIn(3) || !writeOff(strike)) return false;
       const isReplaced = (error: unknown): boolean => {
         if (!LOG_DAMAGE.includes((error as { kind: string }).kind)) return false;
-        cluster.world.count("logsRefused");
-        cluster.world.time.after(0, () => cluster.operator.replace(victim));
+        cluster.sim.count("logsRefused");
+        cluster.sim.time.after(0, () => cluster.operator.replace(victim));
         return true;
       };
       cluster.listen({
@@ -62,22 +62,22 @@ export const ROT_FAULTS: readonly Fault[] = [
   {
     // The file is a cache, so this may strike any member.
     name: "rottenCheckpoint",
-    themes: ["storage"],
-    strike: (strike) => rotFiles(strike, /^index$/),
+    profiles: ["storage"],
+    inject: (strike) => rotFiles(strike, /^index$/),
   },
   {
     // The start is refused, or the log has all that it had: durability.ts sees to that.
     name: "misreadLog",
-    themes: ["storage"],
-    strike(strike) {
+    profiles: ["storage"],
+    inject(strike) {
       const flipOf = (): Flip | null => randomFlip(strike, randomSegment(strike));
       forNextStart(strike, flipOf, LOG_DAMAGE, () => {});
     },
   },
   {
     name: "newerFormat",
-    themes: [],
-    strike(strike) {
+    profiles: [],
+    inject(strike) {
       const { cluster, victim } = strike;
       const flipOf = (): Flip | null => {
         const [path] = pathsOf(victim, /^db[^/]*\/version$/);
@@ -87,7 +87,7 @@ export const ROT_FAULTS: readonly Fault[] = [
         return { path, at, from: bytes[at]!, to: bytes[at]! + 1 };
       };
       forNextStart(strike, flipOf, ["StorageVersion"], () => {
-        throw cluster.world.verdict.broken(
+        throw cluster.sim.verdict.broken(
           "versions",
           "a database of a newer format is refused",
           `${victim.name} starts`,
@@ -97,11 +97,11 @@ export const ROT_FAULTS: readonly Fault[] = [
   },
   {
     name: "foreignFile",
-    themes: [],
-    strike({ cluster, victim }) {
+    profiles: [],
+    inject({ cluster, victim }) {
       const path = `${victim.machine.settings.walDirectory}/lost+found`;
       if (victim.state !== "up" || victim.disk.exists(path)) return false;
-      cluster.world.trace.line(victim.name, () => `GETS ${path}`);
+      cluster.sim.trace.line(victim.name, () => `GETS ${path}`);
       victim.calls.unwatched(() => victim.disk.makeDirectory(path));
       return true;
     },
@@ -109,27 +109,27 @@ export const ROT_FAULTS: readonly Fault[] = [
 ];
 
 /** Writes the victim off for as long as it has rot in its log or database. False if the cluster cannot do without it. */
-function writeOff({ cluster, victim }: Strike): boolean {
-  const { world, operator } = cluster;
-  const { theme, electionMs } = world.scenario;
-  if (victim.state !== "up" || (theme !== "storage" && theme !== "everything") || !operator.writeOff(victim))
+function writeOff({ cluster, victim }: FaultContext): boolean {
+  const { sim, operator } = cluster;
+  const { profile, electionMs } = sim.config;
+  if (victim.state !== "up" || (profile !== "storage" && profile !== "everything") || !operator.writeOff(victim))
     return false;
   const look = (): void => {
     const isRotten = victim.disk.paths("damaged").some((path) => !path.endsWith("/index"));
-    if (isRotten && world.phase === "faults") world.time.after(electionMs, look);
+    if (isRotten && sim.phase === "faults") sim.time.after(electionMs, look);
     else operator.keep(victim);
   };
-  world.time.after(0, look);
+  sim.time.after(0, look);
   return true;
 }
 
 /** Rots files whose paths fit, and may end the member as well, so that its next start meets the rot. False if there are none. */
-function rotFiles(strike: Strike, pattern: RegExp): boolean {
-  const { cluster, victim, dice, lastsMs } = strike;
+function rotFiles(strike: FaultContext, pattern: RegExp): boolean {
+  const { cluster, victim, rng, lastsMs } = strike;
   if (pathsOf(victim, pattern).length === 0) return false;
-  if (dice.oneIn(3)) cluster.serviceManager.end(victim, dice.pick(["crash", "kill"]), lastsMs);
-  for (let left = dice.pick([1, 1, 3]); left > 0; left--) {
-    const flip = randomFlip(strike, dice.pickIfAny(pathsOf(victim, pattern)));
+  if (rng.oneIn(3)) cluster.serviceManager.end(victim, rng.pick(["crash", "kill"]), lastsMs);
+  for (let left = rng.pick([1, 1, 3]); left > 0; left--) {
+    const flip = randomFlip(strike, rng.pickIfAny(pathsOf(victim, pattern)));
     if (flip !== null) change(strike, flip);
   }
   return true;
@@ -138,12 +138,12 @@ function rotFiles(strike: Strike, pattern: RegExp): boolean {
 /** Needs a leader, and a member whose older records have left its memory. The nemesis strikes with it in worlds that are otherwise calm. */
 export const ROT_UNDER_ENTRY: Fault = {
   name: "rotUnderEntry",
-  themes: ["storage"],
-  strike: (strike) => strike.cluster.leader() !== null && writeOff(strike) && rotUnderEntry(strike),
+  profiles: ["storage"],
+  inject: (strike) => strike.cluster.leader() !== null && writeOff(strike) && rotUnderEntry(strike),
 };
 
 /** Rots every revision file, and writes by a transaction that reads all values. The victim meets the rot while it applies that entry. */
-function rotUnderEntry(strike: Strike): boolean {
+function rotUnderEntry(strike: FaultContext): boolean {
   const { cluster, victim } = strike;
   const paths = pathsOf(victim, REVISION_FILE);
   for (const path of paths) {
@@ -161,13 +161,13 @@ function rotUnderEntry(strike: Strike): boolean {
   };
   const request = { compare: [compare], success: put, failure: put };
   const at = cluster.leader() ?? victim;
-  cluster.world.trace.line(at.name, () => "is sent a write that compares the values of all keys");
-  cluster.calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, request, cluster.world.scenario.electionMs, () => {});
+  cluster.sim.trace.line(at.name, () => "is sent a write that compares the values of all keys");
+  cluster.calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, request, cluster.sim.config.electionMs, () => {});
   return paths.length > 0;
 }
 
 /** The victim loses power, and its database rots so that it cannot be opened. False if the cluster cannot do without it. */
-export function ruinDatabase(strike: Strike): boolean {
+export function ruinDatabase(strike: FaultContext): boolean {
   const { cluster, victim } = strike;
   if (!writeOff(strike)) return false;
   cluster.serviceManager.end(victim, "crash", 0);
@@ -182,9 +182,14 @@ export function ruinDatabase(strike: Strike): boolean {
  * Kills the victim, and shows its next start a changed byte, for which that may be refused with an error of these kinds. Otherwise
  * `accepted` is called. Then the byte is as before, as when a cable was loose, so the start after it shows that a refusal breaks nothing.
  */
-function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly string[], accepted: () => void): void {
+function forNextStart(
+  strike: FaultContext,
+  flipOf: () => Flip | null,
+  kinds: readonly string[],
+  accepted: () => void,
+): void {
   const { cluster, victim, lastsMs, undoLater } = strike;
-  const { world, serviceManager } = cluster;
+  const { sim, serviceManager } = cluster;
   const { disk } = victim;
   let flip: Flip | null = null;
   let hasOpened = false;
@@ -207,7 +212,7 @@ function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly
       change(strike, flip);
       serviceManager.excuse(node, (error) => {
         const isRefusal = kinds.includes((error as { kind: string }).kind);
-        if (isRefusal) world.count("startsRefused");
+        if (isRefusal) sim.count("startsRefused");
         return isRefusal;
       });
     },
@@ -237,16 +242,16 @@ function pathsOf({ disk }: SimNode, pattern: RegExp): string[] {
  * Files have holes and unused ends, so it takes a byte that is not zero, or one just behind it. Half of the time that is one of the
  * last written, where damage looks most like the trace of a crash.
  */
-function randomFlip({ victim, dice }: Strike, path: string | null): Flip | null {
+function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | null {
   if (path === null) return null;
   const bytes = victim.disk.contents(path);
   const end = path.endsWith(".wal") ? writtenBytesOf(victim, path) || bytes.length : bytes.length;
   const places: number[] = [];
   for (let at = 0; at < end; at++) if (bytes[at] !== 0) places.push(at);
   if (places.length === 0) return null;
-  const place = dice.pick(dice.oneIn(2) ? places : places.slice(path.endsWith(".wal") ? -150 : -30));
-  const at = Math.min(place + dice.below(2), bytes.length - 1);
-  const mask = dice.oneIn(2) ? 1 << dice.below(8) : 1 + dice.below(255);
+  const place = rng.pick(rng.oneIn(2) ? places : places.slice(path.endsWith(".wal") ? -150 : -30));
+  const at = Math.min(place + rng.below(2), bytes.length - 1);
+  const mask = rng.oneIn(2) ? 1 << rng.below(8) : 1 + rng.below(255);
   return { path, at, from: bytes[at]!, to: bytes[at]! ^ mask };
 }
 
@@ -261,13 +266,13 @@ function writtenBytesOf({ disk }: SimNode, path: string): number {
 }
 
 /** Mostly the segment that is being written, and otherwise any, spares included. */
-function randomSegment({ victim, dice }: Strike): string | null {
+function randomSegment({ victim, rng }: FaultContext): string | null {
   const paths = pathsOf(victim, /\.wal$/);
-  return dice.oneIn(3) ? dice.pickIfAny(paths) : (paths.findLast((path) => writtenBytesOf(victim, path) > 0) ?? null);
+  return rng.oneIn(3) ? rng.pickIfAny(paths) : (paths.findLast((path) => writtenBytesOf(victim, path) > 0) ?? null);
 }
 
-function change({ cluster, victim }: Strike, { path, at, from, to }: Flip): void {
+function change({ cluster, victim }: FaultContext, { path, at, from, to }: Flip): void {
   const name = path.slice(MEMBER_DIRECTORY.length + 1);
-  cluster.world.trace.line(victim.name, () => `BYTE ${at} OF ${name} CHANGES from ${from} to ${to}`);
+  cluster.sim.trace.line(victim.name, () => `BYTE ${at} OF ${name} CHANGES from ${from} to ${to}`);
   victim.disk.damage(path, at, Uint8Array.of(to));
 }

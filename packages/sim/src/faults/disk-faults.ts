@@ -2,7 +2,7 @@
 import { systemError } from "@quorate/wal/testing";
 import { AWAITS_CALL_MS, CUT_FAULTS, describeCall, failPowerAfterNextStart } from "./crash-points.ts";
 import { ROT_FAULTS } from "./disk-corruption.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** The call with which a disk begins to fail. The log is written far more often than the rest, and would nearly always be first. */
 const FIRST_FAILURES: readonly RegExp[] = [
@@ -24,11 +24,11 @@ export const DISK_FAULTS: readonly Fault[] = [
   ...ROT_FAULTS,
   {
     name: "slowDisk",
-    themes: ["elections", "members", "storage"],
-    strike({ cluster, victim, dice, undoLater }) {
-      const { machine } = cluster.world.scenario;
-      const factor = 10 + dice.below(190);
-      cluster.world.trace.line(victim.name, () => `DISK ${factor} TIMES SLOWER`);
+    profiles: ["elections", "members", "storage"],
+    inject({ cluster, victim, rng, undoLater }) {
+      const { machine } = cluster.sim.config;
+      const factor = 10 + rng.below(190);
+      cluster.sim.trace.line(victim.name, () => `DISK ${factor} TIMES SLOWER`);
       Object.assign(victim.pace, { diskMs: machine.diskMs * factor, storageMs: machine.storageMs * factor });
       undoLater(() => Object.assign(victim.pace, { diskMs: machine.diskMs, storageMs: machine.storageMs }));
     },
@@ -36,65 +36,64 @@ export const DISK_FAULTS: readonly Fault[] = [
   {
     // Log and database may lie on different disks.
     name: "hungDisk",
-    themes: ["storage"],
-    strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const what = dice.pick(["LOG", "DISK"]);
-      cluster.world.trace.line(victim.name, () => `${what} HANGS for ${lastsMs.toFixed(0)} ms`);
+    profiles: ["storage"],
+    inject({ cluster, victim, rng, lastsMs, undoLater }) {
+      const what = rng.pick(["LOG", "DISK"]);
+      cluster.sim.trace.line(victim.name, () => `${what} HANGS for ${lastsMs.toFixed(0)} ms`);
       undoLater(victim.process.hangDisk());
       if (what === "DISK") undoLater(victim.process.hangStorage());
     },
   },
   {
     name: "hungDatabase",
-    themes: ["storage"],
-    strike({ cluster, victim, lastsMs, undoLater }) {
-      cluster.world.trace.line(victim.name, () => `DATABASE HANGS for ${lastsMs.toFixed(0)} ms`);
+    profiles: ["storage"],
+    inject({ cluster, victim, lastsMs, undoLater }) {
+      cluster.sim.trace.line(victim.name, () => `DATABASE HANGS for ${lastsMs.toFixed(0)} ms`);
       undoLater(victim.process.hangStorage());
     },
   },
   {
     name: "failedSync",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs } = strike;
-      const { world, serviceManager } = cluster;
-      const first = dice.pick(FIRST_FAILURES);
-      const failsForMs = dice.oneIn(4) ? lastsMs : 0;
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs } = strike;
+      const { sim, serviceManager } = cluster;
+      const first = rng.pick(FIRST_FAILURES);
+      const failsForMs = rng.oneIn(4) ? lastsMs : 0;
       let untilMs: number | null = null;
       inEveryProcess(strike, AWAITS_CALL_MS, () =>
         victim.calls.intercept((call, path) => {
           if (!/^(write|sync)/.test(call)) return null;
-          if (untilMs === null ? !first.test(describeCall(victim, call, path)) : world.time.nowMs >= untilMs)
-            return null;
-          untilMs ??= world.time.nowMs + failsForMs;
+          if (untilMs === null ? !first.test(describeCall(victim, call, path)) : sim.time.nowMs >= untilMs) return null;
+          untilMs ??= sim.time.nowMs + failsForMs;
           const error = systemError("EIO", call, path);
-          world.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
-          world.count("callsFailed");
-          world.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
+          sim.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
+          sim.count("callsFailed");
+          sim.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
           serviceManager.excuse(victim, (thrown) => tells(thrown, error.message));
           return error;
         }),
       );
       // The bytes of a failed sync are read from memory, until the power fails.
-      if (!dice.oneIn(3)) failPowerAfterNextStart(strike);
+      if (!rng.oneIn(3)) failPowerAfterNextStart(strike);
     },
   },
   {
     name: "fullDisk",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs, undoLater } = strike;
-      const { world, serviceManager } = cluster;
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs, undoLater } = strike;
+      const { sim, serviceManager } = cluster;
       const { disk } = victim;
       if (Number.isFinite(disk.capacityBytes)) return false;
       // A revision file begins with a hole of 128 kB, which this disk counts.
-      const leftBytes = dice.below(dice.pick([1, 2000, 200_000, 1_000_000]));
-      world.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
+      const leftBytes = rng.below(rng.pick([1, 2000, 200_000, 1_000_000]));
+      sim.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
       const isFull = (error: unknown): boolean => tells(error, "ENOSPC: simulated");
       inEveryProcess(strike, lastsMs, () => serviceManager.excuse(victim, isFull));
       undoLater(() => {
-        world.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
+        sim.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
         disk.capacityBytes = Number.POSITIVE_INFINITY;
       });
       return true;
@@ -103,13 +102,13 @@ export const DISK_FAULTS: readonly Fault[] = [
   {
     // A member can do without each of these files, so nothing excuses its end.
     name: "noRoomForCopy",
-    themes: ["storage"],
-    strike({ cluster, victim, undoLater }) {
+    profiles: ["storage"],
+    inject({ cluster, victim, undoLater }) {
       const disarm = victim.calls.intercept((call, path) => {
         if (!COPIES.test(describeCall(victim, call, path))) return null;
         disarm();
-        cluster.world.trace.line(victim.name, () => `DISK HAS NO ROOM for ${path}`);
-        cluster.world.count("copiesRefused");
+        cluster.sim.trace.line(victim.name, () => `DISK HAS NO ROOM for ${path}`);
+        cluster.sim.count("copiesRefused");
         return systemError("ENOSPC", call, path);
       });
       undoLater(disarm, AWAITS_CALL_MS);
@@ -118,7 +117,7 @@ export const DISK_FAULTS: readonly Fault[] = [
 ];
 
 /** Calls `arm` for the victim's present process and for each that starts within this time. What it returns is called afterwards. */
-function inEveryProcess({ cluster, victim, undoLater }: Strike, forMs: number, arm: () => unknown): void {
+function inEveryProcess({ cluster, victim, undoLater }: FaultContext, forMs: number, arm: () => unknown): void {
   let disarm = arm();
   const end = cluster.listen({
     opening: (node) => {

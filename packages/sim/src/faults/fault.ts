@@ -1,28 +1,28 @@
 /** What a kind of fault is, and what it is given when it strikes. nemesis.ts chooses when, where and which. */
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { Theme } from "../engine/run-config.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { FaultProfile } from "../engine/run-config.ts";
 
 export interface Fault {
   /** One word, under which it is counted. */
   readonly name: string;
   /** The worlds of these themes have it often. Others have it seldom or never. */
-  readonly themes: readonly Theme[];
+  readonly profiles: readonly FaultProfile[];
   /** Every world of those themes has it. */
   readonly isStaple?: true;
   /** Returns false if it could not strike here and now. */
-  strike(strike: Strike): unknown;
+  inject(inject: FaultContext): unknown;
 }
 
-export interface Strike {
+export interface FaultContext {
   readonly cluster: Cluster;
   /**
    * A member that is up or opening: the leader, the one at which something has just happened, or any. For the faults of
    * observer-faults.ts, an observer.
    */
   readonly victim: SimNode;
-  readonly dice: Dice;
+  readonly rng: Prng;
   /** How long the fault should last. */
   readonly lastsMs: number;
   /** Calls `undo` once: after `afterMs`, by default `lastsMs`, or when everything heals if that is earlier. */

@@ -5,9 +5,9 @@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";
-import type { Strike } from "./fault.ts";
+import type { FaultContext } from "./fault.ts";
 
 /** No fault here holds up the log of a running member, which a siege would take for a failure of the majority. */
 const WEIGHTS: Readonly<Record<string, number>> = {
@@ -31,31 +31,31 @@ export class BadMachine implements Actor {
   readonly #undos = new Set<() => void>();
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { theme } = world.scenario;
+    const { sim } = cluster;
+    const { profile } = sim.config;
     this.#cluster = cluster;
-    const choices = theme === "storage" ? [100, 200, 400] : theme === "everything" ? [0, 400] : [0];
-    const everyMs = world.scenario.isExtreme ? 0 : world.chance.trait("bad machine fails every", choices);
-    if (everyMs > 0) world.every("machine", everyMs, (dice) => world.time.nowMs < BAD_FOR_MS && this.#strike(dice));
+    const choices = profile === "storage" ? [100, 200, 400] : profile === "everything" ? [0, 400] : [0];
+    const everyMs = sim.config.isExtreme ? 0 : sim.prngs.parameter("bad machine fails every", choices);
+    if (everyMs > 0) sim.every("machine", everyMs, (rng) => sim.time.nowMs < BAD_FOR_MS && this.#strike(rng));
   }
 
   heal(): void {
     for (const undo of this.#undos) undo();
   }
 
-  #strike(dice: Dice): void {
+  #strike(rng: Prng): void {
     const cluster = this.#cluster;
-    const { world } = cluster;
-    const fault = dice.weighted(DISK_FAULTS, ({ name }) => WEIGHTS[name] ?? 0)!;
+    const { sim } = cluster;
+    const fault = rng.weighted(DISK_FAULTS, ({ name }) => WEIGHTS[name] ?? 0)!;
     const victim = cluster.live()[0];
-    if (world.phase !== "faults" || victim?.state !== "up") return;
-    if (fault.strike(this.#strikeAt(victim, dice)) !== false) world.count(fault.name);
+    if (sim.phase !== "faults" || victim?.state !== "up") return;
+    if (fault.inject(this.#strikeAt(victim, rng)) !== false) sim.count(fault.name);
   }
 
-  #strikeAt(victim: SimNode, dice: Dice): Strike {
+  #strikeAt(victim: SimNode, rng: Prng): FaultContext {
     const cluster = this.#cluster;
-    const { time } = cluster.world;
-    const lastsMs = dice.between(0, dice.pick([20, 20, 20, 300, 4 * cluster.world.scenario.electionMs]));
+    const { time } = cluster.sim;
+    const lastsMs = rng.between(0, rng.pick([20, 20, 20, 300, 4 * cluster.sim.config.electionMs]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
         if (this.#undos.delete(once)) undo();
@@ -64,8 +64,8 @@ export class BadMachine implements Actor {
       time.after(afterMs, once);
     };
     const later = (afterMs: number, run: () => void): void => {
-      time.after(afterMs, () => cluster.world.phase === "faults" && run());
+      time.after(afterMs, () => cluster.sim.phase === "faults" && run());
     };
-    return { cluster, victim, dice, lastsMs, undoLater, later, holdFire: () => {}, truce: () => () => {} };
+    return { cluster, victim, rng, lastsMs, undoLater, later, holdFire: () => {}, truce: () => () => {} };
   }
 }

@@ -4,25 +4,24 @@
  */
 import { MoveLeaderRequest } from "@quorate/api/messages";
 import type { SimNode } from "../cluster/node.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 export const LEADER_FAULTS: readonly Fault[] = [
   {
     // The others elect a successor without waiting for a timeout, while the leader's clients still reach it.
     name: "seemsGone",
-    themes: ["leases"],
-    strike(strike) {
-      const { cluster, dice, undoLater } = strike;
+    profiles: ["leases"],
+    inject(strike) {
+      const { cluster, rng, undoLater } = strike;
       const [leader, others] = leaderOf(strike);
       if (leader === null) return false;
       const { process } = leader;
-      const pauseMs = dice.pick([0, 1, 1]) * dice.between(1000, 4000);
-      const stopsClock = dice.oneIn(2);
-      const unheardMs =
-        pauseMs + (pauseMs > 0 && dice.oneIn(2) ? 0 : dice.between(0, 3 * cluster.world.scenario.electionMs));
+      const pauseMs = rng.pick([0, 1, 1]) * rng.between(1000, 4000);
+      const stopsClock = rng.oneIn(2);
+      const unheardMs = pauseMs + (pauseMs > 0 && rng.oneIn(2) ? 0 : rng.between(0, 3 * cluster.sim.config.electionMs));
       const pause =
         pauseMs === 0 ? "" : `, and PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`;
-      cluster.world.trace.line(leader.name, () => `SEEMS GONE for ${unheardMs.toFixed(0)} ms${pause}`);
+      cluster.sim.trace.line(leader.name, () => `SEEMS GONE for ${unheardMs.toFixed(0)} ms${pause}`);
       for (const { id } of others) {
         undoLater(cluster.network.stall(leader.id, id), unheardMs);
         undoLater(cluster.network.stall(id, leader.id), unheardMs);
@@ -37,24 +36,24 @@ export const LEADER_FAULTS: readonly Fault[] = [
   {
     // The leader drops all proposals, its own too, until it gives the transfer up.
     name: "vainTransfer",
-    themes: ["leases"],
-    strike(strike) {
-      const { cluster, dice, undoLater } = strike;
-      const { trace, scenario } = cluster.world;
+    profiles: ["leases"],
+    inject(strike) {
+      const { cluster, rng, undoLater } = strike;
+      const { trace, config } = cluster.sim;
       const [leader, others] = leaderOf(strike);
       if (leader === null) return false;
-      const to = dice.pick(others);
+      const to = rng.pick(others);
       trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}, which does not hear it`);
-      undoLater(cluster.network.swallow(leader.id, to.id, "swallowsAll"), 1.2 * scenario.electionMs);
+      undoLater(cluster.network.swallow(leader.id, to.id, "swallowsAll"), 1.2 * config.electionMs);
       const path = "/etcdserverpb.Maintenance/MoveLeader";
-      cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, scenario.electionMs, () => {});
+      cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, config.electionMs, () => {});
       return true;
     },
   },
 ];
 
 /** A leader that is not paused, and the other members if they can do without it. */
-export function leaderOf({ cluster }: Strike): [SimNode | null, SimNode[]] {
+export function leaderOf({ cluster }: FaultContext): [SimNode | null, SimNode[]] {
   const leader = cluster.leader();
   const others = cluster.live().filter((node) => node !== leader);
   return [others.length < 2 || leader?.process.isSuspended === true ? null : leader, others];

@@ -9,7 +9,7 @@
  */
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 import { SIEGE } from "./majority-liveness.ts";
 
 /** A coup is given up if the others have elected nobody within so many election timeouts. */
@@ -17,9 +17,9 @@ const PATIENCE_TIMEOUTS = 8;
 
 export const COUP: Fault = {
   name: "coup",
-  themes: ["elections", "reads"],
+  profiles: ["elections", "reads"],
   isStaple: true,
-  strike(strike) {
+  inject(strike) {
     const leader = strike.cluster.leader();
     if (leader === null || strike.cluster.served().length < 3) return false;
     overthrow(strike, leader, 3);
@@ -28,18 +28,18 @@ export const COUP: Fault = {
 };
 
 /** `left` is how many more coups may follow from this one. */
-function overthrow(strike: Strike, leader: SimNode, left: number): void {
-  const { cluster, dice, later } = strike;
-  const { network, electionMs } = cluster.world.scenario;
-  const ending = dice.pick(["siege", "next", "return", "return"] as const);
+function overthrow(strike: FaultContext, leader: SimNode, left: number): void {
+  const { cluster, rng, later } = strike;
+  const { network, electionMs } = cluster.sim.config;
+  const ending = rng.pick(["siege", "next", "return", "return"] as const);
   // Other faults would mostly cut the story short.
-  if (!dice.oneIn(4)) strike.holdFire((ending === "siege" ? 8 : 4) * electionMs);
+  if (!rng.oneIn(4)) strike.holdFire((ending === "siege" ? 8 : 4) * electionMs);
   // Before a siege the leader is to step down by itself, without having heard of a later term.
-  const hasRead = ending !== "siege" && dice.oneIn(2);
+  const hasRead = ending !== "siege" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(strike);
   const machine = new Undos(strike);
-  cluster.world.trace.line(
+  cluster.sim.trace.line(
     leader.name,
     () => `COUP: ${hasRead ? "what the others say is held back" : "it hears nobody"}, and nobody hears it`,
   );
@@ -48,26 +48,25 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
     links.add(hasRead ? cluster.network.stall(id, leader.id) : cluster.network.cut(id, leader.id));
   later(hasRead ? 2 * network.delayMs + leader.pace.turnMs : 0, () => {
     for (const { id } of others) links.add(cluster.network.cut(leader.id, id));
-    if (dice.oneIn(3)) slowDown(strike, leader);
-    write(strike, leader, dice.pick([0, 1, 3, 30]));
-    if (ending !== "siege" && dice.oneIn(2))
-      later(dice.between(0, electionMs / 2), () => pause(strike, leader, machine));
+    if (rng.oneIn(3)) slowDown(strike, leader);
+    write(strike, leader, rng.pick([0, 1, 3, 30]));
+    if (ending !== "siege" && rng.oneIn(2)) later(rng.between(0, electionMs / 2), () => pause(strike, leader, machine));
   });
 
   const comeBack = (): void => {
-    cluster.world.trace.line(leader.name, () => "COMES BACK");
+    cluster.sim.trace.line(leader.name, () => "COMES BACK");
     probeRead(cluster, leader);
     probe(cluster, leader, () => {});
-    const [first, second] = dice.oneIn(2) ? [links, machine] : [machine, links];
+    const [first, second] = rng.oneIn(2) ? [links, machine] : [machine, links];
     first.run();
-    later(dice.between(0, electionMs / 2), () => second.run());
-    later(electionMs * dice.between(1, 2), () => {
+    later(rng.between(0, electionMs / 2), () => second.run());
+    later(electionMs * rng.between(1, 2), () => {
       const next = cluster.leader();
-      if (next !== null && left > 0 && dice.oneIn(2)) overthrow(strike, next, left - 1);
+      if (next !== null && left > 0 && rng.oneIn(2)) overthrow(strike, next, left - 1);
     });
   };
   const waiting = new Undos(strike);
-  let vainElections = ending === "siege" ? dice.below(3) : 0;
+  let vainElections = ending === "siege" ? rng.below(3) : 0;
   let lastTerm = 0;
   waiting.add(
     cluster.listen({
@@ -85,39 +84,39 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
   function goOn(successor: SimNode): void {
     if (ending === "siege") {
       loseVotes(strike, successor, electionMs);
-      later(electionMs, () => SIEGE.strike({ ...strike, victim: successor }) || comeBack());
+      later(electionMs, () => SIEGE.inject({ ...strike, victim: successor }) || comeBack());
     } else if (ending === "next" && left > 0) {
       overthrow(strike, successor, left - 1);
-      later(dice.between(0, 3 * electionMs), comeBack);
+      later(rng.between(0, 3 * electionMs), comeBack);
     } else {
-      write(strike, successor, dice.pick([0, 3]));
-      later(electionMs * dice.between(0.1, dice.pick([1, 4])), comeBack);
+      write(strike, successor, rng.pick([0, 3]));
+      later(electionMs * rng.between(0.1, rng.pick([1, 4])), comeBack);
     }
   }
 }
 
-function loseVotes({ cluster, undoLater }: Strike, candidate: SimNode, forMs: number): void {
-  cluster.world.trace.line(candidate.name, () => "ITS VOTES GET LOST");
+function loseVotes({ cluster, undoLater }: FaultContext, candidate: SimNode, forMs: number): void {
+  cluster.sim.trace.line(candidate.name, () => "ITS VOTES GET LOST");
   for (const { id } of cluster.live()) undoLater(cluster.network.swallow(id, candidate.id, "swallowsAll"), forMs);
 }
 
 /** Sends the writes a little apart, so that they reach the log one by one. */
-function write({ cluster, later }: Strike, node: SimNode, count: number): void {
-  if (count > 0) cluster.world.trace.line(node.name, () => `is sent ${count} writes that change no key`);
+function write({ cluster, later }: FaultContext, node: SimNode, count: number): void {
+  if (count > 0) cluster.sim.trace.line(node.name, () => `is sent ${count} writes that change no key`);
   for (let i = 0; i < count; i++) later(3 * i, () => probe(cluster, node, () => {}));
 }
 
-function pause({ cluster }: Strike, { name, process }: SimNode, undos: Undos): void {
+function pause({ cluster }: FaultContext, { name, process }: SimNode, undos: Undos): void {
   if (process.isSuspended || undos.hasRun) return;
-  cluster.world.trace.line(name, () => "PAUSES");
+  cluster.sim.trace.line(name, () => "PAUSES");
   process.suspend(false);
   undos.add(() => process.resume());
 }
 
-function slowDown({ cluster, dice, undoLater }: Strike, { name, pace }: SimNode): void {
-  const { electionMs, machine } = cluster.world.scenario;
-  cluster.world.trace.line(name, () => "DISK IS SLOW");
-  pace.diskMs = electionMs * dice.between(0.5, 4);
+function slowDown({ cluster, rng, undoLater }: FaultContext, { name, pace }: SimNode): void {
+  const { electionMs, machine } = cluster.sim.config;
+  cluster.sim.trace.line(name, () => "DISK IS SLOW");
+  pace.diskMs = electionMs * rng.between(0.5, 4);
   undoLater(() => Object.assign(pace, { diskMs: machine.diskMs }), PATIENCE_TIMEOUTS * electionMs);
 }
 
@@ -126,8 +125,8 @@ class Undos {
   hasRun = false;
   readonly #undos: (() => void)[] = [];
 
-  constructor({ cluster, undoLater }: Strike) {
-    undoLater(() => this.run(), 3 * PATIENCE_TIMEOUTS * cluster.world.scenario.electionMs);
+  constructor({ cluster, undoLater }: FaultContext) {
+    undoLater(() => this.run(), 3 * PATIENCE_TIMEOUTS * cluster.sim.config.electionMs);
   }
 
   add(undo: () => void): void {

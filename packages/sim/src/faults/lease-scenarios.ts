@@ -15,13 +15,13 @@ import { LeaseCalls, type LeaseOracles } from "../clients/lease-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterHooks } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { Strike } from "./fault.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { FaultContext } from "./fault.ts";
 import { leaderOf } from "./leader-faults.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 /** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `unhush`. */
-interface Plot extends Strike {
+interface Plot extends FaultContext {
   readonly leader: SimNode;
   /** The leader is asked to hand over to this member. */
   readonly follower: SimNode;
@@ -42,46 +42,46 @@ export class LeasePlots implements Actor {
   readonly #nemesis: Nemesis;
   readonly #calls: LeaseCalls;
   /** The choices of the last fault; null if the world has none, or has had it. */
-  #lastDice: Dice | null = null;
+  #lastDice: Prng | null = null;
   #restsUntilMs = 0;
 
   constructor(cluster: Cluster, nemesis: Nemesis, oracles: LeaseOracles) {
-    const { world } = cluster;
-    const { chance, scenario } = world;
+    const { sim } = cluster;
+    const { prngs, config } = sim;
     this.#cluster = cluster;
     this.#nemesis = nemesis;
     this.#calls = new LeaseCalls("loyal", cluster, oracles);
-    if (scenario.theme !== "leases" || scenario.memberCount < 3) return;
-    const hasLateFounder = chance.trait("late founder", [true, true, false, false, false]);
-    const lateDice = hasLateFounder && scenario.settings.leaseCheckpointMs !== null ? world.step("late") : null;
+    if (config.profile !== "leases" || config.memberCount < 3) return;
+    const hasLateFounder = prngs.parameter("late founder", [true, true, false, false, false]);
+    const lateDice = hasLateFounder && config.settings.leaseCheckpointMs !== null ? sim.step("late") : null;
     if (lateDice !== null) {
-      const strike = (it: Strike): void => this.#restartWithoutFounder(it);
-      world.time.after(0, () => nemesis.strikeNow({ name: "lateFounder", themes: [], strike }, lateDice));
+      const strike = (it: FaultContext): void => this.#restartWithoutFounder(it);
+      sim.time.after(0, () => nemesis.strikeNow({ name: "lateFounder", profiles: [], inject: strike }, lateDice));
     }
-    if (!chance.trait("lease plots", [true, true, false, false, false])) return;
-    this.#lastDice = world.step("last");
-    world.every("handovers", scenario.electionMs, (dice) => {
-      if (world.time.nowMs < this.#restsUntilMs) return;
-      const strike = (it: Strike): void => this.#prepare(it, (plot) => this.#handOver(plot));
-      nemesis.strikeNow({ name: "deafHandover", themes: [], strike }, dice);
+    if (!prngs.parameter("lease plots", [true, true, false, false, false])) return;
+    this.#lastDice = sim.step("last");
+    sim.every("handovers", config.electionMs, (rng) => {
+      if (sim.time.nowMs < this.#restsUntilMs) return;
+      const strike = (it: FaultContext): void => this.#prepare(it, (plot) => this.#handOver(plot));
+      nemesis.strikeNow({ name: "deafHandover", profiles: [], inject: strike }, rng);
     });
   }
 
   /** The first question tells this actor that the time of the faults is over. The last fault's truce delays the healing from then on. */
   delaysHealing(): boolean {
     if (this.#lastDice === null) return false;
-    const strike = (it: Strike): void => {
+    const strike = (it: FaultContext): void => {
       this.#lastDice = null;
       this.#prepare(it, dropRevocation);
     };
-    this.#nemesis.strikeNow({ name: "lastFault", themes: [], strike }, this.#lastDice);
+    this.#nemesis.strikeNow({ name: "lastFault", profiles: [], inject: strike }, this.#lastDice);
     return true;
   }
 
   /** A new cluster runs at version 3.0.0 until its leader has heard from every founder. */
-  #restartWithoutFounder({ cluster, victim, later, truce }: Strike): void {
-    const { time, trace, scenario } = cluster.world;
-    const { electionMs, heartbeatMs, settings } = scenario;
+  #restartWithoutFounder({ cluster, victim, later, truce }: FaultContext): void {
+    const { time, trace, config } = cluster.sim;
+    const { electionMs, heartbeatMs, settings } = config;
     const others = cluster.live().filter((node) => node !== victim);
     const ends = [
       truce(),
@@ -113,31 +113,31 @@ export class LeasePlots implements Actor {
       this.#calls.grant(leader, 0n, 5, (id) => {
         if (id === null) return end();
         // A member that lags would apply the checkpoint only after its start.
-        ends.push(cluster.world.hush());
+        ends.push(cluster.sim.hush());
         later(settings.leaseCheckpointMs! + NOTICED_WITHIN_MS, () => restart(id));
       }),
     );
   }
 
-  #prepare(strike: Strike, goOn: (plot: Plot) => void): void {
-    const { world } = this.#cluster;
-    const { electionMs } = world.scenario;
+  #prepare(strike: FaultContext, goOn: (plot: Plot) => void): void {
+    const { sim } = this.#cluster;
+    const { electionMs } = sim.config;
     // The truce also keeps wall clocks from being set back: a member cannot notice a pause that neither of its clocks shows.
     const endTruce = strike.truce();
-    const unhush = world.hush();
+    const unhush = sim.hush();
     const end = (): void => {
       unhush();
       endTruce();
-      this.#restsUntilMs = world.time.nowMs + REST_TIMEOUTS * electionMs;
+      this.#restsUntilMs = sim.time.nowMs + REST_TIMEOUTS * electionMs;
     };
-    const untilMs = world.time.nowMs + PATIENCE_TIMEOUTS * electionMs;
-    const wait = (): void => (world.time.nowMs > untilMs ? end() : strike.later(electionMs / 2, grant));
+    const untilMs = sim.time.nowMs + PATIENCE_TIMEOUTS * electionMs;
+    const wait = (): void => (sim.time.nowMs > untilMs ? end() : strike.later(electionMs / 2, grant));
     const grant = (): void => {
       const [leader, others] = leaderOf(strike);
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
       // The follower answers the grant before the leader has applied it.
-      const follower = strike.dice.pick(others);
-      world.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
+      const follower = strike.rng.pick(others);
+      sim.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
       strike.undoLater(leader.process.hangDisk(), electionMs / 2);
       this.#calls.grant(follower, 0n, 1, (leaseId) => {
         if (leaseId === null) wait();
@@ -148,8 +148,8 @@ export class LeasePlots implements Actor {
   }
 
   #handOver(plot: Plot): void {
-    const { cluster, dice, later, leader, follower, leaseId } = plot;
-    const { electionMs, heartbeatMs } = cluster.world.scenario;
+    const { cluster, rng, later, leader, follower, leaseId } = plot;
+    const { electionMs, heartbeatMs } = cluster.sim.config;
     let stage: "leads" | "is deaf" | "over" = "leads";
     const end = (): void => {
       stage = "over";
@@ -170,19 +170,19 @@ export class LeasePlots implements Actor {
     });
     this.#calls.hangUp();
     renew();
-    later(electionMs * dice.between(0.5, 1), () => {
-      cluster.world.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${follower.name}`);
+    later(electionMs * rng.between(0.5, 1), () => {
+      cluster.sim.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${follower.name}`);
       askToHandOver(plot);
       later(electionMs, () => stage === "leads" && end());
     });
   }
 
   /** Returns for how long the leader hears nothing (ms). */
-  #deafen({ cluster, dice, later, undoLater, leader, unhush }: Plot): number {
-    const { trace, scenario } = cluster.world;
+  #deafen({ cluster, rng, later, undoLater, leader, unhush }: Plot): number {
+    const { trace, config } = cluster.sim;
     const { process } = leader;
-    const pauseMs = dice.oneIn(4) || process.isSuspended ? 0 : scenario.electionMs * dice.between(2, 3);
-    const deafMs = pauseMs + scenario.electionMs * (pauseMs > 0 ? dice.between(0, 1) : 2);
+    const pauseMs = rng.oneIn(4) || process.isSuspended ? 0 : config.electionMs * rng.between(2, 3);
+    const deafMs = pauseMs + config.electionMs * (pauseMs > 0 ? rng.between(0, 1) : 2);
     unhush();
     trace.line(leader.name, () => `HEARS NOTHING for ${deafMs.toFixed(0)} ms`);
     for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), deafMs);
@@ -191,10 +191,10 @@ export class LeasePlots implements Actor {
       process.suspend(true);
       undoLater(() => process.resume(), pauseMs);
     }
-    later(scenario.electionMs * dice.between(0.2, 1), () => {
+    later(config.electionMs * rng.between(0.2, 1), () => {
       const successor = cluster.leader();
       if (successor === null || successor === leader) return;
-      cluster.world.count("deafLeadersReplaced");
+      cluster.sim.count("deafLeadersReplaced");
       this.#calls.grant(successor, 0n, 1, (id) => id !== null && this.#calls.timeToLive(leader, id));
     });
     return deafMs;
@@ -204,7 +204,7 @@ export class LeasePlots implements Actor {
 /** A leader drops all proposals, its own too, until it gives a transfer up. It is asked again until it has noticed the expiry. */
 function dropRevocation(plot: Plot): void {
   const { cluster, later, undoLater, leader, follower, leaseId, end } = plot;
-  const { electionMs, heartbeatMs } = cluster.world.scenario;
+  const { electionMs, heartbeatMs } = cluster.sim.config;
   // The leader has begun to count at some time before its disk came back.
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
   const lastsMs = asksMs + 1.2 * electionMs;
@@ -215,7 +215,7 @@ function dropRevocation(plot: Plot): void {
     },
   };
   later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
-    cluster.world.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
+    cluster.sim.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
     undoLater(cluster.listen(loseTimeoutNow), lastsMs);
     for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(plot));
     later(lastsMs, end);
@@ -224,7 +224,7 @@ function dropRevocation(plot: Plot): void {
 
 function askToHandOver({ cluster, leader, follower }: Plot): void {
   const path = "/etcdserverpb.Maintenance/MoveLeader";
-  const { electionMs } = cluster.world.scenario;
+  const { electionMs } = cluster.sim.config;
   cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: follower.id }, electionMs, () => {});
 }
 

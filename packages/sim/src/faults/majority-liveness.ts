@@ -14,9 +14,9 @@ import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { LONGEST_WRITE_MS } from "../cluster/process.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { Oracle } from "../oracles/verdict.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** A majority takes a write within so many election timeouts and the time that an earlier write to its disks may still take. */
 const SERVES_WITHIN_TIMEOUTS = 40;
@@ -25,17 +25,17 @@ const HOLDS_TIMEOUTS = 3;
 
 export const SIEGE: Fault = {
   name: "siege",
-  themes: ["elections"],
+  profiles: ["elections"],
   isStaple: true,
-  strike(strike) {
-    const { cluster, victim, dice } = strike;
+  inject(strike) {
+    const { cluster, victim, rng } = strike;
     const voters = votersOf(cluster);
     if (voters === null) return false;
     const running = voters.filter((node) => node.state === "up");
     const majority = new Set<SimNode>();
     // The victim and the leader are the last to be chosen.
     const lots = new Map(
-      running.map((node) => [node, dice.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
+      running.map((node) => [node, rng.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
     );
     for (const node of running.sort((a, b) => lots.get(a)! - lots.get(b)!))
       if (majority.size <= voters.length / 2) majority.add(node);
@@ -47,7 +47,7 @@ export const SIEGE: Fault = {
 
 class Siege {
   readonly #cluster: Cluster;
-  readonly #dice: Dice;
+  readonly #rng: Prng;
   readonly #majority: readonly SimNode[];
   readonly #minority: readonly SimNode[];
   readonly #config: string;
@@ -62,31 +62,31 @@ class Siege {
   /** Whether the minority can neither send nor receive. */
   #isSealed = false;
 
-  constructor({ cluster, dice, truce }: Strike, majority: readonly SimNode[]) {
+  constructor({ cluster, rng, truce }: FaultContext, majority: readonly SimNode[]) {
     this.#cluster = cluster;
-    this.#dice = dice;
+    this.#rng = rng;
     this.#majority = majority;
     this.#minority = cluster.live().filter((node) => !majority.includes(node));
     this.#config = configOf(majority[0]!);
-    this.#sinceMs = cluster.world.time.nowMs;
+    this.#sinceMs = cluster.sim.time.nowMs;
     this.#ends = [truce(), cluster.listen(this)];
     // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
-    if (!dice.oneIn(4)) this.#ends.push(cluster.world.hush());
+    if (!rng.oneIn(4)) this.#ends.push(cluster.sim.hush());
   }
 
   begin(): void {
-    const { world } = this.#cluster;
-    const dice = this.#dice;
+    const { sim } = this.#cluster;
+    const rng = this.#rng;
     const leader = this.#cluster.leader();
     const names = (nodes: readonly SimNode[]): string => nodes.map((node) => node.name).join(" ");
-    world.trace.line("", () => `SIEGE: all other faults end, and ${names(this.#majority)} can talk`);
-    if (leader !== null && this.#minority.includes(leader) && dice.oneIn(4)) {
-      world.trace.line(leader.name, () => "DISK HANGS");
+    sim.trace.line("", () => `SIEGE: all other faults end, and ${names(this.#majority)} can talk`);
+    if (leader !== null && this.#minority.includes(leader) && rng.oneIn(4)) {
+      sim.trace.line(leader.name, () => "DISK HANGS");
       this.#hung = leader;
       this.#mends.push(leader.process.hangDisk());
     } else {
       // Without pre-votes a member that is half cut off may depose one leader after the other.
-      this.#isSealed = world.scenario.settings.preVote === false || dice.oneIn(2);
+      this.#isSealed = sim.config.settings.preVote === false || rng.oneIn(2);
       this.#cutOff(this.#minority, this.#isSealed);
     }
     this.#everyHeartbeat(() => this.#serve());
@@ -107,8 +107,8 @@ class Siege {
 
   /** Calls `look` once a heartbeat until it returns true, unless the siege is disturbed first. */
   #everyHeartbeat(look: () => boolean): void {
-    const { time, scenario } = this.#cluster.world;
-    time.after(scenario.heartbeatMs, () => {
+    const { time, config } = this.#cluster.sim;
+    time.after(config.heartbeatMs, () => {
       const isSound = (node: SimNode): boolean =>
         node.state === "up" && configOf(node) === this.#config && node.member.state.damage.text === null;
       if (this.#isDisturbed || !this.#majority.every(isSound)) this.#end();
@@ -117,11 +117,11 @@ class Siege {
   }
 
   #serve(): boolean {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const isReplaced = this.#hung === null || this.#majority.every((node) => node.raft.lead !== this.#hung?.id);
     if (this.#hasServed && isReplaced) {
-      world.count("siegesServed");
-      if (this.#hung === null && this.#dice.oneIn(2)) this.#everyHeartbeat(() => this.#settle());
+      sim.count("siegesServed");
+      if (this.#hung === null && this.#rng.oneIn(2)) this.#everyHeartbeat(() => this.#settle());
       else this.#end();
       return true;
     }
@@ -145,34 +145,34 @@ class Siege {
   }
 
   #cutOff(minority: readonly SimNode[], isSealed: boolean): void {
-    const { network, world } = this.#cluster;
+    const { network, sim } = this.#cluster;
     for (const outside of minority) {
       for (const other of this.#cluster.live().filter((node) => node !== outside)) {
-        const ways = isSealed ? "both" : this.#dice.pick(["both", "both", "out", "in", "none", "none"] as const);
+        const ways = isSealed ? "both" : this.#rng.pick(["both", "both", "out", "in", "none", "none"] as const);
         if (ways === "both" || ways === "out") this.#mends.push(network.cut(outside.id, other.id));
         if (ways === "both" || ways === "in") this.#mends.push(network.cut(other.id, outside.id));
-        if (ways !== "none") world.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
+        if (ways !== "none") sim.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
       }
     }
   }
 
   #settle(): boolean {
-    const { network, world } = this.#cluster;
-    if (!this.#passed(3) || network.lastLateArrivalMs + 3 * world.scenario.electionMs > world.time.nowMs) return false;
+    const { network, sim } = this.#cluster;
+    if (!this.#passed(3) || network.lastLateArrivalMs + 3 * sim.config.electionMs > sim.time.nowMs) return false;
     // A member that has another configuration may be the only voter that it knows of.
     const leads = (node: SimNode): boolean =>
       node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
     if (this.#isSealed && this.#minority.some(leads))
       throw this.#broken("stable-leader", "a leader without a majority steps down");
     this.#mend();
-    if (world.scenario.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
+    if (sim.config.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
     else this.#gather();
     return true;
   }
 
   /** Waits until all voters have followed one leader for an election timeout. */
   #gather(): void {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     let steady = { term: 0, sinceMs: 0 };
     this.#everyHeartbeat(() => {
       const leader = this.#cluster.leader();
@@ -181,10 +181,10 @@ class Siege {
       const isFollowed =
         voters.length > 0 && voters.every(({ raft }) => raft.lead === leader?.id && raft.term === term);
       if (!isFollowed || term !== steady.term) steady = { term, sinceMs: time.nowMs };
-      if (leader !== null && time.nowMs > steady.sinceMs + scenario.electionMs) {
+      if (leader !== null && time.nowMs > steady.sinceMs + config.electionMs) {
         const followers = voters.filter((node) => node !== leader);
         const size = Math.floor((voters.length - 1) / 2);
-        const first = this.#dice.below(followers.length - size + 1);
+        const first = this.#rng.below(followers.length - size + 1);
         this.#cutOff(followers.slice(first, first + size), false);
         this.#hold(leader, term);
       } else if (this.#passed(SERVES_WITHIN_TIMEOUTS)) this.#end();
@@ -194,15 +194,15 @@ class Siege {
   }
 
   #hold(leader: SimNode, term: number): void {
-    const { world } = this.#cluster;
-    const mendMs = world.time.nowMs + HOLDS_TIMEOUTS * world.scenario.electionMs;
+    const { sim } = this.#cluster;
+    const mendMs = sim.time.nowMs + HOLDS_TIMEOUTS * sim.config.electionMs;
     this.#everyHeartbeat(() => {
       if (leader.raft.term !== term || leader.raft.role !== Role.Leader) {
         throw this.#broken("stable-leader", "a minority does not depose a leader that has a majority");
       }
-      if (world.time.nowMs > mendMs) this.#mend();
-      if (world.time.nowMs < mendMs + HOLDS_TIMEOUTS * world.scenario.electionMs) return false;
-      world.count("siegesHeld");
+      if (sim.time.nowMs > mendMs) this.#mend();
+      if (sim.time.nowMs < mendMs + HOLDS_TIMEOUTS * sim.config.electionMs) return false;
+      sim.count("siegesHeld");
       this.#end();
       return true;
     });
@@ -210,16 +210,16 @@ class Siege {
 
   /** Whether writes from before the siege must be over, and so many election timeouts have passed since. */
   #passed(timeouts: number): boolean {
-    const { time, scenario } = this.#cluster.world;
-    return time.nowMs > this.#sinceMs + LONGEST_WRITE_MS + timeouts * scenario.electionMs;
+    const { time, config } = this.#cluster.sim;
+    return time.nowMs > this.#sinceMs + LONGEST_WRITE_MS + timeouts * config.electionMs;
   }
 
   #broken(oracle: Oracle, rule: string): Error {
-    return this.#cluster.world.verdict.broken(oracle, rule, this.#cluster.describe());
+    return this.#cluster.sim.verdict.broken(oracle, rule, this.#cluster.describe());
   }
 
   #mend(): void {
-    if (this.#mends.length > 0) this.#cluster.world.trace.line("", () => "THE SIEGE IS LIFTED");
+    if (this.#mends.length > 0) this.#cluster.sim.trace.line("", () => "THE SIEGE IS LIFTED");
     for (const mend of this.#mends.splice(0)) mend();
   }
 

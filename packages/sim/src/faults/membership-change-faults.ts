@@ -4,24 +4,24 @@
  */
 import type { SimNode } from "../cluster/node.ts";
 import { votersOf } from "../oracles/member-history.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** The strict check counts no connection that is younger, and so refuses nearly everything before. */
 const HEALTHY_AFTER_MS = 5000;
 
 export const CHANGE_FAULTS: readonly Fault[] = [
-  { name: "changeInDoubt", themes: ["members"], isStaple: true, strike: changeInDoubt },
-  { name: "changeWhileDown", themes: ["members", "elections", "storage"], strike: changeWhileDown },
+  { name: "changeInDoubt", profiles: ["members"], isStaple: true, inject: changeInDoubt },
+  { name: "changeWhileDown", profiles: ["members", "elections", "storage"], inject: changeWhileDown },
   {
     // The successor lacks the leader's last entries, and the request is repeated until the leader misses its quorum.
     name: "moveInDoubt",
-    themes: ["members", "elections"],
-    strike(strike) {
-      const { cluster, dice, later } = strike;
+    profiles: ["members", "elections"],
+    inject(strike) {
+      const { cluster, rng, later } = strike;
       const { requests } = cluster.operator;
-      const { electionMs } = cluster.world.scenario;
+      const { electionMs } = cluster.sim.config;
       const leader = cluster.leader();
-      const successor = dice.pickIfAny(cluster.live().filter((node) => node !== leader));
+      const successor = rng.pickIfAny(cluster.live().filter((node) => node !== leader));
       if (leader?.machine.isReady !== true || successor === null) return false;
       cutOff({ ...strike, lastsMs: 3 * electionMs }, leader);
       const move = (to: SimNode, at: SimNode | null): void => {
@@ -34,29 +34,29 @@ export const CHANGE_FAULTS: readonly Fault[] = [
   },
 ];
 
-function changeInDoubt(strike: Strike): boolean {
-  const { cluster, dice, later, undoLater } = strike;
-  const { operator, world, serviceManager } = cluster;
-  const { electionMs, network, theme } = world.scenario;
+function changeInDoubt(strike: FaultContext): boolean {
+  const { cluster, rng, later, undoLater } = strike;
+  const { operator, sim, serviceManager } = cluster;
+  const { electionMs, network, profile } = sim.config;
   const { members } = operator.history.latest;
   const leader = cluster.leader();
-  if (leader?.machine.isReady !== true || !operator.isFree || theme === "recovery") return false;
+  if (leader?.machine.isReady !== true || !operator.isFree || profile === "recovery") return false;
   const isPromotion = members.length === 1 || members.some((each) => each.isLearner);
   if (isPromotion) {
     if (members.length === 1) operator.requests.add(leader, operator.newName(), true);
     later(electionMs / 4, () => operator.promoteLearners());
   } else {
-    operator.requests.remove(leader, dice.oneIn(2) ? leader.id : dice.pick(members).id);
-    if (dice.oneIn(3)) return cutOff(strike, leader);
+    operator.requests.remove(leader, rng.oneIn(2) ? leader.id : rng.pick(members).id);
+    if (rng.oneIn(3)) return cutOff(strike, leader);
   }
   // The leader is the first to know of the commit, and may stay the only one.
   const stopListening = cluster.listen({
     moment: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;
-      world.time.after(0, stopListening);
+      sim.time.after(0, stopListening);
       const lastsMs = strike.lastsMs + 2 * electionMs;
-      if (dice.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
-      else later(dice.between(0, 4 * network.delayMs), () => serviceManager.end(node, "crash", lastsMs));
+      if (rng.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
+      else later(rng.between(0, 4 * network.delayMs), () => serviceManager.end(node, "crash", lastsMs));
     },
   });
   undoLater(stopListening, (isPromotion ? 10 : 1) * electionMs);
@@ -64,11 +64,11 @@ function changeInDoubt(strike: Strike): boolean {
 }
 
 /** While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement. */
-function changeWhileDown({ cluster, victim, dice, lastsMs, later }: Strike): boolean {
-  const { operator, serviceManager, world } = cluster;
-  const { settings, theme, electionMs } = world.scenario;
-  if (settings.strictReconfigCheck !== true || theme === "recovery") return false;
-  if (dice.oneIn(3) && operator.isFree && operator.writeOff(victim)) {
+function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext): boolean {
+  const { operator, serviceManager, sim } = cluster;
+  const { settings, profile, electionMs } = sim.config;
+  if (settings.strictReconfigCheck !== true || profile === "recovery") return false;
+  if (rng.oneIn(3) && operator.isFree && operator.writeOff(victim)) {
     operator.replace(victim);
     return true;
   }
@@ -90,15 +90,15 @@ function changeWhileDown({ cluster, victim, dice, lastsMs, later }: Strike): boo
   return true;
 }
 
-function cutOff({ cluster, lastsMs, undoLater }: Strike, node: SimNode): boolean {
-  const { network, world } = cluster;
-  if (world.phase !== "faults") return false;
-  world.trace.line("", () => `CUT: ${node.name} from all`);
+function cutOff({ cluster, lastsMs, undoLater }: FaultContext, node: SimNode): boolean {
+  const { network, sim } = cluster;
+  if (sim.phase !== "faults") return false;
+  sim.trace.line("", () => `CUT: ${node.name} from all`);
   const mends = cluster
     .live()
     .flatMap(({ id }) => (id === node.id ? [] : [network.cut(node.id, id), network.cut(id, node.id)]));
   undoLater(() => {
-    world.trace.line("", () => `MENDED: ${node.name} from all`);
+    sim.trace.line("", () => `MENDED: ${node.name} from all`);
     for (const mend of mends) mend();
   }, lastsMs);
   return true;

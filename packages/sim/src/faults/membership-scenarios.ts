@@ -8,8 +8,8 @@ import { EntryType } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { World } from "../engine/simulation-run.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** A plot yields what it waits for. */
 type Plot = Generator<() => boolean, void>;
@@ -36,26 +36,26 @@ const REMOVALS = [
 ] as const;
 
 /** The fault that strikes when this world begins; null if it has none. */
-export function openingOf({ chance, scenario }: World): Fault | null {
-  if (scenario.theme !== "members") return null;
-  if (scenario.settings.strictReconfigCheck !== true) {
-    return chance.trait("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
+export function openingOf({ prngs, config }: SimRun): Fault | null {
+  if (config.profile !== "members") return null;
+  if (config.settings.strictReconfigCheck !== true) {
+    return prngs.parameter("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
   }
-  const isSteady = scenario.memberCount === 3 && chance.trait("opens steadily", [true, true, false]);
+  const isSteady = config.memberCount === 3 && prngs.parameter("opens steadily", [true, true, false]);
   return isSteady ? faultOf(steady) : null;
 }
 
-function faultOf(plotOf: (strike: Strike) => Plot): Fault {
-  const strike = (strike: Strike): void => {
-    const { time, scenario } = strike.cluster.world;
-    const ends = [strike.truce(), strike.cluster.world.hush()];
+function faultOf(plotOf: (strike: FaultContext) => Plot): Fault {
+  const strike = (strike: FaultContext): void => {
+    const { time, config } = strike.cluster.sim;
+    const ends = [strike.truce(), strike.cluster.sim.hush()];
     const plot = plotOf(strike);
     const wait = (isDue: () => boolean, untilMs: number): void => {
       if (isDue()) {
         const next = plot.next();
         if (!next.done) return wait(next.value, time.nowMs + PATIENCE_MS);
       } else if (time.nowMs < untilMs) {
-        time.after(scenario.heartbeatMs, () => wait(isDue, untilMs));
+        time.after(config.heartbeatMs, () => wait(isDue, untilMs));
         return;
       }
       plot.return();
@@ -63,29 +63,29 @@ function faultOf(plotOf: (strike: Strike) => Plot): Fault {
     };
     wait(() => true, 0);
   };
-  return { name: `${plotOf.name}Opening`, themes: [], strike };
+  return { name: `${plotOf.name}Opening`, profiles: [], inject: strike };
 }
 
 /** One of three voters fails after a quiet time. The strict check has to refuse a fourth, and to allow a replacement. */
-function* steady({ cluster, dice, lastsMs }: Strike): Plot {
-  const { operator, serviceManager, world } = cluster;
+function* steady({ cluster, rng, lastsMs }: FaultContext): Plot {
+  const { operator, serviceManager, sim } = cluster;
   yield () => isSettled(cluster);
-  yield passing(world, STEADY_AFTER_MS);
-  const victim = dice.pick(cluster.nodes);
-  const at = dice.pickIfAny(operator.requests.reachable().filter((node) => node !== victim));
+  yield passing(sim, STEADY_AFTER_MS);
+  const victim = rng.pick(cluster.nodes);
+  const at = rng.pickIfAny(operator.requests.reachable().filter((node) => node !== victim));
   if (at === null) return;
-  serviceManager.end(victim, "crash", lastsMs + world.scenario.electionMs);
+  serviceManager.end(victim, "crash", lastsMs + sim.config.electionMs);
   operator.requests.add(at, operator.newName(), false);
   yield () => operator.requests.waitingCount === 0;
-  if (dice.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
+  if (rng.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
 }
 
 /** The cluster shrinks to one voter, and then goes back and forth between one and two, with a mishap at each of those changes. */
-function* smallest(strike: Strike): Plot {
-  const { cluster, dice } = strike;
+function* smallest(strike: FaultContext): Plot {
+  const { cluster, rng } = strike;
   const { history, requests } = cluster.operator;
-  let growth = dice.below(GROWTHS.length);
-  let removal = dice.below(REMOVALS.length);
+  let growth = rng.below(GROWTHS.length);
+  let removal = rng.below(REMOVALS.length);
   for (let round = 0; round < ROUNDS; round++) {
     yield () => isSettled(cluster);
     const leader = cluster.leader()!;
@@ -95,14 +95,14 @@ function* smallest(strike: Strike): Plot {
     else if (before.members.length === 2 && learner === undefined)
       yield* shrink(strike, leader, REMOVALS[removal++ % REMOVALS.length]!);
     else {
-      requests.remove(leader, (learner ?? dice.pick(before.members.filter(({ id }) => id !== leader.id))).id);
+      requests.remove(leader, (learner ?? rng.pick(before.members.filter(({ id }) => id !== leader.id))).id);
       yield () => history.latest !== before;
     }
   }
 }
 
 /** The only voter gets a learner, and then a second voter, of which the learner is not told. */
-function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[number]): Plot {
+function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): Plot {
   const { operator } = cluster;
   const { history, requests } = operator;
   // A member that joins asks the others in the order of their URLs. These names put the youngest first, which knows least.
@@ -122,7 +122,7 @@ function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[nu
     if (!isLeftEmpty) mends.push(mute(cluster, leader));
     if (growth === "promoted") requests.promote(leader, history.latest.members.at(-1)!.id);
     else requests.add(leader, newName(), false);
-    yield passing(cluster.world, mishapMsOf(cluster.world));
+    yield passing(cluster.sim, mishapMsOf(cluster.sim));
   } finally {
     stopListening();
     for (const mend of mends) mend();
@@ -131,11 +131,11 @@ function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[nu
 
 /** One of two voters is removed. */
 function* shrink(
-  { cluster, dice, later, undoLater }: Strike,
+  { cluster, rng, later, undoLater }: FaultContext,
   leader: SimNode,
   { of, mishap }: (typeof REMOVALS)[number],
 ): Plot {
-  const { network, operator, serviceManager, world } = cluster;
+  const { network, operator, serviceManager, sim } = cluster;
   const follower = cluster.served().find((node) => node !== leader && operator.history.member(node.id) !== undefined)!;
   const [goes, stays] = of === "follower" ? [follower, leader] : [leader, follower];
   const mends = mishap === "unsent" ? [mute(cluster, leader)] : [];
@@ -147,20 +147,20 @@ function* shrink(
         if (isOver || mends.length > 0) return;
         mends.push(mute(cluster, leader));
         // A write that overtakes the follower's answer makes the leader's log the longer one.
-        undoLater(network.stall(follower.id, leader.id), world.scenario.heartbeatMs);
+        undoLater(network.stall(follower.id, leader.id), sim.config.heartbeatMs);
         if (leader.state === "up") probe(cluster, leader, () => {});
       });
     },
     applying(node, { type }) {
       if (mishap !== "forgotten" || node !== stays || type === EntryType.Normal) return;
-      world.trace.line(node.name, () => "DISK HANGS");
+      sim.trace.line(node.name, () => "DISK HANGS");
       mends.push(node.process.hangDisk(), node.process.hangStorage());
-      later(dice.between(0, world.scenario.electionMs), () => serviceManager.end(node, "crash", mishapMsOf(world)));
+      later(rng.between(0, sim.config.electionMs), () => serviceManager.end(node, "crash", mishapMsOf(sim)));
     },
   });
   try {
     operator.requests.remove(leader, goes.id);
-    yield passing(world, mishapMsOf(world));
+    yield passing(sim, mishapMsOf(sim));
   } finally {
     stopListening();
     isOver = true;
@@ -169,11 +169,11 @@ function* shrink(
 }
 
 /** Loses all that the node sends to the present members, until the returned function is called. */
-function mute({ network, operator, world }: Cluster, node: SimNode): () => void {
-  world.trace.line("", () => `LOST: all that ${node.name} sends`);
+function mute({ network, operator, sim }: Cluster, node: SimNode): () => void {
+  sim.trace.line("", () => `LOST: all that ${node.name} sends`);
   const mends = operator.history.latest.members.map(({ id }) => network.swallow(node.id, id, "swallowsAll"));
   return () => {
-    world.trace.line("", () => `MENDED: what ${node.name} sends`);
+    sim.trace.line("", () => `MENDED: what ${node.name} sends`);
     for (const mend of mends) mend();
   };
 }
@@ -189,11 +189,11 @@ function isSettled(cluster: Cluster): boolean {
   return history.latest.members.every(({ id }) => level.some((node) => node.id === id));
 }
 
-function passing({ time }: World, forMs: number): () => boolean {
+function passing({ time }: SimRun, forMs: number): () => boolean {
   const untilMs = time.nowMs + forMs;
   return () => time.nowMs >= untilMs;
 }
 
-function mishapMsOf({ scenario }: World): number {
-  return Math.max(MISHAP_MS_MIN, MISHAP_TIMEOUTS * scenario.electionMs);
+function mishapMsOf({ config }: SimRun): number {
+  return Math.max(MISHAP_MS_MIN, MISHAP_TIMEOUTS * config.electionMs);
 }

@@ -7,7 +7,7 @@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { ROT_UNDER_ENTRY } from "./disk-corruption.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
@@ -36,7 +36,7 @@ export const FAULTS: readonly Fault[] = [
 
 /** Faults that wait for a moment. */
 interface Ambush {
-  readonly dice: Dice;
+  readonly rng: Prng;
   untilMs: number;
   /** How many times it still strikes. */
   left: number;
@@ -62,42 +62,42 @@ export class Nemesis implements Actor {
   readonly #momentsMs = new Map<string, number>();
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { chance, scenario } = world;
+    const { sim } = cluster;
+    const { prngs, config } = sim;
     this.#cluster = cluster;
-    const weightOf = ({ name, themes, isStaple }: Fault): number => {
-      if (isStaple && themes.includes(scenario.theme)) return chance.trait(`fault ${name}`, [4, 16, 16, 64]);
-      if (scenario.theme === "everything") return chance.trait(`fault ${name}`, [0, 1, 1, 4]);
-      return chance.trait(`fault ${name}`, themes.includes(scenario.theme) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
+    const weightOf = ({ name, profiles, isStaple }: Fault): number => {
+      if (isStaple && profiles.includes(config.profile)) return prngs.parameter(`fault ${name}`, [4, 16, 16, 64]);
+      if (config.profile === "everything") return prngs.parameter(`fault ${name}`, [0, 1, 1, 4]);
+      return prngs.parameter(`fault ${name}`, profiles.includes(config.profile) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };
     this.#weights = new Map(FAULTS.map((fault) => [fault, weightOf(fault)]));
-    this.#isNoisy = world.step("noise") !== null;
+    this.#isNoisy = sim.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
     cluster.listen(this);
     const everyMs =
-      scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
+      config.electionMs * prngs.parameter("faults every", config.profile === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
     // The faults of write-burst-faults.ts need a cluster that works, so the others come seldom beside them.
-    world.every("faults", scenario.isExtreme ? 8 * scenario.electionMs : everyMs, (dice) => this.#step(dice));
-    if (world.hasObservers) {
-      const timeouts = chance.trait("observers fail every", [0.5, 1, 2, 4]);
-      world.every("observerFaults", timeouts * scenario.electionMs, (dice) =>
-        this.#attack(dice.pickIfAny(cluster.observers.filter(isRunning)), dice, "any time"),
+    sim.every("faults", config.isExtreme ? 8 * config.electionMs : everyMs, (rng) => this.#step(rng));
+    if (sim.hasObservers) {
+      const timeouts = prngs.parameter("observers fail every", [0.5, 1, 2, 4]);
+      sim.every("observerFaults", timeouts * config.electionMs, (rng) =>
+        this.#attack(rng.pickIfAny(cluster.observers.filter(isRunning)), rng, "any time"),
       );
-      const blockadeTimeouts = chance.trait("blockades every", [0, 3, 10]);
+      const blockadeTimeouts = prngs.parameter("blockades every", [0, 3, 10]);
       if (blockadeTimeouts > 0) {
-        world.every("blockades", blockadeTimeouts * scenario.electionMs, (dice) =>
-          this.#strike(BLOCKADE, dice.pickIfAny(cluster.observers.filter(isRunning)), dice, "any time"),
+        sim.every("blockades", blockadeTimeouts * config.electionMs, (rng) =>
+          this.#strike(BLOCKADE, rng.pickIfAny(cluster.observers.filter(isRunning)), rng, "any time"),
         );
       }
     }
-    const opening = openingOf(world);
-    const dice = opening && world.step("opening");
-    if (opening && dice) world.time.after(0, () => this.#strike(opening, cluster.nodes[0]!, dice, "the start"));
-    if (!scenario.isExtreme) return;
-    world.every("extremes", scenario.electionMs, (dice) => {
-      this.strikeNow(dice.pick(EXTREME_FAULTS), dice);
+    const opening = openingOf(sim);
+    const rng = opening && sim.step("opening");
+    if (opening && rng) sim.time.after(0, () => this.#strike(opening, cluster.nodes[0]!, rng, "the start"));
+    if (!config.isExtreme) return;
+    sim.every("extremes", config.electionMs, (rng) => {
+      this.strikeNow(rng.pick(EXTREME_FAULTS), rng);
     });
-    world.every("rot", 3 * scenario.electionMs, (dice) => this.strikeNow(ROT_UNDER_ENTRY, dice));
+    sim.every("rot", 3 * config.electionMs, (rng) => this.strikeNow(ROT_UNDER_ENTRY, rng));
   }
 
   delaysHealing(): boolean {
@@ -113,102 +113,102 @@ export class Nemesis implements Actor {
   }
 
   /** Strikes with another actor's fault, unless there is a truce, fire is held or no member runs. */
-  strikeNow(fault: Fault, dice: Dice): void {
-    this.#strike(fault, this.#anyVictim(dice), dice, "any time");
+  strikeNow(fault: Fault, rng: Prng): void {
+    this.#strike(fault, this.#anyVictim(rng), rng, "any time");
   }
 
   moment(node: SimNode, name: string): void {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const sinceMs = time.nowMs - (this.#momentsMs.get(name) ?? Number.NEGATIVE_INFINITY);
     this.#momentsMs.set(name, time.nowMs);
     if (this.#ambushes.length === 0) return;
-    const { electionMs, heartbeatMs, network, machine } = scenario;
+    const { electionMs, heartbeatMs, network, machine } = config;
     this.#ambushes = this.#ambushes.filter(({ untilMs, left }) => left > 0 && untilMs > time.nowMs);
-    const ambush = this.#ambushes.find(({ dice, pursued }) => {
+    const ambush = this.#ambushes.find(({ rng, pursued }) => {
       if (pursued !== null) return pursued.name === name && pursued.fromMs < time.nowMs;
       // Frequent moments would take all ambushes from the rare ones.
-      return dice.between(0, 12 * electionMs) < Math.min(sinceMs, 8 * electionMs);
+      return rng.between(0, 12 * electionMs) < Math.min(sinceMs, 8 * electionMs);
     });
     if (ambush === undefined) return;
     ambush.left--;
     ambush.untilMs = time.nowMs + AMBUSH_TIMEOUTS * electionMs;
     ambush.pursued = { name, fromMs: time.nowMs + heartbeatMs };
-    const { dice } = ambush;
-    const delayMs = dice.pick([0, 0, dice.between(0, 3 * (network.delayMs + machine.diskMs))]);
-    time.after(delayMs, () => this.#attack(dice.oneIn(5) ? this.#anyVictim(dice) : node, dice, name));
+    const { rng } = ambush;
+    const delayMs = rng.pick([0, 0, rng.between(0, 3 * (network.delayMs + machine.diskMs))]);
+    time.after(delayMs, () => this.#attack(rng.oneIn(5) ? this.#anyVictim(rng) : node, rng, name));
   }
 
-  #step(dice: Dice): void {
-    const { time, scenario, phase } = this.#cluster.world;
+  #step(rng: Prng): void {
+    const { time, config, phase } = this.#cluster.sim;
     if (phase !== "faults") return;
-    const left = dice.pick([0, 0, 0, 0, 1, 1, 1, 4]);
+    const left = rng.pick([0, 0, 0, 0, 1, 1, 1, 4]);
     if (left === 0) {
       // Striking a cluster that is down already only keeps it down.
-      if (this.#cluster.leader() !== null || dice.oneIn(4)) this.#attack(this.#anyVictim(dice), dice, "any time");
+      if (this.#cluster.leader() !== null || rng.oneIn(4)) this.#attack(this.#anyVictim(rng), rng, "any time");
     } else {
-      this.#ambushes.push({ dice, left, pursued: null, untilMs: time.nowMs + AMBUSH_TIMEOUTS * scenario.electionMs });
+      this.#ambushes.push({ rng, left, pursued: null, untilMs: time.nowMs + AMBUSH_TIMEOUTS * config.electionMs });
     }
   }
 
   /** Strikes the victim with one fault, and sometimes with a second: a leader that is cut off and paused meets cases of its own. */
-  #attack(victim: SimNode | null, dice: Dice, moment: string): void {
-    for (let left = dice.oneIn(3) ? 2 : 1; left > 0; left--) {
+  #attack(victim: SimNode | null, rng: Prng, moment: string): void {
+    for (let left = rng.oneIn(3) ? 2 : 1; left > 0; left--) {
       const fault = victim?.isObserver
-        ? dice.weighted(OBSERVER_FAULTS, ({ name }) =>
-            this.#cluster.world.chance.trait(`observers' ${name}`, [0, 1, 1, 4]),
+        ? rng.weighted(OBSERVER_FAULTS, ({ name }) =>
+            this.#cluster.sim.prngs.parameter(`observers' ${name}`, [0, 1, 1, 4]),
           )
-        : dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
-      if (fault !== null) this.#strike(fault, victim, dice, moment);
+        : rng.weighted(FAULTS, (each) => this.#weights.get(each)!);
+      if (fault !== null) this.#strike(fault, victim, rng, moment);
     }
   }
 
-  #anyVictim(dice: Dice): SimNode | null {
-    const any = dice.pickIfAny(this.#cluster.nodes.filter(isRunning));
-    return dice.oneIn(3) ? (this.#cluster.leader() ?? any) : any;
+  #anyVictim(rng: Prng): SimNode | null {
+    const any = rng.pickIfAny(this.#cluster.nodes.filter(isRunning));
+    return rng.oneIn(3) ? (this.#cluster.leader() ?? any) : any;
   }
 
-  #strike(fault: Fault, victim: SimNode | null, dice: Dice, moment: string): void {
+  #strike(fault: Fault, victim: SimNode | null, rng: Prng, moment: string): void {
     const cluster = this.#cluster;
-    const { world } = cluster;
-    if (victim === null || !isRunning(victim) || world.phase !== "faults" || this.#isInTruce) return;
-    if (world.time.nowMs < this.#holdsFireUntilMs) return;
-    const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
+    const { sim } = cluster;
+    if (victim === null || !isRunning(victim) || sim.phase !== "faults" || this.#isInTruce) return;
+    if (sim.time.nowMs < this.#holdsFireUntilMs) return;
+    const lastsMs = sim.config.electionMs * rng.between(0, rng.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
         if (this.#undos.delete(once)) undo();
       };
       this.#undos.add(once);
-      world.time.after(afterMs, once);
+      sim.time.after(afterMs, once);
     };
     const later = (afterMs: number, run: () => void): void => {
       const healings = this.#healings;
-      world.time.after(afterMs, () => {
-        if (world.phase === "faults" && healings === this.#healings) run();
+      sim.time.after(afterMs, () => {
+        if (sim.phase === "faults" && healings === this.#healings) run();
       });
     };
     const holdFire = (forMs: number): void => {
-      this.#holdsFireUntilMs = world.time.nowMs + forMs;
+      this.#holdsFireUntilMs = sim.time.nowMs + forMs;
     };
     const underWay = cluster.calls.methodsAt(victim);
     if (
-      fault.strike({ cluster, victim, dice, lastsMs, undoLater, later, holdFire, truce: () => this.#truce() }) === false
+      fault.inject({ cluster, victim, rng, lastsMs, undoLater, later, holdFire, truce: () => this.#truce() }) === false
     )
       return;
     const name = victim.isObserver ? `${fault.name} of an observer` : fault.name;
-    world.count(name);
-    world.coverage.reach(`${name} at ${moment}`);
-    for (const method of underWay) world.coverage.reach(`${name} during ${method}`);
+    sim.count(name);
+    sim.coverage.reach(`${name} at ${moment}`);
+    for (const method of underWay) sim.coverage.reach(`${name} during ${method}`);
   }
 
   #truce(): () => void {
-    const { network, world } = this.#cluster;
+    const { network, sim } = this.#cluster;
     this.#isInTruce = true;
     this.heal();
     return () => {
       this.#isInTruce = false;
-      if (world.phase !== "faults" || !this.#isNoisy) return;
-      Object.assign(network.pace, world.scenario.network);
-      for (const node of this.#cluster.machines) node.pace.stallOneIn = world.scenario.machine.stallOneIn;
+      if (sim.phase !== "faults" || !this.#isNoisy) return;
+      Object.assign(network.pace, sim.config.network);
+      for (const node of this.#cluster.machines) node.pace.stallOneIn = sim.config.machine.stallOneIn;
     };
   }
 }

@@ -1,46 +1,46 @@
 /** Faults of the network: partitions of every shape, links that stall, and times in which many messages are lost or late. */
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 const LOSSY_ONE_IN_MAX = 6;
 
 export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "split",
-    themes: ["elections", "reads", "members"],
-    strike(strike) {
-      const near = othersOf(strike).filter(() => strike.dice.oneIn(3));
+    profiles: ["elections", "reads", "members"],
+    inject(strike) {
+      const near = othersOf(strike).filter(() => strike.rng.oneIn(3));
       const far = othersOf(strike).filter((node) => !near.includes(node));
       return cut(strike, [strike.victim, ...near], far, "both ways");
     },
   },
   {
     name: "isolate",
-    themes: ["elections", "reads", "members", "leases", "recovery"],
-    strike: (strike) => cut(strike, [strike.victim], othersOf(strike), "both ways"),
+    profiles: ["elections", "reads", "members", "leases", "recovery"],
+    inject: (strike) => cut(strike, [strike.victim], othersOf(strike), "both ways"),
   },
   {
     name: "oneWay",
-    themes: ["elections", "reads"],
-    strike(strike) {
-      const others = othersOf(strike).filter(() => !strike.dice.oneIn(4));
-      if (strike.dice.oneIn(2)) return cut(strike, [strike.victim], others, "one way");
+    profiles: ["elections", "reads"],
+    inject(strike) {
+      const others = othersOf(strike).filter(() => !strike.rng.oneIn(4));
+      if (strike.rng.oneIn(2)) return cut(strike, [strike.victim], others, "one way");
       return cut(strike, others, [strike.victim], "one way");
     },
   },
   {
     // A path that takes only small packets carries heartbeats and votes, and no entries.
     name: "blackHole",
-    themes: ["elections", "members"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs, undoLater } = strike;
-      const what = dice.pick(["swallowsAll", "swallowsEntries"] as const);
-      const isSender = victim === cluster.leader() || dice.oneIn(4);
-      for (const other of othersOf(strike).filter(() => !dice.oneIn(3))) {
+    profiles: ["elections", "members"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs, undoLater } = strike;
+      const what = rng.pick(["swallowsAll", "swallowsEntries"] as const);
+      const isSender = victim === cluster.leader() || rng.oneIn(4);
+      for (const other of othersOf(strike).filter(() => !rng.oneIn(3))) {
         const [from, to] = isSender ? [victim, other] : [other, victim];
         const lost = what === "swallowsAll" ? "MESSAGES" : "ENTRIES";
-        cluster.world.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
+        cluster.sim.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
         undoLater(cluster.network.swallow(from.id, to.id, what));
       }
     },
@@ -48,33 +48,30 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     // A follower hears nothing, and the leader does not notice, until the entries that it lacks may be gone from the leader's log.
     name: "straggler",
-    themes: ["elections", "storage"],
+    profiles: ["elections", "storage"],
     isStaple: true,
-    strike({ cluster, dice, later, undoLater, holdFire }) {
+    inject({ cluster, rng, later, undoLater, holdFire }) {
       const leader = cluster.leader();
-      const follower = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      const follower = rng.pickIfAny(cluster.served().filter((node) => node !== leader));
       if (leader === null || follower === null) return false;
-      const { electionMs, settings } = cluster.world.scenario;
+      const { electionMs, settings } = cluster.sim.config;
       const forMs = 3 * electionMs + settings.flushIntervalMs!;
-      cluster.world.trace.line(
-        follower.name,
-        () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`,
-      );
+      cluster.sim.trace.line(follower.name, () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`);
       undoLater(cluster.network.swallow(leader.id, follower.id, "swallowsAll"), forMs);
-      for (let i = 0; i < 6; i++) later(dice.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
-      if (dice.oneIn(2)) holdFire(forMs);
+      for (let i = 0; i < 6; i++) later(rng.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
+      if (rng.oneIn(2)) holdFire(forMs);
       return true;
     },
   },
   {
     name: "flapping",
-    themes: ["elections", "members"],
-    strike(strike) {
-      const { dice, victim, cluster } = strike;
-      const others = othersOf(strike).filter(() => !dice.oneIn(4));
-      const periodMs = cluster.world.scenario.electionMs * dice.between(0.2, 3);
-      for (let i = 2 + dice.below(LOSSY_ONE_IN_MAX - 1); i >= 0; i--) {
-        const lastsMs = periodMs * dice.between(0.3, 0.9);
+    profiles: ["elections", "members"],
+    inject(strike) {
+      const { rng, victim, cluster } = strike;
+      const others = othersOf(strike).filter(() => !rng.oneIn(4));
+      const periodMs = cluster.sim.config.electionMs * rng.between(0.2, 3);
+      for (let i = 2 + rng.below(LOSSY_ONE_IN_MAX - 1); i >= 0; i--) {
+        const lastsMs = periodMs * rng.between(0.3, 0.9);
         strike.later(i * periodMs, () => cut({ ...strike, lastsMs }, [victim], others, "both ways"));
       }
     },
@@ -82,46 +79,40 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     // Late answers may tell a leader that it leads when another has been elected, and must not confirm its reads.
     name: "stall",
-    themes: ["reads", "leases"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs, later, undoLater } = strike;
-      const { trace, scenario } = cluster.world;
+    profiles: ["reads", "leases"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs, later, undoLater } = strike;
+      const { trace, config } = cluster.sim;
       trace.line(victim.name, () => `HEARS NOTHING for ${lastsMs.toFixed(0)} ms`);
       for (const other of othersOf(strike)) {
-        undoLater(cluster.network.stall(other.id, victim.id), lastsMs * dice.between(0.7, 1.3));
+        undoLater(cluster.network.stall(other.id, victim.id), lastsMs * rng.between(0.7, 1.3));
       }
-      if (dice.oneIn(4)) return;
-      later(dice.between(0, 2 * scenario.heartbeatMs), () => cut(strike, [victim], othersOf(strike), "one way"));
+      if (rng.oneIn(4)) return;
+      later(rng.between(0, 2 * config.heartbeatMs), () => cut(strike, [victim], othersOf(strike), "one way"));
     },
   },
   {
     name: "slowLink",
-    themes: ["elections", "reads", "members"],
-    strike(strike) {
-      const { cluster, victim, dice, undoLater } = strike;
+    profiles: ["elections", "reads", "members"],
+    inject(strike) {
+      const { cluster, victim, rng, undoLater } = strike;
       const leader = cluster.leader();
-      const other = leader !== null && leader !== victim ? leader : dice.pickIfAny(othersOf(strike));
+      const other = leader !== null && leader !== victim ? leader : rng.pickIfAny(othersOf(strike));
       if (other === null) return false;
       const forMs = 2 * strike.lastsMs;
-      cluster.world.trace.line(
-        victim.name,
-        () => `MESSAGES FOR ${other.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
-      );
+      cluster.sim.trace.line(victim.name, () => `MESSAGES FOR ${other.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
       undoLater(cluster.network.stall(victim.id, other.id), forMs);
       return true;
     },
   },
   {
     name: "echo",
-    themes: ["elections", "reads"],
-    strike(strike) {
-      const { cluster, victim, dice, lastsMs, later } = strike;
-      cluster.world.trace.line(
-        victim.name,
-        () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`,
-      );
+    profiles: ["elections", "reads"],
+    inject(strike) {
+      const { cluster, victim, rng, lastsMs, later } = strike;
+      cluster.sim.trace.line(victim.name, () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`);
       for (let i = 0; i < 6; i++) {
-        later(dice.between(0, lastsMs), () => {
+        later(rng.between(0, lastsMs), () => {
           for (const other of othersOf(strike)) {
             cluster.network.echo(other.id, victim.id);
             cluster.network.echo(victim.id, other.id);
@@ -132,15 +123,15 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   },
   {
     name: "lossy",
-    themes: ["elections", "reads"],
-    strike({ cluster, dice, undoLater }) {
-      const { network, world } = cluster;
+    profiles: ["elections", "reads"],
+    inject({ cluster, rng, undoLater }) {
+      const { network, sim } = cluster;
       const { lostOneIn, lateOneIn } = network.pace;
       if (lostOneIn > 0 && lostOneIn <= LOSSY_ONE_IN_MAX) return false;
-      world.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
+      sim.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
       Object.assign(network.pace, {
-        lostOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
-        lateOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
+        lostOneIn: 2 + rng.below(LOSSY_ONE_IN_MAX - 1),
+        lateOneIn: 2 + rng.below(LOSSY_ONE_IN_MAX - 1),
       });
       undoLater(() => Object.assign(network.pace, { lostOneIn, lateOneIn }));
       return true;
@@ -149,25 +140,30 @@ export const NETWORK_FAULTS: readonly Fault[] = [
 ];
 
 /** Some observers are spared, so that they still reach a member that is cut off from the others. */
-function othersOf({ cluster, victim, dice }: Strike): SimNode[] {
-  const observers = cluster.liveObservers().filter(() => dice.oneIn(2));
+function othersOf({ cluster, victim, rng }: FaultContext): SimNode[] {
+  const observers = cluster.liveObservers().filter(() => rng.oneIn(2));
   return [...cluster.live(), ...observers].filter((node) => node !== victim);
 }
 
 /** Cuts links for as long as the fault lasts. False if there are none. */
-function cut(strike: Strike, from: readonly SimNode[], to: readonly SimNode[], how: "both ways" | "one way"): boolean {
+function cut(
+  strike: FaultContext,
+  from: readonly SimNode[],
+  to: readonly SimNode[],
+  how: "both ways" | "one way",
+): boolean {
   if (from.length === 0 || to.length === 0) return false;
-  const { network, world } = strike.cluster;
+  const { network, sim } = strike.cluster;
   const names = (list: readonly SimNode[]): string => list.map((node) => node.name).join(" ");
   const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
-  world.trace.line("", () => `CUT: ${text()}`);
+  sim.trace.line("", () => `CUT: ${text()}`);
   const mends = from.flatMap((a) =>
     to.flatMap((b) =>
       how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
     ),
   );
   strike.undoLater(() => {
-    world.trace.line("", () => `MENDED: ${text()}`);
+    sim.trace.line("", () => `MENDED: ${text()}`);
     for (const mend of mends) mend();
   }, strike.lastsMs);
   return true;

@@ -12,10 +12,10 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
   ...[...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS].filter(({ name }) => SHARED.includes(name)),
   {
     name: "brokenLines",
-    themes: [],
-    strike({ cluster, victim, dice }) {
-      for (const member of cluster.live().filter(() => !dice.oneIn(3))) {
-        cluster.world.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
+    profiles: [],
+    inject({ cluster, victim, rng }) {
+      for (const member of cluster.live().filter(() => !rng.oneIn(3))) {
+        cluster.sim.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
         cluster.lines.cut(victim, member);
       }
     },
@@ -23,16 +23,13 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
   {
     // The observer makes its proposals again in the next term, and the first ones arrive after all.
     name: "lateProposals",
-    themes: [],
-    strike({ cluster, victim, dice, undoLater }) {
+    profiles: [],
+    inject({ cluster, victim, rng, undoLater }) {
       const leader = cluster.leader();
-      const next = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      const next = rng.pickIfAny(cluster.served().filter((node) => node !== leader));
       if (leader === null || next === null) return false;
-      const forMs = dice.between(0.3, 3) * cluster.world.scenario.electionMs;
-      cluster.world.trace.line(
-        victim.name,
-        () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
-      );
+      const forMs = rng.between(0.3, 3) * cluster.sim.config.electionMs;
+      cluster.sim.trace.line(victim.name, () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
       undoLater(cluster.network.stall(victim.id, leader.id), forMs);
       probe(cluster, victim, () => {});
       cluster.operator.requests.moveLeader(leader, next.id);
@@ -42,9 +39,9 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
   {
     // The operator starts another with an empty disk (operator/observer-provisioning.ts).
     name: "wipe",
-    themes: [],
-    strike({ cluster, victim }) {
-      cluster.world.trace.line(victim.name, () => "IS WIPED");
+    profiles: [],
+    inject({ cluster, victim }) {
+      cluster.sim.trace.line(victim.name, () => "IS WIPED");
       victim.retire();
     },
   },

@@ -7,7 +7,7 @@ import { systemError } from "@quorate/wal/testing";
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /**
  * They are counted while a member that it reaches takes writes. A line that has broken without a word takes ten, and a pause
@@ -60,15 +60,15 @@ const TROUBLES: readonly Trouble[] = [
 
 export const BLOCKADE: Fault = {
   name: "blockade",
-  themes: [],
-  strike(strike) {
-    const { cluster, victim, dice } = strike;
+  profiles: [],
+  inject(strike) {
+    const { cluster, victim, rng } = strike;
     const members = cluster.live();
     if (victim.state !== "up" || !members.every((node) => isSound(cluster, node))) return false;
     const source = members.find(({ id }) => id === victim.member.upstream!.sourceId);
-    const member = source === undefined || dice.oneIn(3) ? dice.pick(members) : source;
+    const member = source === undefined || rng.oneIn(3) ? rng.pick(members) : source;
     const voterCount = members.filter((node) => !node.member.isLearner).length;
-    const trouble = dice.pick(TROUBLES.filter(({ costsVote }) => !costsVote || voterCount >= 3));
+    const trouble = rng.pick(TROUBLES.filter(({ costsVote }) => !costsVote || voterCount >= 3));
     // A member that was added while the observer was away is one that it cannot know.
     const known = victim.member.upstream!.lines.map(({ memberId }) => memberId);
     if (!members.every(({ id }) => known.includes(id))) return false;
@@ -77,38 +77,38 @@ export const BLOCKADE: Fault = {
   },
 };
 
-function blockade({ cluster, victim: observer, dice, truce }: Strike, member: SimNode, trouble: Trouble): void {
-  const { world, operator } = cluster;
-  const { time, scenario } = world;
+function blockade({ cluster, victim: observer, rng, truce }: FaultContext, member: SimNode, trouble: Trouble): void {
+  const { sim, operator } = cluster;
+  const { time, config } = sim;
   const list = operator.history.latest;
   let isDisturbed = false;
   const ends = [truce(), cluster.listen({ ended: () => (isDisturbed = true) })];
-  world.trace.line(observer.name, () => `BLOCKADE: all other faults end, and ${member.name} ${trouble.text}`);
+  sim.trace.line(observer.name, () => `BLOCKADE: all other faults end, and ${member.name} ${trouble.text}`);
   ends.push(...trouble.begin(cluster, member, observer));
-  const backMs = time.nowMs + dice.pick(AWAY_TIMEOUTS) * scenario.electionMs;
+  const backMs = time.nowMs + rng.pick(AWAY_TIMEOUTS) * config.electionMs;
   const away = backMs > time.nowMs ? cutOff(cluster, observer, null) : [];
-  const limitMs = SERVES_WITHIN_TIMEOUTS * scenario.electionMs + SLACK_MS;
+  const limitMs = SERVES_WITHIN_TIMEOUTS * config.electionMs + SLACK_MS;
   const giveUpMs = backMs + 2 * limitMs;
   /** How long the members have served in all. */
   let servedMs = 0;
   const has = { written: false, read: false };
-  const everyMs = scenario.electionMs / 2;
+  const everyMs = config.electionMs / 2;
   const look = (): void => {
     const isOver =
       isDisturbed || operator.history.latest !== list || !cluster.live().every((node) => isSound(cluster, node));
     if (time.nowMs >= backMs || isOver) for (const mend of away.splice(0)) mend();
     if (isOver || time.nowMs > giveUpMs || (has.written && has.read)) {
-      if (has.written && has.read) world.count("blockadesServed");
-      world.trace.line(observer.name, () => "THE BLOCKADE IS LIFTED");
+      if (has.written && has.read) sim.count("blockadesServed");
+      sim.trace.line(observer.name, () => "THE BLOCKADE IS LIFTED");
       for (const end of ends.reverse()) end();
       return;
     }
     if (servedMs > limitMs) {
       const detail = `${observer.name}, while ${member.name} ${trouble.text}: ${cluster.describe()}`;
-      throw world.verdict.broken("observers", "an observer serves while it reaches a member that does", detail);
+      throw sim.verdict.broken("observers", "an observer serves while it reaches a member that does", detail);
     }
     // Time counts against the observer only while a member that it reaches takes writes.
-    const helper = trouble.costsVote ? dice.pick(cluster.live().filter((node) => node !== member)) : member;
+    const helper = trouble.costsVote ? rng.pick(cluster.live().filter((node) => node !== member)) : member;
     probe(cluster, helper, (isTaken) => {
       if (isTaken && away.length === 0) servedMs += everyMs;
     });

@@ -6,37 +6,37 @@ const DAY_MS = 86_400_000;
 export const PROCESS_FAULTS: readonly Fault[] = [
   {
     name: "crash",
-    themes: ["elections", "members", "storage", "leases", "recovery"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "crash", lastsMs),
+    profiles: ["elections", "members", "storage", "leases", "recovery"],
+    inject: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "crash", lastsMs),
   },
   {
     name: "kill",
-    themes: ["elections", "storage"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "kill", lastsMs),
+    profiles: ["elections", "storage"],
+    inject: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "kill", lastsMs),
   },
   {
     name: "stop",
-    themes: ["members", "storage"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.stop(victim, lastsMs),
+    profiles: ["members", "storage"],
+    inject: ({ cluster, victim, lastsMs }) => cluster.serviceManager.stop(victim, lastsMs),
   },
   {
     name: "blackout",
-    themes: ["storage"],
-    strike({ cluster, dice, lastsMs }) {
+    profiles: ["storage"],
+    inject({ cluster, rng, lastsMs }) {
       for (const node of [...cluster.live(), ...cluster.liveObservers()])
-        cluster.serviceManager.end(node, "crash", dice.between(0, lastsMs));
+        cluster.serviceManager.end(node, "crash", rng.between(0, lastsMs));
     },
   },
   {
     name: "pause",
-    themes: ["elections", "reads", "members", "leases"],
-    strike({ cluster, victim, dice, lastsMs, undoLater }) {
+    profiles: ["elections", "reads", "members", "leases"],
+    inject({ cluster, victim, rng, lastsMs, undoLater }) {
       const { process } = victim;
       if (process.isSuspended) return false;
-      const forMs = dice.oneIn(20) ? 10 * lastsMs : lastsMs;
+      const forMs = rng.oneIn(20) ? 10 * lastsMs : lastsMs;
       // The monotonic clock of a virtual machine stands still with it, so only the wall clock shows that it was away.
-      const stopsClock = dice.oneIn(4);
-      cluster.world.trace.line(
+      const stopsClock = rng.oneIn(4);
+      cluster.sim.trace.line(
         victim.name,
         () => `PAUSES for ${forMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`,
       );
@@ -47,12 +47,12 @@ export const PROCESS_FAULTS: readonly Fault[] = [
   },
   {
     name: "clockJump",
-    themes: ["leases"],
-    strike({ cluster, victim, dice }) {
+    profiles: ["leases"],
+    inject({ cluster, victim, rng }) {
       // A member cannot notice a pause if one of its clocks stands still and the other is set back by as much.
       if (victim.process.isSuspended) return false;
-      const byMs = dice.between(-1, 1) * dice.pick([1000, 60_000, 400 * DAY_MS]);
-      cluster.world.trace.line(victim.name, () => `WALL CLOCK JUMPS by ${(byMs / 1000).toFixed(1)} s`);
+      const byMs = rng.between(-1, 1) * rng.pick([1000, 60_000, 400 * DAY_MS]);
+      cluster.sim.trace.line(victim.name, () => `WALL CLOCK JUMPS by ${(byMs / 1000).toFixed(1)} s`);
       victim.clock.wallAheadMs += byMs;
       return true;
     },

@@ -5,7 +5,7 @@
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { ruinDatabase } from "./disk-corruption.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 const BURST_WRITES = 16;
 
@@ -13,11 +13,11 @@ export const EXTREME_FAULTS: readonly Fault[] = [
   {
     // Consensus stands still while the member is mended, so it is given a database that ends amid its uncommitted entries.
     name: "rotAmidWrites",
-    themes: ["storage"],
-    strike(strike) {
+    profiles: ["storage"],
+    inject(strike) {
       const { cluster } = strike;
-      const { durability, world } = cluster;
-      const { electionMs, network, machine } = world.scenario;
+      const { durability, sim } = cluster;
+      const { electionMs, network, machine } = sim.config;
       if (!burst(strike, 2 * (network.delayMs + machine.diskMs))) return false;
       const overtakenBy = ({ raft: { committed }, id }: SimNode): SimNode | undefined =>
         cluster.nodes.find((other) => {
@@ -26,7 +26,7 @@ export const EXTREME_FAULTS: readonly Fault[] = [
         });
       ambush(strike, overtakenBy, (victim) => {
         if (!ruinDatabase({ ...strike, victim })) return;
-        world.count("rotsAmidWrites");
+        sim.count("rotsAmidWrites");
         for (const node of cluster.live()) deafen(strike, node, electionMs);
       });
       return true;
@@ -35,12 +35,12 @@ export const EXTREME_FAULTS: readonly Fault[] = [
   {
     // The member's timers stay punctual, so it stands for election amid a batch of entries that it has to apply.
     name: "overload",
-    themes: ["storage"],
-    strike(strike) {
-      const { cluster, dice, undoLater } = strike;
-      const { trace, scenario } = cluster.world;
-      const { electionMs, machine } = scenario;
-      const victim = dice.pickIfAny(cluster.served().filter((node) => node !== cluster.leader()));
+    profiles: ["storage"],
+    inject(strike) {
+      const { cluster, rng, undoLater } = strike;
+      const { trace, config } = cluster.sim;
+      const { electionMs, machine } = config;
+      const victim = rng.pickIfAny(cluster.served().filter((node) => node !== cluster.leader()));
       if (victim === null || !burst(strike, 0)) return false;
       trace.line(victim.name, () => "IS OVERLOADED");
       victim.pace.turnMs = electionMs;
@@ -54,19 +54,19 @@ export const EXTREME_FAULTS: readonly Fault[] = [
 ];
 
 /** Sends the leader a burst of writes within this time. False if there is no leader. */
-function burst({ cluster, dice, later }: Strike, withinMs: number): boolean {
+function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean {
   const leader = cluster.leader();
   if (leader === null) return false;
-  cluster.world.trace.line(leader.name, () => `is sent ${BURST_WRITES} writes`);
+  cluster.sim.trace.line(leader.name, () => `is sent ${BURST_WRITES} writes`);
   for (let left = BURST_WRITES; left > 0; left--) {
-    later(dice.between(0, withinMs), () => leader.state === "up" && probe(cluster, leader, () => {}));
+    later(rng.between(0, withinMs), () => leader.state === "up" && probe(cluster, leader, () => {}));
   }
   return true;
 }
 
 /** Asks `victimAfter` after each event of a member, for two election timeouts. `spring` gets the first victim, in an event of its own. */
 function ambush(
-  { cluster, later, undoLater }: Strike,
+  { cluster, later, undoLater }: FaultContext,
   victimAfter: (node: SimNode) => SimNode | undefined,
   spring: (victim: SimNode) => void,
 ): void {
@@ -79,10 +79,10 @@ function ambush(
       later(0, () => spring(victim));
     },
   });
-  undoLater(end, 2 * cluster.world.scenario.electionMs);
+  undoLater(end, 2 * cluster.sim.config.electionMs);
 }
 
-function deafen({ cluster, undoLater }: Strike, node: SimNode, forMs: number): void {
-  cluster.world.trace.line(node.name, () => `HEARS NOBODY for ${forMs} ms`);
+function deafen({ cluster, undoLater }: FaultContext, node: SimNode, forMs: number): void {
+  cluster.sim.trace.line(node.name, () => `HEARS NOBODY for ${forMs} ms`);
   for (const { id } of cluster.live()) if (id !== node.id) undoLater(cluster.network.stall(id, node.id), forMs);
 }

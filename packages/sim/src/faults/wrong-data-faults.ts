@@ -7,10 +7,10 @@ import { EntriesForgotten, NO_NODE } from "@quorate/raft";
 import { besideCluster, type Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, putBack } from "../cluster/disk-image.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { discover, isRefusedStart, StartCalledOff } from "../operator/cluster-discovery.ts";
 import { votersOf } from "../oracles/member-history.ts";
-import type { Fault, Strike } from "./fault.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** The operator lets a machine without its disk try to start for at least this long. */
 const LOST_DISK_MS = 1500;
@@ -20,14 +20,14 @@ const OLD_COPY_TIMEOUTS = 10;
 export const WRONG_DISK_FAULTS: readonly Fault[] = [
   {
     name: "lostDisk",
-    themes: ["members", "storage"],
-    strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const { world, operator, serviceManager } = cluster;
+    profiles: ["members", "storage"],
+    inject({ cluster, victim, rng, lastsMs, undoLater }) {
+      const { sim, operator, serviceManager } = cluster;
       if (!operator.isFree || !operator.writeOff(victim)) return false;
-      serviceManager.end(victim, "crash", dice.between(0, lastsMs));
-      world.trace.line(victim.name, () => "LOSES ITS DISK");
+      serviceManager.end(victim, "crash", rng.between(0, lastsMs));
+      sim.trace.line(victim.name, () => "LOSES ITS DISK");
       putBack(victim.disk, new Map());
-      victim.discover = withOldFlags(cluster, victim, dice);
+      victim.discover = withOldFlags(cluster, victim, rng);
       undoLater(() => operator.replace(victim), lastsMs + LOST_DISK_MS);
       return true;
     },
@@ -35,33 +35,33 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
   {
     // The member's own disk is back for the start after this one, so no cluster loses a member by it.
     name: "unmountedDisk",
-    themes: ["members", "storage", "elections"],
-    strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const { world, serviceManager } = cluster;
+    profiles: ["members", "storage", "elections"],
+    inject({ cluster, victim, rng, lastsMs, undoLater }) {
+      const { sim, serviceManager } = cluster;
       serviceManager.end(victim, "crash", lastsMs + 1);
-      world.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
+      sim.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
       const identity: Bootstrap = { kind: "join", memberId: victim.id, clusterId: 0n, members: [], token: "" };
       const blank = besideCluster(cluster, victim.name, identity, {
         failed: (_node, _rule, error) => {
           if (!isRefusedStart(error)) throw error;
-          world.trace.line(victim.name, () => `ENDS: ${error}`);
+          sim.trace.line(victim.name, () => `ENDS: ${error}`);
         },
       });
-      blank.discover = withOldFlags(cluster, blank, dice);
+      blank.discover = withOldFlags(cluster, blank, rng);
       blank.start();
       undoLater(() => blank.retire());
     },
   },
   {
     name: "oldCopy",
-    themes: ["members"],
-    strike(strike) {
+    profiles: ["members"],
+    inject(strike) {
       const { cluster, victim, lastsMs, later } = strike;
       const list = cluster.operator.history.latest;
       // A copy with an earlier list of members might find a majority of that list.
       if (victim.state !== "up" || victim.member.state.backend.flushedIndex < list.index) return false;
       if (victim.disk.paths("damaged").length > 0) return false;
-      cluster.world.trace.line(victim.name, () => "HAS ITS DISK COPIED");
+      cluster.sim.trace.line(victim.name, () => "HAS ITS DISK COPIED");
       const image = imageOf(victim.disk);
       later(lastsMs, () => {
         const { operator } = cluster;
@@ -71,7 +71,7 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
       return true;
     },
   },
-  { name: "otherCluster", themes: ["members", "elections"], strike: startStranger },
+  { name: "otherCluster", profiles: ["members", "elections"], inject: startStranger },
 ];
 
 /**
@@ -100,11 +100,11 @@ class OldCopy {
   }
 
   begin(): void {
-    const { world, operator, serviceManager, nodes } = this.#cluster;
+    const { sim, operator, serviceManager, nodes } = this.#cluster;
     const node = this.#node;
     const list = operator.history.latest;
     const others = nodes.filter((each) => each !== node && votersOf(list).includes(each.id));
-    serviceManager.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * world.scenario.electionMs);
+    serviceManager.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * sim.config.electionMs);
     const { process } = node;
     const isMissed = (): boolean =>
       node.process !== process || node.state !== "down" || operator.history.latest !== list;
@@ -118,16 +118,16 @@ class OldCopy {
     if (node !== this.#node) return;
     this.#cluster.serviceManager.excuse(node, (error) => {
       this.#isFoundOut ||= error instanceof EntriesForgotten;
-      if (this.#isFoundOut) this.#cluster.world.time.after(0, () => this.#cluster.operator.replace(node));
+      if (this.#isFoundOut) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
       // No cluster expects a new member at its address, so its supervisor exits.
       return error instanceof EntriesForgotten || (this.#isFoundOut && `${error}`.includes("as an old copy does"));
     });
   }
 
   #putBack(): void {
-    const { world, operator, serviceManager, durability, invariants } = this.#cluster;
+    const { sim, operator, serviceManager, durability, invariants } = this.#cluster;
     const node = this.#node;
-    world.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
+    sim.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
     putBack(node.disk, this.#image);
     durability.forget(node.id);
     invariants.forgetVotesOf(node.id);
@@ -138,7 +138,7 @@ class OldCopy {
       () => {
         stopListening();
         const isSound = this.#isPast(node);
-        world.count(isSound ? "oldCopiesCaughtUp" : this.#isFoundOut ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
+        sim.count(isSound ? "oldCopiesCaughtUp" : this.#isFoundOut ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
         if (isSound) operator.keep(node);
         else operator.replace(node);
       },
@@ -154,14 +154,14 @@ class OldCopy {
 
   /** Calls back with true as soon as the condition holds, or with false when the time is up. */
   #when(condition: () => boolean, done: (isSo: boolean) => void): void {
-    const { time, scenario } = this.#cluster.world;
-    const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * scenario.electionMs;
+    const { time, config } = this.#cluster.sim;
+    const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * config.electionMs;
     const look = (): void => {
       const isSo = condition();
       if (isSo || time.nowMs >= untilMs) done(isSo);
-      else time.after(scenario.heartbeatMs, look);
+      else time.after(config.heartbeatMs, look);
     };
-    time.after(scenario.heartbeatMs, look);
+    time.after(config.heartbeatMs, look);
   }
 }
 
@@ -169,16 +169,16 @@ class OldCopy {
  * For a while the victim's address and id belong to a member of another cluster, as when its machine is started with an empty disk
  * and an --initial-cluster that names it alone. The stranger is none of the cluster's nodes, and must hear nothing from them.
  */
-function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
-  const { world, serviceManager } = cluster;
+function startStranger({ cluster, victim, lastsMs, undoLater }: FaultContext): void {
+  const { sim, serviceManager } = cluster;
   serviceManager.end(victim, "crash", lastsMs + 1);
-  world.trace.line(victim.name, () => "RUNS WITH THE DATA OF ANOTHER CLUSTER");
+  sim.trace.line(victim.name, () => "RUNS WITH THE DATA OF ANOTHER CLUSTER");
   const own = { id: victim.id, peerUrls: [peerUrlOf(victim.name)], isLearner: false, name: "", clientUrls: [] };
   const identity: Bootstrap = { kind: "new", memberId: victim.id, clusterId: 1n, members: [own], token: "" };
   const judge = (problem: unknown): void => {
     if (problem === null) return;
     const rule = "a member of another cluster takes no message from this one";
-    throw world.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
+    throw sim.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
   };
   const stranger = besideCluster(cluster, `${victim.name}x`, identity, {
     failed: (_node, _rule, error) => judge(error),
@@ -194,16 +194,16 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
 }
 
 /** The first start of a member that has run before, with the flags of a founder or of one that joins. It never succeeds. */
-function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<SimNode["discover"]> {
-  const { world, operator } = cluster;
+function withOldFlags(cluster: Cluster, node: SimNode, rng: Prng): NonNullable<SimNode["discover"]> {
+  const { sim, operator } = cluster;
   const founders = operator.history.lists[0]!.members;
   // The ids of a rescued or restored cluster need not follow from the flags of a first start.
-  const isFounder = cluster.ledger.era === 0 && founders.some(({ id }) => id === node.id) && dice.oneIn(2);
+  const isFounder = cluster.ledger.era === 0 && founders.some(({ id }) => id === node.id) && rng.oneIn(2);
   return async (stored) => {
     const members = isFounder ? founders : operator.history.latest.members;
-    world.count("startsWithoutDisk");
+    sim.count("startsWithoutDisk");
     await discover(cluster, node, { state: isFounder ? "new" : "existing", members }, stored);
-    world.count("startsWithoutDiskUnnoticed");
+    sim.count("startsWithoutDiskUnnoticed");
     throw new StartCalledOff("nobody answered who knows that this member has run");
   };
 }

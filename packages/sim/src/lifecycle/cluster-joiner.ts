@@ -47,7 +47,7 @@ export class Joiner {
 
   /** Finds the IDs and the first peers of a member whose WAL has no entries. */
   async identify(stored: LogIdentity | null): Promise<Bootstrap> {
-    const { directory, admission, url, name, world } = this.#machine;
+    const { directory, admission, url, name, sim } = this.#machine;
     if (admission === "secret" && directory.joinToken === null)
       directory.joinToken = (await this.#discover(false)) ?? "";
     const token = directory.joinToken || null;
@@ -56,10 +56,10 @@ export class Joiner {
     if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
     if (entry === "bootstrap") {
       if (admission === "token" && this.#machine.server === null) return this.#founder;
-      const dice = world.chance.dice("ids");
-      const { memberId, clusterId } = stored ?? { memberId: randomId(dice), clusterId: randomId(dice) };
+      const rng = sim.prngs.get("ids");
+      const { memberId, clusterId } = stored ?? { memberId: randomId(rng), clusterId: randomId(rng) };
       const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };
-      if (admission === "secret") world.count("bootstrapsBySecret");
+      if (admission === "secret") sim.count("bootstrapsBySecret");
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
     }
     const { clusterId, members } = await this.#ask(token!, "place");
@@ -73,7 +73,7 @@ export class Joiner {
     if (!member.isLearner) return;
     const promoters = (named: readonly string[]): string[] => promotersOf(named, member.state.membership.voters());
     await this.#ask(this.#machine.directory.joinToken!, "vote", promoters);
-    this.#machine.world.count("joinedByToken");
+    this.#machine.sim.count("joinedByToken");
   }
 
   readmission(): HostEnvironment["readmission"] {
@@ -113,9 +113,9 @@ export class Joiner {
 
   /** A new join token that names these members. */
   issueToken(peerUrls: readonly string[]): string {
-    const { world, node } = this.#machine;
+    const { sim, node } = this.#machine;
     const fields = { replaces: 0n, untilMs: node.process.wallMs() + TOKEN_TTL_MS, authority: Buffer.alloc(16) };
-    const memberId = randomId(world.chance.dice("ids"));
+    const memberId = randomId(sim.prngs.get("ids"));
     return encodeJoinToken({ ...fields, memberId, peers: peerUrls.map(peerOf) }, TOKEN_SECRET);
   }
 
@@ -141,7 +141,7 @@ export class Joiner {
   }
 
   #discover(knowsCluster: boolean): Promise<string | null> {
-    const { name, url, node, world } = this.#machine;
+    const { name, url, node, sim } = this.#machine;
     const { process } = node;
     const { all } = this.#fleet;
     const handshake = async ({ host }: { readonly host: string }, asker: bigint): Promise<PeerStatus> => {
@@ -158,9 +158,9 @@ export class Joiner {
         this.#listening = null;
       },
     };
-    const run = `${name} ${randomId(world.chance.dice("ids"))}`;
+    const run = `${name} ${randomId(sim.prngs.get("ids"))}`;
     // Fewer machines than there are may be enough, as with a --join-count that was left at its default.
-    const count = world.chance.trait("join count", [all.length, 2, 1]);
+    const count = sim.prngs.parameter("join count", [all.length, 2, 1]);
     const options = { name, peerUrl: url, run, count, pod: null, knowsCluster, redeem: () => Promise.resolve() };
     const network = { addresses: () => Promise.resolve(all.map((each) => each.name)), handshake };
     return discoverBySecret(
@@ -183,21 +183,21 @@ export class Joiner {
     wants: Step,
     choosePeers?: (named: readonly string[]) => readonly string[],
   ): Promise<Extract<JoinAnswer, { kind: Step }>> {
-    const { url, name, node, world } = this.#machine;
+    const { url, name, node, sim } = this.#machine;
     const { process } = node;
     const post: PostJoin = async (peer, request) => {
       const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
-        serving && joinServiceAt(at, world, joiner.#peerClient()).answer(request);
+        serving && joinServiceAt(at, sim, joiner.#peerClient()).answer(request);
       const answer = await this.#request([`http://${peer}`], answerAt, 5);
       if (answer === null) throw new Error("no answer");
-      world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
+      sim.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
       return answer;
     };
     const timers: Timers = {
       nextTurn: (run) => process.nextTurn(run),
       after: (delayMs, fire) =>
         process.after(delayMs, () => {
-          world.time.wantMicrotasks();
+          sim.time.wantMicrotasks();
           fire();
         }),
     };
@@ -218,8 +218,8 @@ export class Joiner {
     handle: (machine: JoiningMachine) => Answer | null | Promise<Answer | null>,
     timeouts = 1,
   ): Promise<Answer | null> {
-    const { node, world } = this.#machine;
+    const { node, sim } = this.#machine;
     const from: Caller = { id: node.id, process: node.process };
-    return this.#fleet.request(from, urls, timeouts * world.scenario.electionMs, handle);
+    return this.#fleet.request(from, urls, timeouts * sim.config.electionMs, handle);
   }
 }

@@ -66,8 +66,8 @@ export async function holdingsOf(deployment: Deployment, findings: readonly Find
 }
 
 /** Reads the directory as it is at the call. */
-export async function readCopy({ world }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
-  const copy = await new Workbench(world, world.chance.dice("copies")).readCopy(node.disk, node.member.options, path);
+export async function readCopy({ sim }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
+  const copy = await new Workbench(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
   return { ...copy, keys: new Set(keysOf(openSnapshot(copy.file).store).map(({ key }) => key)) };
 }
 

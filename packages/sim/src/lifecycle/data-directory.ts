@@ -6,7 +6,7 @@ import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SimDisk } from "@quorate/wal/testing";
 import type { SimNode } from "../cluster/node.ts";
 import { DATA } from "../cluster/supervisor-host.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/file-operations.ts";
 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
@@ -18,18 +18,18 @@ const JOIN_TOKEN = `${DATA}/join-token`;
 export class DataDirectory {
   readonly paths: MemberPaths = { dataDirectory: DATA, walDirectory: WAL_DIRECTORY };
   readonly #node: SimNode;
-  readonly #world: World;
+  readonly #sim: SimRun;
   /** A mount point or a symbolic link; null if there is neither. */
   readonly #mount: { readonly path: string; readonly kind: "mount" | "link" } | null;
   /** The mount point is not enforced while somebody replaces the whole disk. */
   #isMounted = true;
 
-  constructor(node: SimNode, world: World) {
-    const { chance } = world;
-    const path = chance.trait(`mount point of ${node.name}`, [null, null, MEMBER_DIRECTORY, WAL_DIRECTORY]);
+  constructor(node: SimNode, sim: SimRun) {
+    const { prngs } = sim;
+    const path = prngs.parameter(`mount point of ${node.name}`, [null, null, MEMBER_DIRECTORY, WAL_DIRECTORY]);
     this.#node = node;
-    this.#world = world;
-    this.#mount = path === null ? null : { path, kind: chance.trait("kind of mount", ["mount", "link"] as const) };
+    this.#sim = sim;
+    this.#mount = path === null ? null : { path, kind: prngs.parameter("kind of mount", ["mount", "link"] as const) };
     if (path !== null) this.#mountAt(path);
   }
 
@@ -77,7 +77,7 @@ export class DataDirectory {
 
   /** A snapshot of the VM's disk, as a killed process would leave it. */
   copy(): SimDisk {
-    const copy = new SimDisk({ random: this.#world.chance.dice("copies of disks") });
+    const copy = new SimDisk({ random: this.#sim.prngs.get("copies of disks") });
     makeDurably(copy, DATA);
     copyDirectory(this.#node.disk, DATA, copy, DATA);
     return copy;
@@ -94,7 +94,7 @@ export class DataDirectory {
 
   /** Leaves nothing but the mount point. No process may run on the disk. */
   wipe(): void {
-    const empty = new SimDisk({ random: this.#world.chance.dice("copies of disks") });
+    const empty = new SimDisk({ random: this.#sim.prngs.get("copies of disks") });
     makeDurably(empty, this.#mount?.path ?? DATA);
     this.revertTo(empty);
   }

@@ -1,20 +1,20 @@
 /** A fleet with the machines that a life-cycle world begins with, and their copies. */
 import { foundersOf } from "../cluster/cluster.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { Machine } from "./machine.ts";
 import { Fleet } from "./machine-fleet.ts";
 
 export class Deployment extends Fleet<Machine> {
-  constructor(world: World) {
-    super(world);
-    for (const [name, identity] of foundersOf(world.scenario.memberCount)) this.add(new Machine(this, name, identity));
+  constructor(sim: SimRun) {
+    super(sim);
+    for (const [name, identity] of foundersOf(sim.config.memberCount)) this.add(new Machine(this, name, identity));
   }
 
   /** Adds a machine at a new address, with a copy of the other's disk as it is now. The caller switches it on. */
   copyOf(original: Machine): Machine {
     const [name, identity] = [...foundersOf(this.nodes.length + 1)].at(-1)!;
     const copy = new Machine(this, name, identity);
-    this.world.trace.line(name, () => `GETS A COPY OF THE DISK of ${original.name}`);
+    this.sim.trace.line(name, () => `GETS A COPY OF THE DISK of ${original.name}`);
     copy.directory.revertTo(original.directory.copy());
     this.add(copy);
     return copy;

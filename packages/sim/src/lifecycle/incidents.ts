@@ -8,7 +8,7 @@ import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { DATA } from "../cluster/supervisor-host.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { copyDirectory, removeAll, writeFile } from "../recovery/file-operations.ts";
 import { readCopy, status } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
@@ -20,7 +20,7 @@ export interface Scene {
   readonly deployment: Deployment;
   readonly operator: Operator;
   readonly writers: Writers;
-  readonly dice: Dice;
+  readonly rng: Prng;
   /** All machines, in a random order. */
   readonly machines: readonly Machine[];
   /** Lets a random time of up to so many election timeouts pass. */
@@ -51,37 +51,37 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "etcdDirectory", weight: 1, run: etcdDirectory },
 ];
 
-export function chooseIncident(dice: Dice): Incident {
-  return dice.weighted(INCIDENTS, ({ weight }) => weight)!;
+export function chooseIncident(rng: Prng): Incident {
+  return rng.weighted(INCIDENTS, ({ weight }) => weight)!;
 }
 
 /** The machines of a shared secret start at different times, and lose power and their network while they find each other. */
 export async function roughBootstrap(scene: Scene): Promise<void> {
-  const { deployment, dice, machines, pause } = scene;
-  for (const machine of machines) if (dice.oneIn(2)) restart(scene, machine, 3);
-  const heal = dice.oneIn(2) ? deployment.partition(machines.slice(0, 1 + dice.below(2))) : null;
+  const { deployment, rng, machines, pause } = scene;
+  for (const machine of machines) if (rng.oneIn(2)) restart(scene, machine, 3);
+  const heal = rng.oneIn(2) ? deployment.partition(machines.slice(0, 1 + rng.below(2))) : null;
   await pause(5);
   heal?.();
-  for (let count = dice.below(4); count > 0; count--) {
+  for (let count = rng.below(4); count > 0; count--) {
     await pause(2);
-    restart(scene, dice.pick(machines));
+    restart(scene, rng.pick(machines));
   }
 }
 
 /** A rescue on the small side of a partition, with clients on both sides. */
 async function rescueBesideMajority(scene: Scene): Promise<void> {
-  const { deployment, writers, dice, pause } = scene;
+  const { deployment, writers, rng, pause } = scene;
   const [minority, majority] = sidesOf(scene);
   const heal = deployment.partition(minority);
   if (await rescue(scene, minority)) await Promise.all([writers.insist(minority), writers.insist(majority)]);
   await pause(2);
   // Members that have lost power know less of what is committed, and may come back one by one.
-  const off = majority.filter(({ running }) => running !== null && dice.oneIn(3));
+  const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
   await pause(2);
-  if (dice.oneIn(3)) restart(scene, dice.pick(minority));
-  for (const machine of off) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  if (rng.oneIn(3)) restart(scene, rng.pick(minority));
+  for (const machine of off) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
 }
 
 /** The majority is lost, and comes back after the rescue. */
@@ -95,35 +95,35 @@ async function rescueOfMinority(scene: Scene): Promise<void> {
 
 /** One member starts with --force-new-cluster while the others are off or cut off. They return, whether clients have written to it or not. */
 async function forcedStart(scene: Scene): Promise<void> {
-  const { deployment, writers, dice, machines, pause } = scene;
+  const { deployment, writers, rng, machines, pause } = scene;
   const [forced, ...others] = machines as [Machine, ...Machine[]];
   // The flag works only once, until a start without it.
   if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
     restart(scene, forced);
     await writers.insist([forced]);
   }
-  const areOff = dice.oneIn(2);
+  const areOff = rng.oneIn(2);
   const heal = deployment.partition([forced]);
   if (!areOff) await pause(2);
   if (areOff) for (const machine of others) machine.powerOff();
-  writers.isBusy = !dice.oneIn(3);
+  writers.isBusy = !rng.oneIn(3);
   const earlier = deployment.forcedOut;
   const { memberId } = forced.server!;
   deployment.forcedOut = [...earlier, others.map(({ server }) => server!.memberId)];
-  deployment.world.trace.line(forced.name, () => "GETS --force-new-cluster");
+  deployment.sim.trace.line(forced.name, () => "GETS --force-new-cluster");
   forced.forcesNewCluster = true;
   restart(scene, forced);
-  if (dice.oneIn(3)) {
+  if (rng.oneIn(3)) {
     await deployment.until("a member starts", () => forced.node.state === "up");
     restart(scene, forced);
   }
   await deployment.until("a forced member serves alone", () => forced.serving !== null);
   forced.forcesNewCluster = false;
-  if (writers.isBusy && dice.oneIn(2)) await Promise.all([writers.insist([forced]), areOff || writers.insist(others)]);
+  if (writers.isBusy && rng.oneIn(2)) await Promise.all([writers.insist([forced]), areOff || writers.insist(others)]);
   await pause(2);
-  if (dice.oneIn(3)) restart(scene, forced);
+  if (rng.oneIn(3)) restart(scene, forced);
   heal();
-  if (areOff) for (const machine of others) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  if (areOff) for (const machine of others) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
   if (!writers.isBusy) await pause(6);
   writers.isBusy = true;
   const isLeftOut = (machine: Machine, id: bigint): boolean =>
@@ -135,88 +135,88 @@ async function forcedStart(scene: Scene): Promise<void> {
   );
   if (!isLeftOut(forced, memberId)) return;
   deployment.forcedOut = earlier;
-  deployment.world.count("forcedStartsYielded");
+  deployment.sim.count("forcedStartsYielded");
 }
 
 /** The cluster runs, and some members may be cut off from the machine of the command. */
 async function restoreOfBackup(scene: Scene): Promise<void> {
-  const { deployment, operator, dice, machines, pause } = scene;
-  const backup = await readCopy(deployment, dice.pick(machines));
+  const { deployment, operator, rng, machines, pause } = scene;
+  const backup = await readCopy(deployment, rng.pick(machines));
   await pause(2);
-  const heal = dice.oneIn(2) ? deployment.partition(machines.slice(0, 1 + dice.below(machines.length - 1))) : null;
-  await operator.recover(machines[0]!, backup, dice);
+  const heal = rng.oneIn(2) ? deployment.partition(machines.slice(0, 1 + rng.below(machines.length - 1))) : null;
+  await operator.recover(machines[0]!, backup, rng);
   await pause(6);
   heal?.();
 }
 
 /** Two restores, at two machines and at about the same time. */
-async function twoOperators({ deployment, operator, dice, machines }: Scene): Promise<void> {
-  const { world } = deployment;
-  const backup = await readCopy(deployment, dice.pick(machines));
+async function twoOperators({ deployment, operator, rng, machines }: Scene): Promise<void> {
+  const { sim } = deployment;
+  const backup = await readCopy(deployment, rng.pick(machines));
   const restoreAt = async (machine: Machine): Promise<boolean> => {
-    await deployment.sleep(dice.between(0, dice.pick([1, 10, 30]) * world.scenario.network.delayMs));
-    return operator.recover(machine, backup, dice);
+    await deployment.sleep(rng.between(0, rng.pick([1, 10, 30]) * sim.config.network.delayMs));
+    return operator.recover(machine, backup, rng);
   };
   const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
   if (outcomes.includes(true)) return;
-  throw world.verdict.broken("liveness", "of two restores at once, one goes on", deployment.describe());
+  throw sim.verdict.broken("liveness", "of two restores at once, one goes on", deployment.describe());
 }
 
 /** All members are stopped, so two restores know nothing of each other. The two clusters may begin in a partition. */
-async function twoRestoresOfStopped({ deployment, operator, dice, machines, pause }: Scene): Promise<void> {
-  const backup = await readCopy(deployment, dice.pick(machines));
+async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause }: Scene): Promise<void> {
+  const backup = await readCopy(deployment, rng.pick(machines));
   for (const machine of machines) machine.powerOff();
   const [one, other] = machines as [Machine, Machine];
-  for (const machine of [one, other]) await operator.restoreStopped(machine, backup, dice);
-  const heal = dice.oneIn(3) ? null : deployment.partition([dice.pick([one, other])]);
-  for (const machine of machines) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  for (const machine of [one, other]) await operator.restoreStopped(machine, backup, rng);
+  const heal = rng.oneIn(3) ? null : deployment.partition([rng.pick([one, other])]);
+  for (const machine of machines) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
   await pause(8);
   heal?.();
 }
 
 /** A clone starts at another address while its original runs. With a join token or the shared secret it becomes a new member. */
 async function clonedVm(scene: Scene): Promise<void> {
-  const { deployment, dice, machines, pause } = scene;
+  const { deployment, rng, machines, pause } = scene;
   const clone = deployment.copyOf(machines[0]!);
   await pause(2);
-  if (dice.oneIn(2)) clone.joiner.flag = clone.joiner.issueToken(machines.map(({ url }) => url));
+  if (rng.oneIn(2)) clone.joiner.flag = clone.joiner.issueToken(machines.map(({ url }) => url));
   clone.powerOn();
   await untilCopyEnds(scene, clone);
 }
 
 /** A copy takes over at a new address while the original is off or cut off. Then the original comes back. */
 async function movedMember(scene: Scene): Promise<void> {
-  const { deployment, writers, dice, machines, pause } = scene;
+  const { deployment, writers, rng, machines, pause } = scene;
   const [original, ...others] = machines as [Machine, ...Machine[]];
-  const isOff = dice.oneIn(2);
+  const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
   const healFirst = deployment.partition([original]);
   // The copy has all that the original has acknowledged, or it would be a reverted VM as well.
-  await deployment.sleep(2 * deployment.world.scenario.network.delayMs + deployment.world.scenario.heartbeatMs);
+  await deployment.sleep(2 * deployment.sim.config.network.delayMs + deployment.sim.config.heartbeatMs);
   const moved = deployment.copyOf(original);
   const heal = deployment.partition([original]);
   healFirst();
   moved.powerOn();
-  if (dice.oneIn(2)) {
-    await deployment.sleep(dice.between(0, 10 * deployment.world.scenario.network.delayMs + 50));
-    restart(scene, dice.pick([moved, ...others]));
+  if (rng.oneIn(2)) {
+    await deployment.sleep(rng.between(0, 10 * deployment.sim.config.network.delayMs + 50));
+    restart(scene, rng.pick([moved, ...others]));
   }
   await writers.insist([moved]);
   await pause(2);
-  if (dice.oneIn(3)) for (const machine of others) restart(scene, machine);
+  if (rng.oneIn(3)) for (const machine of others) restart(scene, machine);
   heal();
   if (isOff) original.powerOn();
   await untilCopyEnds(scene, original);
 }
 
 /** All machines get new addresses, and start with --new-addresses. */
-async function movedCluster({ deployment, dice, machines }: Scene): Promise<void> {
+async function movedCluster({ deployment, rng, machines }: Scene): Promise<void> {
   for (const machine of machines) machine.powerOff();
   const moved = machines.map((machine) => deployment.copyOf(machine));
   for (const machine of machines) deployment.scrap(machine);
   for (const machine of moved) {
     machine.newUrls = moved.map(({ url }) => url);
-    machine.powerOn(dice.between(0, 3 * deployment.world.scenario.electionMs));
+    machine.powerOn(rng.between(0, 3 * deployment.sim.config.electionMs));
   }
 }
 
@@ -229,7 +229,7 @@ async function untilCopyEnds({ deployment }: Scene, copy: Machine): Promise<void
     "a copy of a member is rejected, or joins as a new member",
     () => copy.wasRejectedAsCopy || isNewMember(),
   );
-  deployment.world.count(copy.wasRejectedAsCopy ? "copiesRejected" : "copiesJoined");
+  deployment.sim.count(copy.wasRejectedAsCopy ? "copiesRejected" : "copiesJoined");
   copy.isCopy = false;
   if (copy.wasRejectedAsCopy) deployment.scrap(copy);
 }
@@ -252,7 +252,7 @@ async function revertedVm({ deployment, writers, machines, pause }: Scene): Prom
 
 /** Writes are acknowledged while some members lag. Their holders are switched off but for one, which is reverted and elects a leader. */
 async function revertedVmWithLoss(scene: Scene): Promise<void> {
-  const { deployment, writers, dice, machines, pause } = scene;
+  const { deployment, writers, rng, machines, pause } = scene;
   const lagging = machines.filter(({ node }) => !node.member.consensus.isLeader).slice(0, machines.length >> 1);
   const [victim, ...holders] = machines.filter((each) => !lagging.includes(each)) as [Machine, ...Machine[]];
   const snapshot = victim.directory.copy();
@@ -265,11 +265,11 @@ async function revertedVmWithLoss(scene: Scene): Promise<void> {
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
   // A heartbeat that is still on its way would show the victim that it was reverted.
-  await deployment.sleep(2 * deployment.world.scenario.network.delayMs);
+  await deployment.sleep(2 * deployment.sim.config.network.delayMs);
   heal();
   revert(victim, snapshot);
   await deployment.until("a quorum elects a leader", () => victim.serving !== null);
-  if (!dice.oneIn(3)) await pause(4);
+  if (!rng.oneIn(3)) await pause(4);
   for (const machine of holders) {
     machine.isExcused = (error) => error instanceof HistoryDiverged;
     machine.powerOn();
@@ -283,7 +283,7 @@ async function revertedVmWithLoss(scene: Scene): Promise<void> {
 async function reinstalledMachine({ deployment, writers, machines, pause }: Scene): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   for (const machine of machines) machine.powerOff();
-  deployment.world.trace.line(victim.name, () => "IS REINSTALLED");
+  deployment.sim.trace.line(victim.name, () => "IS REINSTALLED");
   victim.directory.wipe();
   victim.cutsLeft = 0;
   victim.isForeign = deployment.admission === "token";
@@ -299,25 +299,25 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Scen
   writeMarker(DATA, "switchRequested", asked.joiner.issueToken(others.map(({ url }) => url)), victim.directory.files);
   await deployment.until("a member leaves its cluster when asked to", () => victim.server!.clusterId !== clusterId);
   victim.isForeign = false;
-  deployment.world.count("splitsEnded");
+  deployment.sim.count("splitsEnded");
 }
 
 /** All machines lose power. The one that starts first has a corrupt WAL, and has to wait for a leader. */
-async function corruptWal({ deployment, machines, dice, pause }: Scene): Promise<void> {
+async function corruptWal({ deployment, machines, rng, pause }: Scene): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const { disk } = victim.node;
   const { walDirectory } = victim.directory.paths;
   for (const machine of machines) machine.powerOff();
   for (const name of disk.readDirectory(walDirectory).filter((each) => each.endsWith(".wal"))) {
     // The first bytes name the format, and another version is no corruption.
-    const position = 16 + dice.below(16);
+    const position = 16 + rng.below(16);
     disk.damage(
       `${walDirectory}/${name}`,
       position,
       Uint8Array.of(~disk.contents(`${walDirectory}/${name}`)[position]!),
     );
   }
-  deployment.world.trace.line(victim.name, () => "HAS A CORRUPT WAL");
+  deployment.sim.trace.line(victim.name, () => "HAS A CORRUPT WAL");
   victim.isExcused = isCorruption;
   victim.powerOn();
   await pause(4);
@@ -332,7 +332,7 @@ const ETCD_FILES = [
 
 /** A member starts on etcd's directory. Each file there has its own name as contents, and stands for the data that the member had. */
 async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
-  const { world } = deployment;
+  const { sim } = deployment;
   const victim = machines[0]!;
   const { node, directory } = victim;
   const { disk } = node;
@@ -346,7 +346,7 @@ async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
   for (const name of ETCD_FILES) writeFile(etcd, `${MEMBER_DIRECTORY}/${name}`, Buffer.from(name));
   for (const name of ["aside", "swap.unfinished"]) removeAll(data, `${MEMBER_DIRECTORY}/${name}`);
   directory.revertTo(etcd);
-  world.trace.line(victim.name, () => "HAS THE DIRECTORY OF ETCD");
+  sim.trace.line(victim.name, () => "HAS THE DIRECTORY OF ETCD");
   victim.buildFromEtcd = (built) => copyDirectory(data, MEMBER_DIRECTORY, disk, built);
   victim.cutsLeft += 4;
   victim.powerOn();
@@ -357,18 +357,18 @@ async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
     disk.paths().some((path) => path.startsWith(`${DATA}/aside/`) && `${Buffer.from(disk.contents(path))}` === name);
   const wrong = ETCD_FILES.filter((name) => !isKept(name));
   if (wrong.length > 0)
-    throw world.verdict.broken("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
+    throw sim.verdict.broken("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
 }
 
 /** Less than half of the machines, and the others. */
-function sidesOf({ machines, dice }: Scene): [Machine[], Machine[]] {
-  const count = 1 + dice.below(machines.length >> 1);
+function sidesOf({ machines, rng }: Scene): [Machine[], Machine[]] {
+  const count = 1 + rng.below(machines.length >> 1);
   return [machines.slice(0, count), machines.slice(count)];
 }
 
 /** Waits until the survivors have noticed that they have no quorum, and runs the command at the one with the best WAL. */
-async function rescue({ deployment, operator, dice }: Scene, survivors: readonly Machine[]): Promise<boolean> {
-  await deployment.sleep(deployment.world.scenario.electionMs);
+async function rescue({ deployment, operator, rng }: Scene, survivors: readonly Machine[]): Promise<boolean> {
+  await deployment.sleep(deployment.sim.config.electionMs);
   await deployment.until("a minority loses its leader", () =>
     survivors.every(({ running }) => running?.report().leader === null),
   );
@@ -376,19 +376,19 @@ async function rescue({ deployment, operator, dice }: Scene, survivors: readonly
   return operator.recover(
     survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a)),
     null,
-    dice,
+    rng,
   );
 }
 
 function revert(machine: Machine, snapshot: SimDisk): void {
-  machine.world.trace.line(machine.name, () => "IS REVERTED");
+  machine.sim.trace.line(machine.name, () => "IS REVERTED");
   machine.directory.revertTo(snapshot);
   machine.isExcused = (error) => error instanceof EntriesForgotten;
   machine.powerOn();
 }
 
 /** The process ends, and starts again within so many election timeouts. */
-function restart({ deployment, dice }: Scene, { node }: Machine, timeouts = 1): void {
-  const downMs = dice.between(0, timeouts * deployment.world.scenario.electionMs);
-  deployment.serviceManager.end(node, dice.pick(["crash", "kill"]), downMs);
+function restart({ deployment, rng }: Scene, { node }: Machine, timeouts = 1): void {
+  const downMs = rng.between(0, timeouts * deployment.sim.config.electionMs);
+  deployment.serviceManager.end(node, rng.pick(["crash", "kill"]), downMs);
 }

@@ -6,7 +6,7 @@
  * The first incident is always seen through, so a world may last longer than its recipe says.
  */
 import type { Actor } from "../actor.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { Deployment } from "./deployment.ts";
 import { chooseIncident, roughBootstrap, type Scene } from "./incidents.ts";
 import { Operator } from "./operator.ts";
@@ -17,19 +17,19 @@ import { Writers } from "./write-clients.ts";
 const INCIDENTS_MAX = 3;
 
 export function lifecycleCastOf(deployment: Deployment): Actor[] {
-  const { world, all } = deployment;
+  const { sim, all } = deployment;
   const writers = new Writers(deployment);
   new SplitBrain(deployment, writers);
   const operator = new Operator(deployment, writers, new SilentLoss(deployment, writers));
   let isBusy = true;
 
-  const play = async (run: (scene: Scene) => Promise<void>, dice: Dice): Promise<void> => {
-    const ranks = new Map(all.map((machine) => [machine, dice.below(1000)]));
+  const play = async (run: (scene: Scene) => Promise<void>, rng: Prng): Promise<void> => {
+    const ranks = new Map(all.map((machine) => [machine, rng.below(1000)]));
     const machines = all.toSorted((a, b) => ranks.get(a)! - ranks.get(b)!);
     const pause = (timeouts: number): Promise<void> =>
-      deployment.sleep(dice.between(0, timeouts * world.scenario.electionMs));
-    for (const machine of all) machine.cutsLeft = dice.pick([0, 0, 1, 3]);
-    await run({ deployment, operator, writers, dice, machines, pause });
+      deployment.sleep(rng.between(0, timeouts * sim.config.electionMs));
+    for (const machine of all) machine.cutsLeft = rng.pick([0, 0, 1, 3]);
+    await run({ deployment, operator, writers, rng, machines, pause });
     await operator.settle();
     for (const machine of all) machine.isExcused = () => false;
   };
@@ -37,22 +37,22 @@ export function lifecycleCastOf(deployment: Deployment): Actor[] {
   const playAll = async (): Promise<void> => {
     await deployment.sleep(0);
     writers.isBusy = true;
-    const bootstrap = deployment.admission === "secret" ? world.step("bootstrap") : null;
+    const bootstrap = deployment.admission === "secret" ? sim.step("bootstrap") : null;
     await (bootstrap === null ? operator.settle() : play(roughBootstrap, bootstrap));
-    for (let count = 0; count < INCIDENTS_MAX && world.phase === "faults"; count++) {
+    for (let count = 0; count < INCIDENTS_MAX && sim.phase === "faults"; count++) {
       // A copy has joined as a further member, and incidents divide an odd number of machines.
       if (all.length % 2 === 0) break;
-      const dice = world.step("incidents");
-      if (dice === null) continue;
-      const { name, run } = chooseIncident(dice);
+      const rng = sim.step("incidents");
+      if (rng === null) continue;
+      const { name, run } = chooseIncident(rng);
       isBusy = writers.isBusy = true;
-      world.trace.line("", () => `INCIDENT ${name}`);
-      world.count(name);
-      if (world.scenario.network.delayMs >= 250) world.count("incidentsOnSlowLinks");
-      await play(run, dice);
+      sim.trace.line("", () => `INCIDENT ${name}`);
+      sim.count(name);
+      if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
+      await play(run, rng);
       // The simulation sees that nothing delays the healing, if the time of the faults is over.
       isBusy = writers.isBusy = false;
-      await deployment.sleep(world.scenario.heartbeatMs);
+      await deployment.sleep(sim.config.heartbeatMs);
     }
     isBusy = writers.isBusy = false;
   };

@@ -9,8 +9,8 @@ import { SimNetwork } from "../cluster/network.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { SimProcess } from "../cluster/process.ts";
 import { ServiceManager } from "../cluster/service-manager.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 
 /** The sender of a request: a machine's id, and the process that waits for the answer. */
 export interface Caller {
@@ -29,7 +29,7 @@ export interface Addressed {
 }
 
 export class Fleet<Machine extends Addressed> implements ClusterView {
-  readonly world: World;
+  readonly sim: SimRun;
   /** The machines that are not scrapped. */
   readonly all: Machine[] = [];
   readonly nodes: SimNode[] = [];
@@ -47,15 +47,15 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** For each forced start that has not yielded, the members that it has removed. The oracles tell its cluster by them. */
   forcedOut: readonly (readonly NodeId[])[] = [];
 
-  constructor(world: World) {
-    const { time, chance, scenario } = world;
-    this.world = world;
+  constructor(sim: SimRun) {
+    const { time, prngs, config } = sim;
+    this.sim = sim;
     this.network = new SimNetwork(this);
     this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
-    this.admission = chance.trait("admission", ["token", "token", "secret"] as const);
-    const machine = { pace: scenario.machine, clock: { rate: 1, wallAheadMs: 0 } };
-    this.outside = new SimProcess(time, chance.dice("outside"), machine, () => time.wantMicrotasks());
+    this.admission = prngs.parameter("admission", ["token", "token", "secret"] as const);
+    const machine = { pace: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
+    this.outside = new SimProcess(time, prngs.get("outside"), machine, () => time.wantMicrotasks());
   }
 
   add(machine: Machine): void {
@@ -65,7 +65,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 
   /** The machine is switched off for good. */
   scrap(machine: Machine): void {
-    this.world.trace.line(machine.name, () => "IS SCRAPPED");
+    this.sim.trace.line(machine.name, () => "IS SCRAPPED");
     machine.node.retire();
     this.all.splice(this.all.indexOf(machine), 1);
   }
@@ -98,15 +98,15 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 
   /** Cuts these machines off from the others, until the returned function is called. */
   partition(side: readonly Machine[]): () => void {
-    const { network, world } = this;
-    world.trace.line("", () => `${side.map(({ name }) => name).join(" ")} CUT OFF`);
+    const { network, sim } = this;
+    sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} CUT OFF`);
     const others = this.all.filter((each) => !side.includes(each));
     const cuts = side.flatMap(({ node: a }) =>
       others.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
     );
     return () => {
-      world.trace.line("", () => "THE PARTITION HEALS");
-      this.healedMs = world.time.nowMs;
+      sim.trace.line("", () => "THE PARTITION HEALS");
+      this.healedMs = sim.time.nowMs;
       for (const undo of cuts) undo();
     };
   }
@@ -121,13 +121,13 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     limitMs: number,
     handle: (machine: Machine) => Answer | null | Promise<Answer | null>,
   ): Promise<Answer | null> {
-    const { network, world } = this;
+    const { network, sim } = this;
     const { id, process } = from;
     const to = this.machineAt(urls);
     return new Promise((resolve) => {
       const settle = (answer: Answer | null): void => {
         limit.cancel();
-        world.time.wantMicrotasks();
+        sim.time.wantMicrotasks();
         resolve(answer);
       };
       const limit = process.after(limitMs, () => settle(null));
@@ -145,7 +145,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 
   /** Lets asynchronous work go on after this event, and makes a violation of its failure. */
   watch(work: Promise<unknown>): void {
-    const { time, verdict } = this.world;
+    const { time, verdict } = this.sim;
     time.wantMicrotasks();
     work.catch((cause: unknown) => verdict.broken("no-failure", "nothing is thrown", `${cause}`, { cause }));
   }
@@ -156,11 +156,11 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 
   /** Rejects with a Violation of `rule` unless the condition comes true in good time. */
   async until(rule: string, condition: () => boolean): Promise<void> {
-    const { time, scenario, verdict } = this.world;
-    const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * scenario.electionMs;
+    const { time, config, verdict } = this.sim;
+    const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs;
     while (!condition()) {
       if (time.nowMs > untilMs) throw verdict.broken("liveness", rule, this.describe());
-      await this.sleep(scenario.heartbeatMs);
+      await this.sleep(config.heartbeatMs);
     }
   }
 }
@@ -169,6 +169,6 @@ const WITHIN_MS = 30_000;
 const WITHIN_TIMEOUTS = 40;
 
 /** An id that nobody has had. */
-export function randomId(dice: Dice): bigint {
-  return (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
+export function randomId(rng: Prng): bigint {
+  return (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
 }

@@ -10,7 +10,7 @@ import { simLeaderLink } from "../cluster/leader-link.ts";
 import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
 import { DATA, type HostEnvironment, SimHost } from "../cluster/supervisor-host.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { Joiner } from "./cluster-joiner.ts";
 import { DataDirectory } from "./data-directory.ts";
 import type { Fleet } from "./machine-fleet.ts";
@@ -24,7 +24,7 @@ const NO_REPAIRS: Repairs = {
 
 export class Machine implements SimNodeOwner, HostEnvironment {
   readonly startsMembers = true;
-  readonly world: World;
+  readonly sim: SimRun;
   readonly name: string;
   readonly url: string;
   readonly admission: Admission;
@@ -50,12 +50,12 @@ export class Machine implements SimNodeOwner, HostEnvironment {
   /** `founder`: who the member is at its first start, unless it finds that out by the shared secret. */
   constructor(fleet: Fleet<Machine>, name: string, founder: Bootstrap) {
     this.#fleet = fleet;
-    this.world = fleet.world;
+    this.sim = fleet.sim;
     this.name = name;
     this.url = peerUrlOf(name);
     this.admission = fleet.admission;
     this.node = new SimNode(this, name, founder);
-    this.directory = new DataDirectory(this.node, this.world);
+    this.directory = new DataDirectory(this.node, this.sim);
     this.joiner = new Joiner(fleet, this, founder);
     this.node.discover = (stored) => this.joiner.identify(stored);
   }
@@ -88,7 +88,7 @@ export class Machine implements SimNodeOwner, HostEnvironment {
 
   /** The process must be running. */
   powerOff(): void {
-    this.world.trace.line(this.name, () => "IS SWITCHED OFF");
+    this.sim.trace.line(this.name, () => "IS SWITCHED OFF");
     this.node.crash();
   }
 
@@ -103,19 +103,19 @@ export class Machine implements SimNodeOwner, HostEnvironment {
   }
 
   onFiles(work: (files: Files) => void): void {
-    const { world, node } = this;
+    const { sim, node } = this;
     const { disk } = node;
     const { onCall } = disk;
-    const dice = world.chance.dice(`cuts of ${this.name}`);
-    let callsLeft = this.cutsLeft > 0 && !dice.oneIn(3) ? dice.below(dice.pick([6, 25, 80])) : Number.POSITIVE_INFINITY;
+    const rng = sim.prngs.get(`cuts of ${this.name}`);
+    let callsLeft = this.cutsLeft > 0 && !rng.oneIn(3) ? rng.below(rng.pick([6, 25, 80])) : Number.POSITIVE_INFINITY;
     disk.onCall = (call, path) => {
       if (call === "read" || call === "readDirectory" || callsLeft-- > 0) return null;
       if (node.process.isEnded) return new ProcessEnded();
       this.cutsLeft--;
-      world.count("stepsCut");
-      world.coverage.reach(`a process ends before a ${call} of its supervisor`);
-      world.trace.line(this.name, () => `is about to ${call} ${path}`);
-      this.#fleet.serviceManager.end(node, dice.pick(["crash", "kill"]), world.scenario.heartbeatMs);
+      sim.count("stepsCut");
+      sim.coverage.reach(`a process ends before a ${call} of its supervisor`);
+      sim.trace.line(this.name, () => `is about to ${call} ${path}`);
+      this.#fleet.serviceManager.end(node, rng.pick(["crash", "kill"]), sim.config.heartbeatMs);
       return new ProcessEnded();
     };
     try {
@@ -172,7 +172,7 @@ export class Machine implements SimNodeOwner, HostEnvironment {
 
   started(): void {
     const server = this.server!;
-    this.world.trace.line(this.name, () => `is up as ${server.memberId.toString(16)} of ${server.clusterId}`);
+    this.sim.trace.line(this.name, () => `is up as ${server.memberId.toString(16)} of ${server.clusterId}`);
     server.start();
   }
 
@@ -186,13 +186,13 @@ export class Machine implements SimNodeOwner, HostEnvironment {
   }
 
   failed(_node: SimNode, rule: string, error: unknown): void {
-    this.world.trace.line(this.name, () => `fails: ${error}`);
+    this.sim.trace.line(this.name, () => `fails: ${error}`);
     if (this.isExcused(error)) return;
-    throw this.world.verdict.broken("no-failure", rule, `${this.name}: ${error}`, { cause: error });
+    throw this.sim.verdict.broken("no-failure", rule, `${this.name}: ${error}`, { cause: error });
   }
 
   exited(node: SimNode, exit: Exit): void {
-    const { trace, verdict, scenario } = this.world;
+    const { trace, verdict, config } = this.sim;
     const reason = exit.kind === "cannotRejoin" ? exit.cause : exit.kind;
     this.wasRejectedAsCopy = reason === "cloned" && this.isCopy;
     if (!this.wasRejectedAsCopy && reason !== "superseded" && reason !== "removed") {
@@ -202,6 +202,6 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     }
     trace.line(this.name, () => `EXITS, being ${reason}`);
     node.kill();
-    this.powerOn(2 * scenario.electionMs);
+    this.powerOn(2 * config.electionMs);
   }
 }

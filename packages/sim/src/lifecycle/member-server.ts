@@ -43,7 +43,7 @@ import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { Routing } from "../cluster/peer-endpoint.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import { DATA } from "../cluster/supervisor-host.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Addressed, Caller, Fleet } from "./machine-fleet.ts";
 
@@ -57,7 +57,7 @@ export interface Sender {
 }
 
 export interface ServerMachine extends Addressed {
-  readonly world: World;
+  readonly sim: SimRun;
   readonly directory: DataDirectory;
   /** The server if its peer port is open. */
   readonly running: MemberServer | null;
@@ -130,7 +130,7 @@ export class MemberServer implements Routing, Caller {
       },
       interrupt: (interruption) => this.#interrupt(interruption),
     });
-    const electionTimeoutMs = fleet.world.scenario.electionMs;
+    const electionTimeoutMs = fleet.sim.config.electionMs;
     this.#splits = new SplitDetector({
       own: () => ownClusterOf(this.member),
       disconnected: () => disconnectedFrom(this.member),
@@ -187,17 +187,17 @@ export class MemberServer implements Routing, Caller {
 
   /** Call after each event of the process. */
   ran(): void {
-    const { world } = this.#fleet;
+    const { sim } = this.#fleet;
     // A move is asynchronous, and goes on in the microtasks after an event.
-    if (!this.#isListed) world.time.wantMicrotasks();
+    if (!this.#isListed) sim.time.wantMicrotasks();
     if (this.#isReady || !this.#isListed || !this.#machine.node.machine.isReady) return;
     this.#isReady = true;
     const open = (): void => {
       if (this.#isEnding) return;
       this.keepRoster();
-      this.servingSinceMs = world.time.nowMs;
+      this.servingSinceMs = sim.time.nowMs;
       this.replaces = lineageOf(this.member.state)?.replaces ?? [];
-      world.trace.line(this.#machine.name, () => "opens to clients");
+      sim.trace.line(this.#machine.name, () => "opens to clients");
       this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
     const asked = Promise.all([this.#inquiry!.askOthers(), this.#monitor.ready()]);
@@ -271,7 +271,7 @@ export class MemberServer implements Routing, Caller {
 
   async #moveAndStart(): Promise<void> {
     const { process, member } = this;
-    const { joiner, newUrls, name, world } = this.#machine;
+    const { joiner, newUrls, name, sim } = this.#machine;
     const move = new Move({
       member,
       identity: this.#identity,
@@ -281,8 +281,8 @@ export class MemberServer implements Routing, Caller {
       seeds: [],
       joinsAs: joiner.flag === null ? null : decodeJoinToken(joiner.flag).memberId,
       hasCertificate: true,
-      begins: () => world.count("movesBegun"),
-      waiting: (text) => world.trace.line(name, () => text),
+      begins: () => sim.count("movesBegun"),
+      waiting: (text) => sim.trace.line(name, () => text),
       isEnding: () => this.#isEnding,
     });
     const refusal = await move.fenceOldAddress();
@@ -323,17 +323,17 @@ export class MemberServer implements Routing, Caller {
     if (this.#streams.get(id) === null || this.hasStream(id)) return;
     const fleet = this.#fleet;
     const { gate } = this.#monitor;
-    const url = fleet.world.chance.dice("dials").pick(gate.urlsOf(id, peerUrls));
+    const url = fleet.sim.prngs.get("dials").pick(gate.urlsOf(id, peerUrls));
     const [sender, header] = [this.#sender(), gate.header];
     const respond = ({ running }: ServerMachine) =>
       running === null ? null : running.#answerDial(this, sender, header, id);
     this.#streams.set(id, null);
-    const dialled = fleet.request(this, [url], fleet.world.scenario.electionMs, respond).then((answer) => {
+    const dialled = fleet.request(this, [url], fleet.sim.config.electionMs, respond).then((answer) => {
       this.#streams.delete(id);
       if (answer === null || this.#isEnding) return;
       if (answer.kind === "rejected") gate.dialRejected(url, answer.header, answer.duplicateOf);
       else if (answer.kind === "superseded") {
-        fleet.world.count("dialsRejectedWithNews");
+        fleet.sim.count("dialsRejectedWithNews");
         this.#inquiry!.rejectedBy(id, answer.news);
       } else if (gate.acceptsStream(id, answer.header, url)) this.#streams.set(id, answer.server);
     });
@@ -374,9 +374,9 @@ export class MemberServer implements Routing, Caller {
   }
 
   #interrupt(interruption: Interruption): void {
-    const { name, node, world } = this.#machine;
+    const { name, node, sim } = this.#machine;
     if (this.#machine.openServer !== this || !node.host.interrupt(interruption)) return;
-    world.trace.line(name, () => `is interrupted: ${interruption.kind}`);
+    sim.trace.line(name, () => `is interrupted: ${interruption.kind}`);
   }
 
   #sender(): Sender {

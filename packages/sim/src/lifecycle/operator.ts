@@ -10,7 +10,7 @@ import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { makeDurably, removeAll } from "../recovery/file-operations.ts";
 import { Workbench } from "../recovery/offline-tools.ts";
 import { openSnapshot } from "../recovery/snapshot-file.ts";
@@ -50,26 +50,26 @@ export class Operator {
    * Restores `backup` at a machine whose member runs, or rescues the cluster with that member's data if `backup` is null. Resolves with
    * true once the member has adopted the new directory, and with false if the command was rejected.
    */
-  async recover(at: Machine, backup: Copy | null, dice: Dice): Promise<boolean> {
-    const { world } = this.#deployment;
+  async recover(at: Machine, backup: Copy | null, rng: Prng): Promise<boolean> {
+    const { sim } = this.#deployment;
     const by = backup === null ? "rescue" : "restore";
-    world.trace.line(at.name, () => `gets the command ${by.toUpperCase()}`);
-    const rejection = await this.#recover(at, backup, dice);
-    world.trace.line(at.name, () => `${by}: ${rejection ?? "done"}`);
-    world.count(rejection === null ? `${by}sOnMachines` : `${by}sRejected`);
-    if (rejection === null && at.directory.isMounted) world.count("recoveriesOnMounts");
+    sim.trace.line(at.name, () => `gets the command ${by.toUpperCase()}`);
+    const rejection = await this.#recover(at, backup, rng);
+    sim.trace.line(at.name, () => `${by}: ${rejection ?? "done"}`);
+    sim.count(rejection === null ? `${by}sOnMachines` : `${by}sRejected`);
+    if (rejection === null && at.directory.isMounted) sim.count("recoveriesOnMounts");
     return rejection === null;
   }
 
   /** Restores a backup at a machine while all members are stopped, so that no lock can be taken. */
-  async restoreStopped(at: Machine, backup: Copy, dice: Dice): Promise<void> {
+  async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.roster!;
     const own = old.members.find(({ id }) => id === old.memberId)!;
-    this.#deployment.world.trace.line(at.name, () => "gets the command RESTORE");
+    this.#deployment.sim.trace.line(at.name, () => "gets the command RESTORE");
     await this.#build(
       at,
       { by: "restore", copy: backup, old, own, along: [], revision: backup.revision + RAISED_BY },
-      dice,
+      rng,
     );
     stage(BUILT, DATA, "restored", at.directory.files);
     this.#loss.declareRestore(idText(old.clusterId), backup.keys);
@@ -81,12 +81,12 @@ export class Operator {
    */
   async settle(): Promise<void> {
     const deployment = this.#deployment;
-    const { world, all } = deployment;
+    const { sim, all } = deployment;
     const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
     const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     // The last requests of the fenced members are still on their way.
-    await deployment.sleep(world.scenario.electionMs);
+    await deployment.sleep(sim.config.electionMs);
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     const survivors = all.filter((each) => !isFenced(each));
     await this.#mergeAll(survivors);
@@ -98,15 +98,14 @@ export class Operator {
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
     // A power failure may have undone a quarantine, so that an old member has called once more after its merge.
     const left = (await this.#mergeAll(all)) ? await this.#loss.judge(all) : [];
-    if (left.length > 0)
-      throw world.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
+    if (left.length > 0) throw sim.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
     const ids = all.map(({ server }) => server!.memberId);
     for (const id of this.#settledIds) if (!ids.includes(id)) this.#formerIds.add(id);
     this.#settledIds = ids;
   }
 
   /** Resolves with why the command is rejected, or with null. */
-  async #recover(at: Machine, backup: Copy | null, dice: Dice): Promise<string | null> {
+  async #recover(at: Machine, backup: Copy | null, rng: Prng): Promise<string | null> {
     const deployment = this.#deployment;
     const old = at.directory.roster;
     const own = old?.members.find(({ id }) => id === old.memberId);
@@ -120,7 +119,7 @@ export class Operator {
 
     const along = [...running.keys()].filter((each) => each !== own);
     const revision = Math.max(copy.revision, ...[...running.values()].map((each) => each.revision!)) + RAISED_BY;
-    await this.#build(at, { by: backup === null ? "rescue" : "restore", copy, old, own, along, revision }, dice);
+    await this.#build(at, { by: backup === null ? "rescue" : "restore", copy, old, own, along, revision }, rng);
     const clusterId = idText(old.clusterId);
     const obstacle = await takeRecoveryLocks([own, ...along], async ({ peerUrls }) => {
       const answer = await this.#request(at, peerUrls, ({ running }) => running?.takeLock(clusterId, at.url) ?? null);
@@ -135,11 +134,11 @@ export class Operator {
     return at.directory.roster?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
   }
 
-  async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, dice: Dice): Promise<void> {
+  async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, rng: Prng): Promise<void> {
     const { disk } = at.node;
-    const bench = new Workbench(this.#deployment.world, dice);
+    const bench = new Workbench(this.#deployment.sim, rng);
     const copy = { ...options.copy, snapshotPath: bench.putSnapshot(options.copy.file) };
-    const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(dice), bench.wallMs);
+    const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(rng), bench.wallMs);
     removeAll(disk, BUILT);
     makeDurably(disk, BUILT);
     await bench.build(contents, bootstrap, disk, BUILT);
@@ -174,7 +173,7 @@ export class Operator {
 
   /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
   async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
-    const { world, all } = this.#deployment;
+    const { sim, all } = this.#deployment;
     const { finding } = holdings[0]!;
     const machine =
       holdings.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ?? holdings[0]!.machine;
@@ -191,8 +190,8 @@ export class Operator {
     const { node } = await this.#writers.insist(survivors);
     const record = isDiverged ? null : recordsOf(copy)[0]!;
     const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);
-    world.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
-    world.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
+    sim.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
+    sim.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
     await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
     if (isDiverged) return void writeMarker(DATA, "merged", "", machine.directory.files);
     for (const { clusterId, peerUrl } of recordsOf(copy))
@@ -207,7 +206,7 @@ export class Operator {
   ): Promise<Answer | null> {
     const deployment = this.#deployment;
     const from = { id: at.node.id, process: deployment.outside };
-    return deployment.request(from, urls, deployment.world.scenario.electionMs, handle);
+    return deployment.request(from, urls, deployment.sim.config.electionMs, handle);
   }
 }
 

@@ -40,7 +40,7 @@ export class SilentLoss {
    */
   async judge(survivors: readonly Machine[]): Promise<Holding[]> {
     const deployment = this.#deployment;
-    const { world } = deployment;
+    const { sim } = deployment;
     const due = this.#writers.acknowledged.filter((write) => !this.#givenUp.has(write));
     // A member that has just acknowledged a write has applied all earlier ones.
     const { node } = await this.#writers.insist(survivors);
@@ -49,10 +49,10 @@ export class SilentLoss {
     const holdings = await holdingsOf(deployment, findings);
     const missing = due.filter(({ key }) => !surviving.has(key));
     const lost = missing.filter(({ key }) => !holdings.some(({ keys }) => keys.has(key)));
-    if (missing.length > 0) world.count("writesHeldElsewhere", missing.length);
+    if (missing.length > 0) sim.count("writesHeldElsewhere", missing.length);
     if (lost.length === 0) return holdings;
     const rule = "an acknowledged write is in the surviving history, or status names the member that holds it";
-    throw world.verdict.broken(
+    throw sim.verdict.broken(
       "no-silent-loss",
       rule,
       `${describeLoss(lost)}; status says: ${describeFindings(findings)}`,

@@ -33,7 +33,7 @@ export class SplitBrain {
     const { cluster } = write;
     if (!this.#clusters.includes(cluster)) {
       this.#clusters.push(cluster);
-      this.#usedSinceMs.set(cluster, this.#deployment.world.time.nowMs);
+      this.#usedSinceMs.set(cluster, this.#deployment.sim.time.nowMs);
     }
     this.#latest.set(write.machine, write);
     for (const other of this.#latest.values()) {
@@ -48,12 +48,12 @@ export class SplitBrain {
   #judgeCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;
     const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;
-    throw this.#deployment.world.verdict.broken("no-split-brain", "no two processes run as one member", detail);
+    throw this.#deployment.sim.verdict.broken("no-split-brain", "no two processes run as one member", detail);
   }
 
   #judge(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
-    const { world, network, healedMs } = this.#deployment;
-    const { electionMs, network: pace } = world.scenario;
+    const { sim, network, healedMs } = this.#deployment;
+    const { electionMs, network: pace } = sim.config;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
     const isForced = older.server.clusterId === newer.server.clusterId;
     const sinceMs = Math.max(
@@ -70,6 +70,6 @@ export class SplitBrain {
       ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,
     );
     const rule = "at most one cluster of a lineage takes writes once its members can talk";
-    throw world.verdict.broken("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
+    throw sim.verdict.broken("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
   }
 }

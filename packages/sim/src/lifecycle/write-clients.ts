@@ -27,24 +27,24 @@ export class Writers {
   #count = 0;
 
   constructor(deployment: Deployment) {
-    const { world, outside } = deployment;
-    const timing = world.chance.dice("timing of writers");
-    const meanMs = world.chance.trait("writes every", [0.5, 2, 4]) * world.scenario.heartbeatMs;
+    const { sim, outside } = deployment;
+    const timing = sim.prngs.get("timing of writers");
+    const meanMs = sim.prngs.parameter("writes every", [0.5, 2, 4]) * sim.config.heartbeatMs;
     this.#deployment = deployment;
     const tick = (): void => {
-      const machine = (this.isBusy ? world.step("writers") : null)?.pick(deployment.all);
+      const machine = (this.isBusy ? sim.step("writers") : null)?.pick(deployment.all);
       if (machine !== undefined) deployment.watch(this.write(machine));
-      if (world.phase === "faults") world.time.after(timing.between(0, 2 * meanMs), tick);
+      if (sim.phase === "faults") sim.time.after(timing.between(0, 2 * meanMs), tick);
     };
     outside.nextTurn(tick);
   }
 
   /** Resolves with whether the write was acknowledged. Default key: a new one. */
   async write(machine: Machine, key = `w${++this.#count}`): Promise<boolean> {
-    const { world, calls } = this.#deployment;
+    const { sim, calls } = this.#deployment;
     const { serving: server, node } = machine;
     if (server === null || machine.isForeign) return false;
-    const sentMs = world.time.nowMs;
+    const sentMs = sim.time.nowMs;
     const { cluster } = server;
     const request = { key: Buffer.from(key), value: Buffer.from(key) };
     const isAcknowledged = await new Promise<boolean>((resolve) => {
@@ -53,17 +53,17 @@ export class Writers {
         "/etcdserverpb.KV/Put",
         PutRequest,
         request,
-        PATIENCE_TIMEOUTS * world.scenario.electionMs,
+        PATIENCE_TIMEOUTS * sim.config.electionMs,
         ({ bytes }) => {
-          world.time.wantMicrotasks();
+          sim.time.wantMicrotasks();
           resolve(bytes !== null);
         },
       );
     });
     if (!isAcknowledged) return false;
     const write = { key, machine, server, cluster, sentMs };
-    world.trace.detail(machine.name, () => `acknowledges ${key} in ${cluster}`);
-    world.count("lifecycleWrites");
+    sim.trace.detail(machine.name, () => `acknowledges ${key} in ${cluster}`);
+    sim.count("lifecycleWrites");
     this.acknowledged.push(write);
     for (const listener of this.onAcknowledged) listener(write);
     return true;

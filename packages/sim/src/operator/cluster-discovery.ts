@@ -50,22 +50,22 @@ export async function discover(
   };
   const knowing = cluster.served().filter(knows);
   const witnesses = new Map(knowing.map((each) => [peerUrlOf(each.name), { witness: each, process: each.process }]));
-  const world = discoveryWorldOf(cluster, node, (url) => witnesses.delete(url));
-  const found = await (stored === null ? discoverCluster(config, world) : discoverAgain(stored, config, world));
+  const deps = discoveryDepsOf(cluster, node, (url) => witnesses.delete(url));
+  const found = await (stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps));
   for (const [url, { witness, process }] of witnesses) {
     // It may have applied this member's removal before the question arrived.
     if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
-    throw cluster.world.verdict.broken("membership", rule, `${node.name} starts, and ${url} knows`);
+    throw cluster.sim.verdict.broken("membership", rule, `${node.name} starts, and ${url} knows`);
   }
   if (found.memberId !== node.id) throw new StartCalledOff("the member that answered had an old list");
   return found;
 }
 
 /** `unanswered` gets each URL at which a question was asked in vain. */
-function discoveryWorldOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryWorld {
+function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryWorld {
   const { process } = node;
-  const { time } = cluster.world;
+  const { time } = cluster.sim;
   const { network } = cluster;
   const ask = <Answer>(
     url: string,

@@ -8,7 +8,7 @@ import type { Member } from "@quorate/membership";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
 import { discover, isRefusedStart } from "./cluster-discovery.ts";
 
@@ -18,24 +18,24 @@ const LOOK_EVERY_MS = 200;
 export class Machines implements Actor {
   readonly #cluster: Cluster;
   readonly #history: MemberHistory;
-  readonly #dice: Dice;
+  readonly #rng: Prng;
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
+    const { sim } = cluster;
     this.#cluster = cluster;
     this.#history = cluster.operator.history;
-    this.#dice = world.chance.dice("machines");
+    this.#rng = sim.prngs.get("machines");
     cluster.listen(this);
     this.#history.onChange.push((change, node) => {
-      world.count(`changes ${change.kind}`);
+      sim.count(`changes ${change.kind}`);
       const voterCount = votersOf(this.#history.latest).length;
-      world.coverage.reach(`${change.kind} leaves ${voterCount} voters`);
+      sim.coverage.reach(`${change.kind} leaves ${voterCount} voters`);
       cluster.moment(node, `${change.kind} is committed`);
       if (change.kind === "add") this.#add(change.member, node.member.state.membership.clusterId);
       if (change.kind !== "remove") return;
       const removed = cluster.nodes.find(({ id }) => id === change.id)!;
-      if (removed === node) world.coverage.reach(`the leader removes itself, and leaves ${voterCount} voters`);
-      world.time.after(0, () => this.#lookAtRemoved(removed));
+      if (removed === node) sim.coverage.reach(`the leader removes itself, and leaves ${voterCount} voters`);
+      sim.time.after(0, () => this.#lookAtRemoved(removed));
     });
   }
 
@@ -59,32 +59,32 @@ export class Machines implements Actor {
     node.discover = (stored) => {
       // The operator takes the flags from the list of whichever member it asks.
       const lists = cluster.served().map(({ member }) => member.state.membership.members());
-      const list = this.#dice.pickIfAny(lists.filter((members) => members.some((each) => each.id === id)));
+      const list = this.#rng.pickIfAny(lists.filter((members) => members.some((each) => each.id === id)));
       return discover(cluster, node, { state: "existing", members: list ?? this.#history.latest.members }, stored);
     };
-    cluster.world.count("joined");
-    const timeouts = this.#dice.between(0, this.#dice.pick([0.1, 0.1, 2, 8]));
-    cluster.serviceManager.startLater(node, timeouts * cluster.world.scenario.electionMs);
+    cluster.sim.count("joined");
+    const timeouts = this.#rng.between(0, this.#rng.pick([0.1, 0.1, 2, 8]));
+    cluster.serviceManager.startLater(node, timeouts * cluster.sim.config.electionMs);
   }
 
   #lookAtRemoved(node: SimNode): void {
-    const { world, network, serviceManager } = this.#cluster;
+    const { sim, network, serviceManager } = this.#cluster;
     if (node.state === "retired") return;
     const hasEnded = node.machine.isRemoved && node.state === "down";
     const isNeeded = this.#isNeeded(node);
-    if (hasEnded && !isNeeded && world.phase === "faults" && this.#dice.oneIn(2)) {
-      world.trace.line(node.name, () => "COMES BACK, although it was removed");
-      world.count("removedCameBack");
+    if (hasEnded && !isNeeded && sim.phase === "faults" && this.#rng.oneIn(2)) {
+      sim.trace.line(node.name, () => "COMES BACK, although it was removed");
+      sim.count("removedCameBack");
       node.machine.isRemoved = false;
       serviceManager.startLater(node, 0);
-    } else if (hasEnded || (!isNeeded && (world.phase === "faults" ? this.#dice.oneIn(20) : !this.#canLearn(node)))) {
-      world.trace.line(node.name, () => "IS SCRAPPED");
-      world.count("retired");
+    } else if (hasEnded || (!isNeeded && (sim.phase === "faults" ? this.#rng.oneIn(20) : !this.#canLearn(node)))) {
+      sim.trace.line(node.name, () => "IS SCRAPPED");
+      sim.count("retired");
       node.retire();
       return;
     }
     network.redial(node);
-    world.time.after(LOOK_EVERY_MS, () => this.#lookAtRemoved(node));
+    sim.time.after(LOOK_EVERY_MS, () => this.#lookAtRemoved(node));
   }
 
   /** The operator must not switch off one of two voters before the other has the removal for good (docs/guides/troubleshooting.md). */

@@ -102,7 +102,7 @@ export class Requests {
     const what = `hand the leadership to ${this.#cluster.nameOf(to)}`;
     this.#call(at, what, "Maintenance/MoveLeader", MoveLeaderRequest, { targetID: to }, ({ bytes }) => {
       if (bytes === null) return;
-      this.#cluster.world.count("leadersMoved");
+      this.#cluster.sim.count("leadersMoved");
       if (this.#history.lists.some((list) => votersOf(list).includes(to))) return;
       this.#fail("only a voter is handed the leadership", what);
     });
@@ -118,7 +118,7 @@ export class Requests {
     const voters = after(known);
     const connected = voters.filter((id) => id === at.id || this.#cluster.network.isConnected(at.id, id));
     if (!known.includes(at.id) || voters.length === 0 || connected.length > voters.length / 2) return false;
-    this.#cluster.world.count("unsafeChangesAsked");
+    this.#cluster.sim.count("unsafeChangesAsked");
     return true;
   }
 
@@ -130,15 +130,12 @@ export class Requests {
     request: Init<Request>,
     judge: (result: CallResult) => void,
   ): void {
-    const { world, calls } = this.#cluster;
-    world.trace.line("op", () => `asks ${at.name} to ${what}`);
-    if (this.waitingCount++ > 0) world.coverage.reach(`${method} beside another request of the operator`);
+    const { sim, calls } = this.#cluster;
+    sim.trace.line("op", () => `asks ${at.name} to ${what}`);
+    if (this.waitingCount++ > 0) sim.coverage.reach(`${method} beside another request of the operator`);
     calls.call(at, `/etcdserverpb.${method}`, type, request, PATIENCE_MS, (result) => {
       this.waitingCount--;
-      world.trace.line(
-        "op",
-        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`,
-      );
+      sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
       judge(result);
     });
     this.#cluster.moment(at, `${method} is asked`);
@@ -150,6 +147,6 @@ export class Requests {
   }
 
   #fail(rule: string, what: string): never {
-    throw this.#cluster.world.verdict.broken("membership", rule, `the request to ${what} has succeeded`);
+    throw this.#cluster.sim.verdict.broken("membership", rule, `the request to ${what} has succeeded`);
   }
 }

@@ -6,53 +6,53 @@ import { BootstrapError } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 
 export class Observers implements Actor {
   readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { chance, scenario } = world;
+    const { sim } = cluster;
+    const { prngs, config } = sim;
     this.#cluster = cluster;
-    const wanted = chance.trait("observers", [1, 2, 2, 3, 4]);
-    const add = (dice: Dice | null): void => {
-      if (dice !== null && world.phase === "faults" && cluster.liveObservers().length < wanted) this.#add(dice);
+    const wanted = prngs.parameter("observers", [1, 2, 2, 3, 4]);
+    const add = (rng: Prng | null): void => {
+      if (rng !== null && sim.phase === "faults" && cluster.liveObservers().length < wanted) this.#add(rng);
     };
-    world.time.after(chance.trait("first observer after", [0, 0, 2]) * scenario.electionMs, () =>
-      add(world.step("firstObserver")),
+    sim.time.after(prngs.parameter("first observer after", [0, 0, 2]) * config.electionMs, () =>
+      add(sim.step("firstObserver")),
     );
-    world.every("observers", chance.trait("observers come every", [0.5, 1, 3]) * scenario.electionMs, add);
+    sim.every("observers", prngs.parameter("observers come every", [0.5, 1, 3]) * config.electionMs, add);
   }
 
   /** A disaster ends this cluster. */
   heal(): void {
-    if (this.#cluster.world.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
+    if (this.#cluster.sim.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
   }
 
   /** Gives new flags to those whose members have all been replaced while they were away. */
   awaitedToServe(): null {
-    const { lines, serviceManager, world, observers } = this.#cluster;
+    const { lines, serviceManager, sim, observers } = this.#cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {
-      world.count("observersStranded");
+      sim.count("observersStranded");
       serviceManager.stop(node, 0);
     }
     return null;
   }
 
-  #add(dice: Dice): void {
+  #add(rng: Prng): void {
     const cluster = this.#cluster;
-    const { world } = cluster;
-    const memberId = (BigInt(dice.below(2 ** 31)) << 32n) | BigInt(dice.below(2 ** 31)) | 1n;
+    const { sim } = cluster;
+    const memberId = (BigInt(rng.below(2 ** 31)) << 32n) | BigInt(rng.below(2 ** 31)) | 1n;
     const identity: Bootstrap = { kind: "observer", memberId, clusterId: 0n, members: [], token: "" };
     const node = cluster.addNode(`o${cluster.observers.length + 1}`, identity);
     node.discover = async () => {
-      const asked = world.chance.dice("observers' discovery").pickIfAny(cluster.reachedBy(node));
+      const asked = sim.prngs.get("observers' discovery").pickIfAny(cluster.reachedBy(node));
       const members = asked?.requests?.members() ?? [];
       if (asked === null || members.length === 0) throw new BootstrapError("no member of the cluster answers");
       return { ...identity, clusterId: asked.member.state.membership.clusterId, members };
     };
-    world.count("observersAdded");
+    sim.count("observersAdded");
     cluster.serviceManager.startLater(node, 0);
   }
 }

@@ -34,7 +34,7 @@ export class Operator implements Actor {
     this.requests = new Requests(cluster, this.history);
     this.nameCount = cluster.nodes.length;
     this.history.onChange.push((change) => {
-      if (change.kind === "remove" && this.#goes.delete(change.id)) cluster.world.count("replaced");
+      if (change.kind === "remove" && this.#goes.delete(change.id)) cluster.sim.count("replaced");
       if (change.kind === "remove") this.#writtenOff.delete(change.id);
       if (change.kind === "promote")
         for (const url of this.history.member(change.id)!.peerUrls) this.#comes.delete(url);
@@ -86,7 +86,7 @@ export class Operator implements Actor {
   /** Scraps the machine of a member that is written off, and has a new member take its place. Not for use within a hook. */
   replace(node: SimNode): void {
     if (node.state === "retired") return;
-    this.#cluster.world.trace.line(node.name, () => "IS SCRAPPED");
+    this.#cluster.sim.trace.line(node.name, () => "IS SCRAPPED");
     node.retire();
     if (this.history.member(node.id) === undefined) return;
     this.#writtenOff.add(node.id);
@@ -97,7 +97,7 @@ export class Operator implements Actor {
   exchange(id: NodeId): void {
     if (this.#goes.has(id)) return;
     const name = this.newName();
-    this.#cluster.world.trace.line("op", () => `begins to replace ${this.#cluster.nameOf(id)} by ${name}`);
+    this.#cluster.sim.trace.line("op", () => `begins to replace ${this.#cluster.nameOf(id)} by ${name}`);
     this.#goes.add(id);
     this.#comes.add(peerUrlOf(name));
     this.promoteLearners();
@@ -107,7 +107,7 @@ export class Operator implements Actor {
   promoteLearners(): void {
     if (this.#isPlanning) return;
     this.#isPlanning = true;
-    this.#cluster.world.time.after(0, () => this.#plan());
+    this.#cluster.sim.time.after(0, () => this.#plan());
   }
 
   awaitedToServe(): Awaited | null {
@@ -122,7 +122,7 @@ export class Operator implements Actor {
   }
 
   #plan(): void {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
       if (isLearner && !this.#goes.has(id)) this.#comes.add(peerUrls[0]!);
     }
@@ -132,7 +132,7 @@ export class Operator implements Actor {
     this.#isPlanning = this.#comes.size + this.#goes.size > 0;
     if (!this.#isPlanning) return;
     if (this.requests.waitingCount === 0) this.#takeStep();
-    time.after(scenario.electionMs / 2, () => this.#plan());
+    time.after(config.electionMs / 2, () => this.#plan());
   }
 
   #takeStep(): void {
@@ -140,7 +140,7 @@ export class Operator implements Actor {
     const leader = this.#cluster.leader();
     const voters = requests.reachable().filter((node) => this.history.member(node.id)?.isLearner === false);
     // A follower has to pass the request on.
-    const at = this.#cluster.world.chance.dice("replacing").pickIfAny(voters.filter((node) => node !== leader));
+    const at = this.#cluster.sim.prngs.get("replacing").pickIfAny(voters.filter((node) => node !== leader));
     const asked = at ?? voters[0];
     if (asked === undefined) return;
     const step = nextStep(this.#seatsAt(asked), { comes: [...this.#comes], goes: [...this.#goes].map(idText) });

@@ -11,7 +11,7 @@ import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, differenceOf, imageOf } from "../cluster/disk-image.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { Violation } from "../oracles/verdict.ts";
 
 const OLD = { server: "3.6.5", cluster: "3.6.0" };
@@ -29,18 +29,18 @@ export class Versions implements Actor {
   #isCancelling = false;
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { chance, scenario } = world;
+    const { sim } = cluster;
+    const { prngs, config } = sim;
     this.#cluster = cluster;
-    const isAboutThem = scenario.theme === "members" || scenario.theme === "everything";
-    const chosen = chance.trait("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
+    const isAboutThem = config.profile === "members" || config.profile === "everything";
+    const chosen = prngs.parameter("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
     if (chosen === null) return;
     // Restored data may have either version.
     const first = cluster.ledger.era > 0 ? NEW : chosen;
     for (const node of cluster.nodes) node.serverVersion = first.server;
     if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
     cluster.listen(this);
-    world.every("versions", 600, (dice) => world.phase === "faults" && this.#step(dice));
+    sim.every("versions", 600, (rng) => sim.phase === "faults" && this.#step(rng));
   }
 
   opening(node: SimNode): void {
@@ -50,7 +50,7 @@ export class Versions implements Actor {
     this.#cluster.serviceManager.excuse(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
       if (before !== null) this.#checkUntouched(node, before);
-      this.#cluster.world.count("tooOldRefused");
+      this.#cluster.sim.count("tooOldRefused");
       node.serverVersion = NEW.server;
       return true;
     });
@@ -90,28 +90,28 @@ export class Versions implements Actor {
     return this.awaitedToServe() ?? (isSettled ? null : this.#awaited(rule));
   }
 
-  #step(dice: Dice): void {
+  #step(rng: Prng): void {
     const { requests } = this.#cluster.operator;
-    const node = dice.pickIfAny(requests.reachable());
+    const node = rng.pickIfAny(requests.reachable());
     if (node === null) return;
     const { membership, storageVersion } = node.member.state;
     const isOld = node.serverVersion === OLD.server;
-    if (dice.oneIn(10)) {
-      this.#downgrade(node, dice.pick(["VALIDATE", "ENABLE", "CANCEL"] as const), dice.pick(["3.6", ...BAD_TARGETS]));
+    if (rng.oneIn(10)) {
+      this.#downgrade(node, rng.pick(["VALIDATE", "ENABLE", "CANCEL"] as const), rng.pick(["3.6", ...BAD_TARGETS]));
     } else if (membership.downgradeTarget !== null) {
-      if (!isOld && storageVersion === OLD.cluster) this.#install(node, OLD.server, dice);
-    } else if (isOld) this.#install(node, NEW.server, dice);
-    else if (dice.oneIn(6)) this.#install(node, OLD.server, dice);
-    else if (storageVersion === NEW.cluster) this.#downgrade(node, dice.oneIn(3) ? "VALIDATE" : "ENABLE", "3.6");
+      if (!isOld && storageVersion === OLD.cluster) this.#install(node, OLD.server, rng);
+    } else if (isOld) this.#install(node, NEW.server, rng);
+    else if (rng.oneIn(6)) this.#install(node, OLD.server, rng);
+    else if (storageVersion === NEW.cluster) this.#downgrade(node, rng.oneIn(3) ? "VALIDATE" : "ENABLE", "3.6");
   }
 
-  #install(node: SimNode, version: string, dice: Dice): void {
-    const { world, serviceManager } = this.#cluster;
-    world.trace.line(node.name, () => `IS STOPPED, AND GETS VERSION ${version}`);
-    world.count(version === NEW.server ? "upgrades" : "rollbacks");
+  #install(node: SimNode, version: string, rng: Prng): void {
+    const { sim, serviceManager } = this.#cluster;
+    sim.trace.line(node.name, () => `IS STOPPED, AND GETS VERSION ${version}`);
+    sim.count(version === NEW.server ? "upgrades" : "rollbacks");
     node.serverVersion = version;
     this.#neverNew.delete(node);
-    serviceManager.stop(node, dice.between(0, world.scenario.electionMs), () => {
+    serviceManager.stop(node, rng.between(0, sim.config.electionMs), () => {
       if (version === OLD.server && node.member.state.storageVersion === NEW.cluster) this.#mistakes.add(node);
     });
   }
@@ -125,19 +125,16 @@ export class Versions implements Actor {
   }
 
   #downgrade(at: SimNode, action: keyof typeof DowngradeAction, version: string, done?: () => void): void {
-    const { world, calls } = this.#cluster;
+    const { sim, calls } = this.#cluster;
     const what = action === "CANCEL" ? "cancel the downgrade" : `${action.toLowerCase()} a downgrade to ${version}`;
-    world.trace.line("op", () => `asks ${at.name} to ${what}`);
+    sim.trace.line("op", () => `asks ${at.name} to ${what}`);
     const request = { action: DowngradeAction[action], version };
     calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, PATIENCE_MS, (result) => {
-      world.trace.line(
-        "op",
-        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`,
-      );
+      sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
       done?.();
       if (result.bytes === null) return;
-      world.count(`downgrades ${action.toLowerCase()}`);
-      world.coverage.reach(`downgrade ${action}`);
+      sim.count(`downgrades ${action.toLowerCase()}`);
+      sim.coverage.reach(`downgrade ${action}`);
       if (action === "CANCEL" || !BAD_TARGETS.includes(version)) return;
       throw this.#broken(
         "a downgrade goes to the next lower minor version only",
@@ -150,7 +147,7 @@ export class Versions implements Actor {
     // Every start removes what is left of a snapshot that was being made for a client, and of a manifest that was being written anew.
     const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
     const path = differenceOf(kept, imageOf(node.disk));
-    this.#cluster.world.count("tooOldLeftUntouched");
+    this.#cluster.sim.count("tooOldLeftUntouched");
     if (path !== null)
       throw this.#broken("a server that is too old changes no file", `${node.name} has changed ${path}`);
   }
@@ -166,6 +163,6 @@ export class Versions implements Actor {
   }
 
   #broken(rule: string, detail: string): Violation {
-    return this.#cluster.world.verdict.broken("versions", rule, detail);
+    return this.#cluster.sim.verdict.broken("versions", rule, detail);
   }
 }

@@ -24,19 +24,19 @@ export class CorruptionAlarms implements Actor {
   #differing: SimNode | null = null;
 
   constructor(cluster: Cluster) {
-    const { chance, scenario } = cluster.world;
-    const isAboutKeys = scenario.theme === "storage" || scenario.theme === "everything";
-    const isChecked = isAboutKeys || chance.trait("checks for corruption", [true, false, false]);
+    const { prngs, config } = cluster.sim;
+    const isAboutKeys = config.profile === "storage" || config.profile === "everything";
+    const isChecked = isAboutKeys || prngs.parameter("checks for corruption", [true, false, false]);
     this.#cluster = cluster;
-    this.#check = isChecked ? chance.trait("corruption check", ["all keys", "compactions", "compactions"]) : "none";
-    this.#hasDiffering = chance.trait("differing member", [true, false, false]);
+    this.#check = isChecked ? prngs.parameter("corruption check", ["all keys", "compactions", "compactions"]) : "none";
+    this.#hasDiffering = prngs.parameter("differing member", [true, false, false]);
     if (this.#check !== "none") cluster.listen(this);
   }
 
   started(node: SimNode): void {
     const { member } = node;
     const { id, options, state, consensus, counters, longReads } = member;
-    const everyMs = this.#cluster.world.scenario.electionMs / 2;
+    const everyMs = this.#cluster.sim.config.electionMs / 2;
     /** The revisions whose hashes the differing member has given or been asked for. */
     const differingAt = new Set<number>();
     const askHash: AskHash = (other, _clusterId, revision, done) => {
@@ -73,7 +73,7 @@ export class CorruptionAlarms implements Actor {
   }
 
   #ask(from: SimNode, id: bigint, revision: number, done: (answer: HashAnswer) => void): void {
-    const { network, world } = this.#cluster;
+    const { network, sim } = this.#cluster;
     const { process } = from;
     let isDone = false;
     const end = (answer: HashAnswer): void => {
@@ -83,7 +83,7 @@ export class CorruptionAlarms implements Actor {
     process.after(TIMEOUT_MS, () => end({ kind: "unreachable", message: "timed out" }));
     const asked = this.#cluster.served().find((node) => node.id === id);
     if (asked === undefined || !network.isConnected(from.id, id)) return;
-    const delayMs = (): number => network.pace.delayMs * world.chance.dice("hashes").between(0, 4);
+    const delayMs = (): number => network.pace.delayMs * sim.prngs.get("hashes").between(0, 4);
     asked.process.after(delayMs(), () => {
       if (asked.state === "up")
         asked.requests?.hashKv(revision, (answer) => process.after(delayMs(), () => end(answer)));
@@ -91,22 +91,22 @@ export class CorruptionAlarms implements Actor {
   }
 
   #passed(leader: SimNode, hasDiffering: boolean): void {
-    const { world } = this.#cluster;
-    world.count("hashChecksPassed");
+    const { sim } = this.#cluster;
+    sim.count("hashChecksPassed");
     const isMember = leader.member.state.membership.members().some(({ id }) => id === this.#differing?.id);
     if (!hasDiffering || !isMember) return;
     const detail = `${leader.name} finds all members equal, but ${this.#differing?.name} differs`;
-    throw world.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
+    throw sim.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
   }
 
   #accused(leader: SimNode, id: bigint): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const name = this.#cluster.nameOf(id);
     // Without a majority the check of all keys trusts the leader, as etcd's does.
     const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader === this.#differing);
-    world.count("corruptionsFound");
+    sim.count("corruptionsFound");
     if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;
     const detail = `${leader.name}, checking ${this.#check}, accuses ${id === NOBODY_KNOWS ? "somebody" : name}`;
-    throw world.verdict.broken("equal-state", "the corruption check accuses no member whose keys are right", detail);
+    throw sim.verdict.broken("equal-state", "the corruption check accuses no member whose keys are right", detail);
   }
 }

@@ -175,6 +175,6 @@ export class Durability {
   }
 
   #lost(id: NodeId, rule: string, detail: string, options?: ErrorOptions): Violation {
-    return this.#cluster.world.verdict.broken("nothing-lost", rule, `${this.#cluster.nameOf(id)} ${detail}`, options);
+    return this.#cluster.sim.verdict.broken("nothing-lost", rule, `${this.#cluster.nameOf(id)} ${detail}`, options);
   }
 }

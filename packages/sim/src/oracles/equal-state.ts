@@ -110,7 +110,7 @@ export class EqualState implements Actor {
   ran(node: SimNode): void {
     const watched = this.#running.get(node)!;
     const { store, backend } = node.member.state;
-    if (backend.flushedIndex > node.raft.applied) this.#cluster.world.coverage.reach("a part of a batch is flushed");
+    if (backend.flushedIndex > node.raft.applied) this.#cluster.sim.coverage.reach("a part of a batch is flushed");
     const mayBeInPart = store.isWriting || this.#roleDeletions.has(backend.appliedIndex + 1);
     if (mayBeInPart || watched.era !== this.#ledger.era) return;
     const tablesIndex = this.#tablesIndexes[backend.appliedIndex] ?? -1;
@@ -136,7 +136,7 @@ export class EqualState implements Actor {
       const { revision } = node.member.state.store;
       if (revision === this.#ledger.revision) continue;
       const detail = `${node.name} is at revision ${revision} of ${this.#ledger.revision}`;
-      throw this.#cluster.world.verdict.broken("nothing-lost", "every member has every revision in the end", detail);
+      throw this.#cluster.sim.verdict.broken("nothing-lost", "every member has every revision in the end", detail);
     }
   }
 
@@ -156,11 +156,11 @@ export class EqualState implements Actor {
 
   #committed(node: SimNode, revision: number, events: readonly KeyEvent[]): void {
     const ledger = this.#ledger;
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const index = node.member.state.backend.appliedIndex + 1;
     if (revision === ledger.revision + 1) {
-      world.count("revisions");
-      ledger.add({ revision, index, atMs: world.time.nowMs, events }, node);
+      sim.count("revisions");
+      ledger.add({ revision, index, atMs: sim.time.nowMs, events }, node);
       return;
     }
     const known = ledger.change(revision);
@@ -193,7 +193,7 @@ export class EqualState implements Actor {
       this.#compareKeys(node, store.compactRevision > 0 ? store.compactRevision : Math.ceil(store.revision / 2));
       this.#compareHistory(node);
       this.#compareLiveBytes(node);
-      this.#cluster.world.count("statesReadBack");
+      this.#cluster.sim.count("statesReadBack");
     } catch (error) {
       // The member has been told of the damage by this read, as by any other.
       if (!(error instanceof StorageCorruptError)) throw error;
@@ -262,7 +262,7 @@ export class EqualState implements Actor {
   }
 
   #broken(rule: string, node: SimNode, detail: string): Error {
-    return this.#cluster.world.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+    return this.#cluster.sim.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
   }
 }
 

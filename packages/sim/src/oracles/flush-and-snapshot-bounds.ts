@@ -100,6 +100,6 @@ export class UpkeepRules implements Actor {
   }
 
   #broken(rule: string, detail: string): Error {
-    return this.#cluster.world.verdict.broken("bounds", rule, detail);
+    return this.#cluster.sim.verdict.broken("bounds", rule, detail);
   }
 }

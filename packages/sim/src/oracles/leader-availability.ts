@@ -48,7 +48,7 @@ export class AbleLeader {
     const { proposals } = node.member;
     const dropped = proposals.dropped.bind(proposals);
     proposals.dropped = (which) => {
-      if (this.#reign?.node === node) this.#reign.ableSinceMs = this.#cluster.world.time.nowMs;
+      if (this.#reign?.node === node) this.#reign.ableSinceMs = this.#cluster.sim.time.nowMs;
       dropped(which);
     };
   }
@@ -56,12 +56,12 @@ export class AbleLeader {
   ran(node: SimNode): void {
     const { role, term } = node.raft;
     if (role === Role.Leader && !this.electedMs.has(term)) {
-      this.electedMs.set(term, this.#cluster.world.time.nowMs);
+      this.electedMs.set(term, this.#cluster.sim.time.nowMs);
       this.highestTerm = Math.max(this.highestTerm, term);
     }
     // The member learns of raft's role in its next turn.
     if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
-    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
+    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.sim.time.nowMs);
   }
 
   /** The listener is called at each look that finds a leader. */
@@ -70,17 +70,17 @@ export class AbleLeader {
   }
 
   #look(): void {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     if (ledger.era > 0) return;
-    world.time.after(LOOK_EVERY_MS, () => this.#look());
+    sim.time.after(LOOK_EVERY_MS, () => this.#look());
     const node = this.#cluster.leader();
     const term = node?.raft.term ?? 0;
     if (node !== null && term > (this.#reign?.term ?? 0) && node.member.state.appliedTerm === term) {
-      this.#reign = { node, term, beganMs: world.time.nowMs, ableSinceMs: world.time.nowMs, lastIndex: 0 };
+      this.#reign = { node, term, beganMs: sim.time.nowMs, ableSinceMs: sim.time.nowMs, lastIndex: 0 };
     }
     const reign = this.#reign;
     if (reign === null || reign.node !== node || reign.term !== term) return;
-    if (!isAble(reign)) reign.ableSinceMs = world.time.nowMs;
+    if (!isAble(reign)) reign.ableSinceMs = sim.time.nowMs;
     reign.lastIndex = node.raft.lastIndex;
     for (const listener of this.#listeners) listener(reign);
   }

@@ -61,7 +61,7 @@ export class LeaseDeadlines implements Actor {
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
         // A renewal clears the checkpoint, and that entry may come after the renewal has failed.
         if (remainingTTL === 0) this.#forget(ID);
-        else cluster.world.count("leaseCheckpoints");
+        else cluster.sim.count("leaseCheckpoints");
       }
       cluster.moment(node, "lease checkpoint");
     });
@@ -80,15 +80,15 @@ export class LeaseDeadlines implements Actor {
 
   /** A request that was sent at `sentMs` has just been told how long the lease has. Returns false if there is no deadline to hold it to. */
   toldRemaining(id: bigint, sentMs: number, seconds: number): boolean {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const life = this.#lives.living.get(id);
     const deadline = life === undefined ? undefined : this.#deadlines.get(life);
     // The answer may be that of an earlier or a later leader than the one whose clock the deadline is on.
-    if (deadline === undefined || deadline.setMs > sentMs - scenario.electionMs) return false;
+    if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
     const { node, term } = deadline.reign;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
     if (this.#cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
-    const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + scenario.clockDrift);
+    const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + config.clockDrift);
     this.#checkRemaining(id, seconds, leftMs);
     return true;
   }
@@ -125,7 +125,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #look(reign: Reign): void {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     const { living } = this.#lives;
     const clockMs = reign.node.process.monotonicMs();
     if (reign !== this.#reign) {
@@ -133,8 +133,8 @@ export class LeaseDeadlines implements Actor {
       const inherited = [...living.values()].some(
         (life) => (this.#deadlines.get(life)?.recordedMs ?? life.ttlMs) < life.ttlMs,
       );
-      if (inherited) this.#cluster.world.coverage.reach("a new leader goes on from a checkpoint");
-      this.#graceEndsMs = clockMs + scenario.electionMs + living.size * SPREAD_MS;
+      if (inherited) this.#cluster.sim.coverage.reach("a new leader goes on from a checkpoint");
+      this.#graceEndsMs = clockMs + config.electionMs + living.size * SPREAD_MS;
     }
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
     const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
@@ -154,7 +154,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #judge(life: Life, deadline: Deadline, clockMs: number): void {
-    const { time, verdict } = this.#cluster.world;
+    const { time, verdict } = this.#cluster.sim;
     const { node, ableSinceMs } = deadline.reign;
     const ableMs = (time.nowMs - Math.max(ableSinceMs, deadline.setMs)) * node.clock.rate;
     const leftMs = deadline.dueMs - clockMs;
@@ -162,7 +162,7 @@ export class LeaseDeadlines implements Actor {
     const { lessor, membership } = node.member.state;
     const seconds = lessor.timeToLive(life.id)?.remainingSeconds ?? 0;
     this.#checkRemaining(life.id, seconds, leftMs);
-    if (seconds < -1 && ableMs > 0) this.#cluster.world.coverage.reach("a revocation was lost");
+    if (seconds < -1 && ableMs > 0) this.#cluster.sim.coverage.reach("a revocation was lost");
     // No checkpoints are made while a new cluster runs at 3.0.0, or at no version.
     if ((membership.clusterVersion ?? "") < "3.6") deadline.setMs = time.nowMs;
     // A leader records nothing about a lease that is due.
@@ -178,7 +178,7 @@ export class LeaseDeadlines implements Actor {
     // The millisecond is for sums of floating-point numbers, with a TTL of 285 years among them.
     if (seconds <= 0 || seconds * 1000 <= mostMs + 1) return;
     const detail = `lease ${id} has ${seconds} s, and may have ${(mostMs / 1000).toFixed(1)} s`;
-    throw this.#cluster.world.verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
+    throw this.#cluster.sim.verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
   }
 
   #checkFollowers(): void {
@@ -186,7 +186,7 @@ export class LeaseDeadlines implements Actor {
       const { scheduledCount } = member.state.lessor;
       if (member.consensus.isLeader || member.consensus.leadsInRaft || scheduledCount === 0) continue;
       const detail = `${name} has scheduled ${scheduledCount} expiries and checkpoints`;
-      throw this.#cluster.world.verdict.broken("bounds", "only a leader keeps times for leases", detail);
+      throw this.#cluster.sim.verdict.broken("bounds", "only a leader keeps times for leases", detail);
     }
   }
 }

@@ -82,7 +82,7 @@ export class LeaseLives implements Actor {
   /** A grant or a renewal that was sent at `sentMs` has just been answered with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
     if (!this.#requests.isFirstEra) return;
-    const { electionMs, clockDrift } = this.#cluster.world.scenario;
+    const { electionMs, clockDrift } = this.#cluster.sim.config;
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lives = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const told = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
@@ -131,13 +131,13 @@ export class LeaseLives implements Actor {
 
   /** More leases than one sweep may take need two sweeps, and none of those comes before the first of the leases is due. */
   verify(): void {
-    const { scenario, verdict } = this.#cluster.world;
+    const { config, verdict } = this.#cluster.sim;
     const expired = this.#expired;
     for (let last = EXPIRIES_PER_SWEEP; last < expired.length; last++) {
       const together = expired.slice(last - EXPIRIES_PER_SWEEP, last + 1);
       const dueMs = Math.min(...together.map((it) => Math.max(it.dueMs, it.life.promisedUntilMs)));
       const tookMs = expired[last]!.life.endedMs - dueMs;
-      if (tookMs >= SWEEP_MS / (1 + scenario.clockDrift)) continue;
+      if (tookMs >= SWEEP_MS / (1 + config.clockDrift)) continue;
       const detail = `${EXPIRIES_PER_SWEEP + 1} leases are revoked within ${tookMs.toFixed(0)} ms of their time`;
       throw verdict.broken("bounds", "expired leases are revoked at a limited rate", detail);
     }
@@ -145,10 +145,10 @@ export class LeaseLives implements Actor {
 
   #granted({ decode, index }: AppliedRequest): void {
     const { ID: id, TTL } = decode(LeaseGrantRequest);
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     if (this.living.has(id)) throw this.#broken("an id names one lease at a time", `lease ${id} is granted twice`);
     // As in etcd, no lease is shorter than one and a half election timeouts, counted in whole heartbeats.
-    const { heartbeatMs, electionMs } = scenario;
+    const { heartbeatMs, electionMs } = config;
     const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
     const ttlMs = Math.max(TTL, leastSeconds) * 1000;
     const life: Life = {
@@ -170,22 +170,22 @@ export class LeaseLives implements Actor {
 
   #revoked({ decode, index, node }: AppliedRequest): void {
     const { ID: id } = decode(LeaseRevokeRequest);
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const life = this.living.get(id);
     if (life === undefined) throw this.#broken("only a lease that lives is revoked", `lease ${id}`);
     const revokesSent = this.#revokesSent.get(id) ?? 0;
     this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
     this.living.delete(id);
-    life.endedMs = world.time.nowMs;
+    life.endedMs = sim.time.nowMs;
     life.endIndex = index;
     life.hasExpired = revokesSent === 0;
-    world.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
-    world.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
+    sim.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
+    sim.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
     if (life.hasExpired) this.#expired.push({ life, dueMs: this.#earliestDueMs(life, node.member.state.appliedTerm) });
     if (life.hasExpired) this.#cluster.moment(node, "lease expires");
     this.#checkEnd(life);
     if (life.keys.size > 0) {
-      throw world.verdict.broken("no-lease-late", "keys go with their lease", `lease ${id} leaves ${[...life.keys]}`);
+      throw sim.verdict.broken("no-lease-late", "keys go with their lease", `lease ${id} leaves ${[...life.keys]}`);
     }
     if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== life)) {
       throw this.#broken("a lease takes only its own keys with it", `lease ${id}`);
@@ -194,7 +194,7 @@ export class LeaseLives implements Actor {
 
   /** The leader of this term counts from the grant, or from an election timeout after its election if it has inherited the lease. */
   #earliestDueMs({ grantedMs, leastMs }: Life, term: number): number {
-    const { electionMs, clockDrift } = this.#cluster.world.scenario;
+    const { electionMs, clockDrift } = this.#cluster.sim.config;
     const electedMs = this.#leader.electedMs.get(term) ?? 0;
     if (grantedMs >= electedMs) return grantedMs + leastMs / (1 + clockDrift);
     return electedMs + (electionMs + leastMs) / (1 + clockDrift);
@@ -221,7 +221,7 @@ export class LeaseLives implements Actor {
       const life = this.living.get(state.lease);
       if (life === undefined) {
         const detail = `${key} is attached to lease ${state.lease}`;
-        throw this.#cluster.world.verdict.broken("no-lease-late", "no key hangs on a lease that is gone", detail);
+        throw this.#cluster.sim.verdict.broken("no-lease-late", "no key hangs on a lease that is gone", detail);
       }
       life.keys.add(key);
       this.#leaseOfKey.set(key, life);
@@ -230,14 +230,14 @@ export class LeaseLives implements Actor {
 
   /** A broken promise shows here also if the client renews the lease again before it would have expired. */
   #checkClocks({ node, term }: Reign): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     // A leader that has a successor knows nothing of that one's renewals, and cannot revoke a lease.
     if (this.#leader.highestTerm > term) return;
     const { consensus, state } = node.member;
     for (const { id, grantIndex, promisedUntilMs } of this.living.values()) {
       const seconds = state.lessor.timeToLive(id)?.remainingSeconds ?? null;
       if (seconds === null || consensus.appliedIndex < grantIndex) continue;
-      const promisedMs = promisedUntilMs - world.time.nowMs;
+      const promisedMs = promisedUntilMs - sim.time.nowMs;
       // The seconds are rounded down.
       if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate))
         continue;
@@ -248,9 +248,9 @@ export class LeaseLives implements Actor {
 
   /** The next leader may begin at any time, with the checkpoint and an election timeout. */
   #checkCheckpoints(): void {
-    const { time, scenario } = this.#cluster.world;
+    const { time, config } = this.#cluster.sim;
     for (const { id, checkpointSeconds, promisedUntilMs } of this.living.values()) {
-      const givenMs = (checkpointSeconds * 1000 + scenario.electionMs) / (1 + scenario.clockDrift);
+      const givenMs = (checkpointSeconds * 1000 + config.electionMs) / (1 + config.clockDrift);
       if (checkpointSeconds === 0 || time.nowMs + givenMs >= promisedUntilMs) continue;
       const detail = `lease ${id} has ${checkpointSeconds} s recorded, and is promised until ${promisedUntilMs.toFixed(1)}`;
       throw this.#broken("a checkpoint leaves a lease the time that was promised", detail);
@@ -264,6 +264,6 @@ export class LeaseLives implements Actor {
   }
 
   #broken(rule: string, detail: string): Error {
-    return this.#cluster.world.verdict.broken("no-lease-early", rule, detail);
+    return this.#cluster.sim.verdict.broken("no-lease-early", rule, detail);
   }
 }

@@ -28,7 +28,7 @@ export class Liveness implements Actor {
 
   sent(node: SimNode, { type, reject, term, index }: Message): void {
     if (type !== MessageType.AppResp || !reject) return;
-    const { nowMs } = this.#cluster.world.time;
+    const { nowMs } = this.#cluster.sim.time;
     const last = this.#refusals.get(node);
     if (last?.term !== term || last.index !== index) {
       this.#refusals.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
@@ -38,10 +38,10 @@ export class Liveness implements Actor {
     if (nowMs > last.atMs) last.count++;
     last.atMs = nowMs;
     // A member that was put back from an old copy refuses too, until the next heartbeat finds it out.
-    const isLasting = nowMs > last.sinceMs + this.#cluster.world.scenario.electionMs;
+    const isLasting = nowMs > last.sinceMs + this.#cluster.sim.config.electionMs;
     if (last.count > SAME_REFUSALS_MAX && isLasting) {
       const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
-      throw this.#cluster.world.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
+      throw this.#cluster.sim.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
     }
   }
 

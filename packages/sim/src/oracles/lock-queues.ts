@@ -65,7 +65,7 @@ export class LockQueues implements Actor {
 
   /** Call before Lock or Campaign is sent. The caller fills in how it ends. */
   waiting(key: string, at: SimNode): Wait {
-    const sentMs = this.#cluster.world.time.nowMs;
+    const sentMs = this.#cluster.sim.time.nowMs;
     const wait: Wait = { key, at, sentMs, auth: authOf(at), endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
     this.#waits.set(key, [...(this.#waits.get(key) ?? []), wait]);
     return wait;
@@ -81,7 +81,7 @@ export class LockQueues implements Actor {
    * token.
    */
   toldHolder(key: string, token: number | null, sentMs: number): number {
-    const { time } = this.#cluster.world;
+    const { time } = this.#cluster.sim;
     const held = (place: Place): boolean => place.firstMs <= time.nowMs && place.endedMs >= sentMs;
     const place = this.#places.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
     if (place !== undefined) return place.token;
@@ -138,8 +138,8 @@ export class LockQueues implements Actor {
   }
 
   #look(reign: Reign): void {
-    const { time, scenario } = this.#cluster.world;
-    const longAgoMs = time.nowMs - REACTS_WITHIN_MS - 2 * scenario.electionMs;
+    const { time, config } = this.#cluster.sim;
+    const longAgoMs = time.nowMs - REACTS_WITHIN_MS - 2 * config.electionMs;
     this.#checkEnded();
     for (const [key, waits] of this.#waits) {
       const wait = waits.at(-1)!;
@@ -170,7 +170,7 @@ export class LockQueues implements Actor {
   }
 
   #broken(rule: string, detail: string): Error {
-    return this.#cluster.world.verdict.broken("one-holder", rule, detail);
+    return this.#cluster.sim.verdict.broken("one-holder", rule, detail);
   }
 }
 

@@ -96,6 +96,6 @@ export class MembershipRules implements Actor {
   }
 
   #broken(rule: string, detail: string): Violation {
-    return this.#cluster.world.verdict.broken("membership", rule, detail);
+    return this.#cluster.sim.verdict.broken("membership", rule, detail);
   }
 }

@@ -45,7 +45,7 @@ export class ObserverRules implements Actor {
 
   ran(node: SimNode): void {
     if (!node.isObserver) return;
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     const { raft, member } = node;
     if (raft.role !== Role.Follower || this.#cluster.durability.logOf(node.id)!.vote !== NO_NODE) {
       throw this.#broken("an observer neither votes nor stands for election", `${node.name} in term ${raft.term}`);
@@ -59,8 +59,8 @@ export class ObserverRules implements Actor {
     const { sourceId } = member.upstream!;
     if (sourceId === NO_NODE || sourceId === this.#sources.get(node)) return;
     this.#sources.set(node, sourceId);
-    world.trace.line(node.name, () => `follows ${this.#cluster.nameOf(sourceId)} after ${raft.lastIndex}`);
-    world.count("sourcesChosen");
+    sim.trace.line(node.name, () => `follows ${this.#cluster.nameOf(sourceId)} after ${raft.lastIndex}`);
+    sim.count("sourcesChosen");
     this.#cluster.moment(node, "source changes");
   }
 
@@ -99,6 +99,6 @@ export class ObserverRules implements Actor {
   }
 
   #broken(rule: string, detail: string): Violation {
-    return this.#cluster.world.verdict.broken("observers", rule, detail);
+    return this.#cluster.sim.verdict.broken("observers", rule, detail);
   }
 }

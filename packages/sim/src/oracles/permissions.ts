@@ -140,7 +140,7 @@ export class Permissions {
   }
 
   #mustKnow(at: SimNode, login: Login, sentMs: number): boolean {
-    const { nowMs } = this.#cluster.world.time;
+    const { nowMs } = this.#cluster.sim.time;
     const { atMs, stores } = this.#logins.get(indexOf(login))!;
     const isInTime = nowMs - sentMs < WAITS_FOR_LOGIN_MS && nowMs - atMs < TOKEN_LASTS_MS;
     return isInTime && stores.has(at.member.state.store) && isValid(this.latest, login);
@@ -152,16 +152,16 @@ export class Permissions {
   }
 
   #applied(request: AppliedRequest): void {
-    const { world } = this.#cluster;
+    const { sim } = this.#cluster;
     if (request.op === RaftOp.Authenticate) {
       const stores = new WeakSet(this.#cluster.fronts().map((node) => node.member.state.store));
-      this.#logins.set(request.index, { atMs: world.time.nowMs, stores });
+      this.#logins.set(request.index, { atMs: sim.time.nowMs, stores });
     }
     const state = this.#changed(request, null);
     if (state === null) return;
     this.#states.push(state);
     this.#compare(request.node, state);
-    world.count("authChanges");
+    sim.count("authChanges");
     this.#cluster.moment(request.node, "users change");
   }
 
@@ -171,7 +171,7 @@ export class Permissions {
     const change = CHANGES[op];
     if (change === undefined) return null;
     const { isEnabled, users, roles } = this.latest;
-    const sinceMs = this.#cluster.world.time.nowMs;
+    const sinceMs = this.#cluster.sim.time.nowMs;
     const state = { index, sinceMs, isEnabled, users: new Map(users), roles: new Map(roles) };
     const due = change(state, request);
     if (due === error) return state;
@@ -199,7 +199,7 @@ export class Permissions {
   }
 
   #broken(rule: string, detail: string): Error {
-    return this.#cluster.world.verdict.broken("permissions", rule, detail);
+    return this.#cluster.sim.verdict.broken("permissions", rule, detail);
   }
 }
 

@@ -78,7 +78,7 @@ export class RaftInvariants implements Actor {
     this.#durability = durability;
     durability.onDurable = (id, log, entries) => this.#remember(id, log, entries);
     this.#cluster = cluster;
-    this.#verdict = cluster.world.verdict;
+    this.#verdict = cluster.sim.verdict;
     this.#names = (id) => cluster.nameOf(id);
     cluster.listen(this);
   }
@@ -210,7 +210,7 @@ export class RaftInvariants implements Actor {
     if (role !== watched.role || term !== watched.term) {
       watched.role = role;
       watched.term = term;
-      this.#cluster.world.trace.line(
+      this.#cluster.sim.trace.line(
         watched.name,
         () => `is ${roleName(role).replace("State", "").toLowerCase()} in term ${term}`,
       );
@@ -298,7 +298,7 @@ export class RaftInvariants implements Actor {
       );
     }
     this.#leaders.set(leader.term, leader.id);
-    this.#cluster.world.count("elections");
+    this.#cluster.sim.count("elections");
     this.#cluster.moment(leader.node, "elected");
     leader.unprovenIndex = leader.raft.lastIndex;
   }
@@ -357,7 +357,7 @@ export class RaftInvariants implements Actor {
     this.#checkOnce(entry);
     this.#applied[entry.index] = entry;
     this.#committedBy[entry.index] = raft.term;
-    this.#cluster.world.count("applied");
+    this.#cluster.sim.count("applied");
     const [newest] = this.#configs;
     if (newest === undefined || !isSameConfig(newest, config)) this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>

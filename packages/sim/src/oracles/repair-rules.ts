@@ -25,12 +25,12 @@ export class RepairRules implements Actor {
     let hasRenewed = false;
     const found = damage.found.bind(damage);
     damage.found = (error) => {
-      const { world } = this.#cluster;
+      const { sim } = this.#cluster;
       if (damage.text === null) {
         if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectRot(node, error.message);
-        world.trace.line(node.name, () => `finds damage: ${error.message}`);
-        world.count("damagesFound");
-        world.coverage.reach("damage is found");
+        sim.trace.line(node.name, () => `finds damage: ${error.message}`);
+        sim.count("damagesFound");
+        sim.coverage.reach("damage is found");
       }
       found(error);
     };
@@ -41,7 +41,7 @@ export class RepairRules implements Actor {
       if (databases.workAt(path) !== null) return;
       this.#expectRot(node, "writes its manifest anew");
       hasRenewed = true;
-      this.#cluster.world.count("manifestsRenewed");
+      this.#cluster.sim.count("manifestsRenewed");
     });
   }
 
@@ -66,14 +66,14 @@ export class RepairRules implements Actor {
 
   #expectRot(node: SimNode, detail: string): void {
     if (hasRottenDatabase(node)) return;
-    throw this.#cluster.world.verdict.broken("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
+    throw this.#cluster.sim.verdict.broken("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
   }
 
   /** Whether the error is one by which a member with rot may fail. */
   #endsByRot(node: SimNode, error: unknown): boolean {
     if (!hasRottenDatabase(node)) return false;
     if (node.state === "opening" ? isDatabaseDamage(error) : error instanceof MemberHalted) {
-      this.#cluster.world.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
+      this.#cluster.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       return true;
     }
     // A commit that removes a compacted record has to read it.

@@ -51,7 +51,7 @@ export class StampRules implements Actor {
   }
 
   #judge(node: SimNode, isCompacted: boolean): void {
-    const { ledger, world } = this.#cluster;
+    const { ledger, sim } = this.#cluster;
     const { store, backend } = node.member.state;
     const made = [...ledger.changes()].filter(
       ({ revision }) => revision > this.#firstRevision && revision <= store.revision,
@@ -76,16 +76,16 @@ export class StampRules implements Actor {
       if (entry === undefined || textOf(stamp) === textIn(entry)) continue;
       this.#fail("a stamp says what its entry carried", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
     }
-    if (isAnyKnown) world.count("stampsCompared");
+    if (isAnyKnown) sim.count("stampsCompared");
     if (lastUnknown <= this.#excusedRevision) return;
-    if (++this.#excuseCount > (world.counts.snapshotsAsBbolt ?? 0)) {
+    if (++this.#excuseCount > (sim.counts.snapshotsAsBbolt ?? 0)) {
       this.#fail("a revision that is kept has its stamp", node, `lacks all up to ${lastUnknown}`);
     }
     this.#excusedRevision = lastUnknown;
   }
 
   #fail(rule: string, node: SimNode, detail: string): never {
-    throw this.#cluster.world.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+    throw this.#cluster.sim.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
   }
 }
 

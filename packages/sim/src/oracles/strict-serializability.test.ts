@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Cluster } from "../cluster/cluster.ts";
-import { recipeOf } from "../engine/run-spec.ts";
-import { World } from "../engine/simulation-run.ts";
+import { runSpecOf } from "../engine/run-spec.ts";
+import { SimRun } from "../engine/simulation-run.ts";
 import { type Answer, EMPTY_ANSWER, Execution, type KvOperation } from "./kv-model.ts";
 import { type KeyState, Ledger } from "./revision-ledger.ts";
 import { History, type Question } from "./strict-serializability.ts";
@@ -10,7 +10,7 @@ import { Verdict } from "./verdict.ts";
 import { type WatchedEvent, WatchHistory, type WatchWish } from "./watch-history.ts";
 
 /** The ledger only passes it on to its listeners. */
-const NODE = new Cluster(new World(recipeOf(1, 1), null)).nodes[0]!;
+const NODE = new Cluster(new SimRun(runSpecOf(1, 1), null)).nodes[0]!;
 
 const A2: KeyState = { key: "ka", value: "1", lease: 0n, createRevision: 2, modRevision: 2, version: 1 };
 const A3: KeyState = { ...A2, value: "2", modRevision: 3, version: 2 };

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import type { EqualState } from "../oracles/equal-state.ts";
 import { differenceFromLedger, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
@@ -30,55 +30,55 @@ export class Backups {
   readonly #equalState: EqualState;
 
   constructor(cluster: Cluster, equalState: EqualState) {
-    const { world } = cluster;
-    const { theme, electionMs } = world.scenario;
+    const { sim } = cluster;
+    const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
     this.#equalState = equalState;
-    const isOften = theme === "recovery" || theme === "everything";
-    const timeouts = world.chance.trait("backups every", isOften ? [1, 3] : [0, 0, 0, 0, 0, 8]);
-    if (timeouts > 0) world.every("backups", timeouts * electionMs, (dice) => this.#step(dice));
+    const isOften = profile === "recovery" || profile === "everything";
+    const timeouts = sim.prngs.parameter("backups every", isOften ? [1, 3] : [0, 0, 0, 0, 0, 8]);
+    if (timeouts > 0) sim.every("backups", timeouts * electionMs, (rng) => this.#step(rng));
   }
 
-  #step(dice: Dice): void {
-    const { time, scenario } = this.#cluster.world;
-    const node = dice.pickIfAny(this.#cluster.operator.requests.reachable());
+  #step(rng: Prng): void {
+    const { time, config } = this.#cluster.sim;
+    const node = rng.pickIfAny(this.#cluster.operator.requests.reachable());
     if (node === null) return;
-    this.#download(node, dice);
+    this.#download(node, rng);
     // Clients that ask at about the same time may share a file.
-    if (dice.oneIn(3)) time.after(dice.between(0, 10 * scenario.machine.storageMs), () => this.#download(node, dice));
+    if (rng.oneIn(3)) time.after(rng.between(0, 10 * config.machine.storageMs), () => this.#download(node, rng));
   }
 
-  #download(node: SimNode, dice: Dice): void {
-    const { world, calls } = this.#cluster;
+  #download(node: SimNode, rng: Prng): void {
+    const { sim, calls } = this.#cluster;
     const { process } = node;
     // A patient client waits to the end, and resource-leaks.ts with it.
-    const patienceMs = dice.oneIn(6) ? dice.between(0, 5 * world.scenario.machine.storageMs) : null;
+    const patienceMs = rng.oneIn(6) ? rng.between(0, 5 * sim.config.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;
       const call = calls.newCall(node, PATH);
       const leastRevision = node.member.state.store.revision;
       call.onEnd = () => {
         const { code, message } = call.status!;
-        if (code !== 0) return world.trace.line("backup", () => `gets no snapshot from ${node.name}: ${message}`);
+        if (code !== 0) return sim.trace.line("backup", () => `gets no snapshot from ${node.name}: ${message}`);
         const blobs = call.messages.map((each) => SnapshotResponse.decode(each, 0, each.length).blob);
-        world.time.after(0, () => this.#judge(node, Buffer.concat(blobs), leastRevision));
+        sim.time.after(0, () => this.#judge(node, Buffer.concat(blobs), leastRevision));
       };
-      if (patienceMs !== null) world.time.after(patienceMs, () => call.cancel("deadline"), process);
+      if (patienceMs !== null) sim.time.after(patienceMs, () => call.cancel("deadline"), process);
       node.machine.send(PATH, SnapshotRequest, {}, call);
       this.#cluster.moment(node, "backup begins");
     });
   }
 
   #judge(node: SimNode, file: Buffer, leastRevision: number): void {
-    const { world, ledger } = this.#cluster;
+    const { sim, ledger } = this.#cluster;
     const broken = (rule: string, detail: string): Error =>
-      world.verdict.broken("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
+      sim.verdict.broken("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
     const digest = createHash("sha256").update(file.subarray(0, -DIGEST_BYTES)).digest();
     if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is whole", "its digest is wrong");
     const state = openSnapshot(file);
     const { store, backend } = state;
     const { revision, compactRevision } = store;
-    world.trace.line("backup", () => `has saved revision ${revision} from ${node.name}`);
+    sim.trace.line("backup", () => `has saved revision ${revision} from ${node.name}`);
     if (revision < leastRevision) {
       const detail = `it has revision ${revision} of ${leastRevision}`;
       throw broken("a saved snapshot has all that its member had applied when it was asked", detail);
@@ -89,8 +89,8 @@ export class Backups {
         : differenceFromLedger(store, ledger, revision);
     if (difference !== null) throw broken("a saved snapshot has the keys and the history of one revision", difference);
     this.#equalState.compareSnapshot(node, state);
-    world.count("backupsSaved");
-    world.coverage.reach(revision < ledger.revision ? "a backup lacks the newest writes" : "a backup is saved");
+    sim.count("backupsSaved");
+    sim.coverage.reach(revision < ledger.revision ? "a backup lacks the newest writes" : "a backup is saved");
     this.saved.push({ file, revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) });
   }
 }

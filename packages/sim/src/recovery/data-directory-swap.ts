@@ -10,8 +10,8 @@ import { adopt, type Files, type Host, type MemberPaths, Supervisor, stage } fro
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SimDisk } from "@quorate/wal/testing";
 import { ProcessEnded } from "../cluster/process.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, filesOn, makeDurably } from "./file-operations.ts";
 
 const DATA = "/data";
@@ -20,9 +20,9 @@ const BUILT = `${DATA}/recovering/member`;
 const ATTEMPTS_CUT = 8;
 
 /** `survivor` and `successor` have the two members in their member directories. They are only read. */
-export async function takeOver(world: World, dice: Dice, survivor: SimDisk, successor: SimDisk): Promise<void> {
-  const disk = new SimDisk({ random: dice });
-  const walDirectory = dice.pick([LOG, "/log"]);
+export async function takeOver(sim: SimRun, rng: Prng, survivor: SimDisk, successor: SimDisk): Promise<void> {
+  const disk = new SimDisk({ random: rng });
+  const walDirectory = rng.pick([LOG, "/log"]);
   makeDurably(disk, MEMBER_DIRECTORY);
   copyDirectory(survivor, MEMBER_DIRECTORY, disk, MEMBER_DIRECTORY);
   if (walDirectory !== LOG) {
@@ -40,9 +40,9 @@ export async function takeOver(world: World, dice: Dice, survivor: SimDisk, succ
       stage(BUILT, DATA, "rescued", files);
       isOffered = true;
     }
-    await startUntilOpen(world, { dataDirectory: DATA, walDirectory }, files);
+    await startUntilOpen(sim, { dataDirectory: DATA, walDirectory }, files);
   };
-  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) await cutShort(world, dice, disk, goOn);
+  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) await cutShort(sim, rng, disk, goOn);
   await goOn();
   disk.crash();
 
@@ -65,15 +65,11 @@ export async function takeOver(world: World, dice: Dice, survivor: SimDisk, succ
       ),
   ];
   if (wrong.length === 0) return;
-  throw world.verdict.broken(
-    "nothing-lost",
-    "a successor takes its place, and the old files are kept",
-    wrong.join(", "),
-  );
+  throw sim.verdict.broken("nothing-lost", "a successor takes its place, and the old files are kept", wrong.join(", "));
 }
 
 /** A start, up to the point at which the member would be opened. */
-async function startUntilOpen({ time }: World, paths: MemberPaths, files: Files): Promise<void> {
+async function startUntilOpen({ time }: SimRun, paths: MemberPaths, files: Files): Promise<void> {
   const perform: Host["perform"] = async (action) => {
     time.wantMicrotasks();
     files.makeDurably(MEMBER_DIRECTORY);
@@ -88,14 +84,14 @@ async function startUntilOpen({ time }: World, paths: MemberPaths, files: Files)
 }
 
 /** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
-async function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => Promise<void>): Promise<void> {
-  let left = dice.below(dice.pick([8, 30]));
+async function cutShort(sim: SimRun, rng: Prng, disk: SimDisk, work: () => Promise<void>): Promise<void> {
+  let left = rng.below(rng.pick([8, 30]));
   let cut = "";
   disk.onCall = (call, path) => {
     if (call === "read" || call === "readDirectory" || left-- > 0) return null;
     if (cut !== "") return new ProcessEnded();
     cut = `${call} ${path}`;
-    if (dice.oneIn(3)) disk.kill();
+    if (rng.oneIn(3)) disk.kill();
     else disk.crash();
     return new ProcessEnded();
   };
@@ -103,8 +99,8 @@ async function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => Pro
     await work();
   } catch (error) {
     if (cut === "") throw error;
-    world.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
-    world.count("takeOversCut");
+    sim.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
+    sim.count("takeOversCut");
   }
   disk.onCall = null;
 }

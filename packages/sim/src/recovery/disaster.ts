@@ -9,7 +9,7 @@ import type { Entry } from "@quorate/raft";
 import type { Actor, Stage } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
@@ -33,31 +33,31 @@ export class Disaster implements Actor {
   /** When the disaster struck (ms); null before that. */
   #struckMs: number | null = null;
   /** The dice of a disaster that waits for the next write; null if none does. */
-  #ambush: Dice | null = null;
+  #ambush: Prng | null = null;
 
   /** `castOf` makes the cast of the new cluster. */
   constructor(cluster: Cluster, stage: Stage, backups: Backups, castOf: (cluster: Cluster) => Actor[]) {
-    const { world } = cluster;
-    const { theme, electionMs } = world.scenario;
+    const { sim } = cluster;
+    const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
     this.#stage = stage;
     this.#backups = backups;
     this.#castOf = castOf;
     this.#firstRevision = cluster.ledger.revision;
-    if (theme !== "recovery" && theme !== "everything") return;
-    const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
+    if (profile !== "recovery" && profile !== "everything") return;
+    const timeouts = sim.prngs.parameter("disaster after", profile === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
     cluster.listen(this);
     // Just after a write, followers have it in their logs and do not know that it is committed.
-    const isAfterWrites = world.chance.trait("disaster after a write", [true, false]);
-    world.every("disaster", timeouts * electionMs, (dice) => {
-      if (isAfterWrites) this.#ambush = dice;
-      else this.#strike(dice);
+    const isAfterWrites = sim.prngs.parameter("disaster after a write", [true, false]);
+    sim.every("disaster", timeouts * electionMs, (rng) => {
+      if (isAfterWrites) this.#ambush = rng;
+      else this.#strike(rng);
     });
     cluster.ledger.onChange(() => {
-      const dice = this.#ambush;
+      const rng = this.#ambush;
       this.#ambush = null;
-      if (dice !== null) world.time.after(0, () => this.#strike(dice));
+      if (rng !== null) sim.time.after(0, () => this.#strike(rng));
     });
   }
 
@@ -66,41 +66,41 @@ export class Disaster implements Actor {
   }
 
   delaysHealing(): boolean {
-    const { time, verdict } = this.#cluster.world;
+    const { time, verdict } = this.#cluster.sim;
     if (this.#struckMs !== null && time.nowMs > this.#struckMs + WORKS_WITHIN_MS) {
       throw verdict.broken("liveness", "a restore or a rescue ends", "the operator still waits");
     }
     return this.#struckMs !== null;
   }
 
-  #strike(dice: Dice): void {
+  #strike(rng: Prng): void {
     const old = this.#cluster;
     const stage = this.#stage;
-    const { world, ledger } = old;
+    const { sim, ledger } = old;
     const isBusy =
-      this.#struckMs !== null || world.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
-    const wayBack = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseWayBack(dice);
+      this.#struckMs !== null || sim.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
+    const wayBack = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseWayBack(rng);
     if (wayBack === null) return;
-    world.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
-    this.#struckMs = world.time.nowMs;
-    stage.world = world.handOver();
+    sim.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
+    this.#struckMs = sim.time.nowMs;
+    stage.sim = sim.handOver();
     for (const actor of stage.actors) actor.heal?.();
     stage.actors = [this];
-    world.time.wantMicrotasks();
-    wayBack({ old, world: stage.world, dice, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
-      .then((recovered) => world.time.after(0, () => this.#begin(recovered)))
-      .catch((cause) => world.verdict.broken("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
+    sim.time.wantMicrotasks();
+    wayBack({ old, sim: stage.sim, rng, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
+      .then((recovered) => sim.time.after(0, () => this.#begin(recovered)))
+      .catch((cause) => sim.verdict.broken("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
   }
 
   /** Null if the way that the dice choose is not open at the moment. */
-  #chooseWayBack(dice: Dice): WayBack | null {
+  #chooseWayBack(rng: Prng): WayBack | null {
     const cluster = this.#cluster;
     const { saved } = this.#backups;
     const able = cluster.served().filter((node) => isSound(cluster, node) && canSurvive(node));
-    const survivor = dice.pickIfAny(able);
+    const survivor = rng.pickIfAny(able);
     // Learners are rare, and a forced start has to remove them too.
     const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
-    const way = dice.pick([
+    const way = rng.pick([
       "restore",
       "restore",
       "force",
@@ -114,13 +114,13 @@ export class Disaster implements Actor {
     if (way === "force" && !cluster.operator.requests.mayGo(survivor.id))
       return (recovery) => forceNewCluster(recovery, survivor);
     const room = Math.floor(survivor.member.state.membership.voters().length / 2);
-    const survivors = [survivor, ...able.filter((node) => node !== survivor && !dice.oneIn(4))].slice(0, room);
+    const survivors = [survivor, ...able.filter((node) => node !== survivor && !rng.oneIn(4))].slice(0, room);
     return room === 0 ? null : (recovery) => rescue(recovery, survivors);
   }
 
   #begin({ next, actors }: Recovered): void {
     next.operator.nameCount = Math.max(next.operator.nameCount, this.#cluster.operator.nameCount);
-    next.world.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
+    next.sim.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
     this.#stage.serviceManager = next.serviceManager;
     const oldObservers = new OldObservers(this.#cluster, next);
     this.#stage.actors = [next.serviceManager, next.invariants, ...actors, oldObservers, ...this.#castOf(next)];

@@ -9,7 +9,7 @@ import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Actor } from "../actor.ts";
 import { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { copyDirectory } from "./file-operations.ts";
 import { lose, type Recovered, type Recovery } from "./recovery.ts";
 
@@ -17,20 +17,20 @@ import { lose, type Recovered, type Recovery } from "./recovery.ts";
 const MARK = `${MEMBER_DIRECTORY}/forced`;
 
 export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Promise<Recovered> {
-  const { old, world } = recovery;
+  const { old, sim } = recovery;
   const { clusterId } = survivor.member.state.membership;
   for (const node of old.live()) lose(old, node);
   const identity = { kind: "join", memberId: survivor.id, clusterId, members: [], token: "" } as const;
-  const next = new Cluster(world, new Map([[survivor.name, identity]]));
+  const next = new Cluster(sim, new Map([[survivor.name, identity]]));
   const node = next.nodes[0]!;
   copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
   // A flag that was used before has to be left out for one start, which does no more than this.
   if (node.disk.exists(MARK)) node.disk.remove(MARK);
   node.disk.syncDirectory(MEMBER_DIRECTORY);
   setFlag(node, true);
-  world.trace.line(node.name, () => "IS FOUND AGAIN, and gets --force-new-cluster");
-  world.count("forcedClusters");
-  world.coverage.reach("a new cluster is forced");
+  sim.trace.line(node.name, () => "IS FOUND AGAIN, and gets --force-new-cluster");
+  sim.count("forcedClusters");
+  sim.coverage.reach("a new cluster is forced");
   return { next, actors: [new ForcedCluster(recovery, next, recovery.revisionHeldBy(survivor))] };
 }
 
@@ -46,31 +46,31 @@ class ForcedCluster implements Actor {
   #isJudged = false;
 
   constructor(recovery: Recovery, next: Cluster, heldRevision: number) {
-    const { old, dice } = recovery;
+    const { old, rng } = recovery;
     this.#next = next;
     this.#recovery = recovery;
     this.#node = next.nodes[0]!;
     this.#heldRevision = heldRevision;
-    this.#isFlagForgotten = !dice.oneIn(4);
+    this.#isFlagForgotten = !rng.oneIn(4);
     next.ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision: old.ledger.compactRevision });
     next.listen(this);
-    next.world.every("regrow", next.world.scenario.electionMs / 4, (each) => this.#regrow(each));
+    next.sim.every("regrow", next.sim.config.electionMs / 4, (each) => this.#regrow(each));
   }
 
   opening(node: SimNode): void {
-    const { world, dice } = this.#recovery;
+    const { sim, rng } = this.#recovery;
     const { serviceManager } = this.#next;
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
       // A member that could not write its mark has told the operator to remove the flag.
       setFlag(node, this.#isFlagForgotten && node.disk.exists(MARK));
-      if (node.machine.settings.forceNewCluster) world.count("startsWithForgottenFlag");
-    } else if (world.phase === "faults" && dice.oneIn(2)) {
+      if (node.machine.settings.forceNewCluster) sim.count("startsWithForgottenFlag");
+    } else if (sim.phase === "faults" && rng.oneIn(2)) {
       const crash = (): void => {
-        world.count("crashesWhileForcing");
-        serviceManager.end(node, "crash", world.scenario.heartbeatMs);
+        sim.count("crashesWhileForcing");
+        serviceManager.end(node, "crash", sim.config.heartbeatMs);
       };
-      world.time.after(dice.between(0, world.scenario.machine.diskMs), crash, node.process);
+      sim.time.after(rng.between(0, sim.config.machine.diskMs), crash, node.process);
     }
   }
 
@@ -93,7 +93,7 @@ class ForcedCluster implements Actor {
     this.#isJudged = true;
     const { old } = this.#recovery;
     const next = this.#next;
-    const { verdict } = next.world;
+    const { verdict } = next.sim;
     const { store, membership } = node.member.state;
     const left = old.nodes.filter(({ id }) => id !== node.id && membership.member(id) !== undefined);
     if (left.length > 0) {
@@ -115,16 +115,16 @@ class ForcedCluster implements Actor {
   }
 
   /** The operator adds members again, and restarts the survivor at some time. Returns false when it has done both. */
-  #regrow(dice: Dice): boolean {
-    const { world, operator, serviceManager } = this.#next;
+  #regrow(rng: Prng): boolean {
+    const { sim, operator, serviceManager } = this.#next;
     const node = this.#node;
-    if (world.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
+    if (sim.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
     if (node.member.state.membership.members().length === 1) {
       operator.requests.add(node, operator.newName(), true);
       return true;
     }
     operator.promoteLearners();
-    serviceManager.stop(node, dice.between(0, world.scenario.electionMs));
+    serviceManager.stop(node, rng.between(0, sim.config.electionMs));
     return false;
   }
 }
@@ -136,18 +136,18 @@ export class MistakenForce implements Actor {
   #node: SimNode | null = null;
 
   constructor(cluster: Cluster) {
-    const { world } = cluster;
-    const { theme, electionMs } = world.scenario;
+    const { sim } = cluster;
+    const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
-    const isAboutIt = theme === "recovery" || theme === "members" || theme === "everything";
-    if (!isAboutIt || !world.chance.trait("mistaken force", [true, theme === "recovery", false])) return;
+    const isAboutIt = profile === "recovery" || profile === "members" || profile === "everything";
+    if (!isAboutIt || !sim.prngs.parameter("mistaken force", [true, profile === "recovery", false])) return;
     cluster.listen(this);
-    world.every("force", 4 * electionMs, (dice) => this.#step(dice));
+    sim.every("force", 4 * electionMs, (rng) => this.#step(rng));
   }
 
   opening(node: SimNode): void {
     if (node !== this.#node) return;
-    const { world, serviceManager } = this.#cluster;
+    const { sim, serviceManager } = this.#cluster;
     // Where no other member can be found, the flag does what it is for.
     const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARK);
     setFlag(node, hasFlag);
@@ -155,9 +155,9 @@ export class MistakenForce implements Actor {
       this.#node = null;
       return;
     }
-    world.trace.line(node.name, () => "has --force-new-cluster BY MISTAKE");
+    sim.trace.line(node.name, () => "has --force-new-cluster BY MISTAKE");
     serviceManager.excuse(node, (error) => {
-      if (error instanceof BootstrapError) world.count("forcedStartsRefused");
+      if (error instanceof BootstrapError) sim.count("forcedStartsRefused");
       return error instanceof BootstrapError;
     });
   }
@@ -166,7 +166,7 @@ export class MistakenForce implements Actor {
     // A member whose log is empty has nobody to throw out.
     if (node !== this.#node || !node.machine.parts.isInitialized) return;
     const rule = "--force-new-cluster is refused while another member runs";
-    throw this.#cluster.world.verdict.broken("one-cluster", rule, `${node.name} has started`);
+    throw this.#cluster.sim.verdict.broken("one-cluster", rule, `${node.name} has started`);
   }
 
   ended(node: SimNode): void {
@@ -175,16 +175,16 @@ export class MistakenForce implements Actor {
     this.#node = null;
   }
 
-  #step(dice: Dice): void {
-    const { world, serviceManager } = this.#cluster;
+  #step(rng: Prng): void {
+    const { sim, serviceManager } = this.#cluster;
     // With entries yet to apply, the member might rightly find that it is alone.
     const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
       member.state.membership.members().length > 1 &&
       member.consensus.appliedIndex === raft.lastIndex &&
       !disk.exists(MARK);
-    const node = dice.pickIfAny(this.#cluster.served().filter(hasOthers));
-    if (node === null || world.phase !== "faults" || this.#node !== null) return;
-    serviceManager.end(node, "kill", dice.between(0, world.scenario.electionMs));
+    const node = rng.pickIfAny(this.#cluster.served().filter(hasOthers));
+    if (node === null || sim.phase !== "faults" || this.#node !== null) return;
+    serviceManager.end(node, "kill", rng.between(0, sim.config.electionMs));
     setFlag(node, false);
     this.#node = node;
   }

@@ -15,14 +15,14 @@ export class InheritedLeases implements Actor {
   }
 
   awaitedToRest(): Awaited | null {
-    const { calls, world } = this.#cluster;
+    const { calls, sim } = this.#cluster;
     const leader = this.#cluster.leader();
     const leases = leader?.member.state.lessor.leases() ?? [];
     for (const ID of leases.slice(0, IN_FLIGHT_MAX).filter((id) => !this.#revoking.has(id))) {
       this.#revoking.add(ID);
       calls.call(leader!, "/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID }, PATIENCE_MS, ({ bytes }) => {
         this.#revoking.delete(ID);
-        if (bytes !== null) world.count("inheritedLeasesRevoked");
+        if (bytes !== null) sim.count("inheritedLeasesRevoked");
       });
     }
     if (leader !== null && leases.length + this.#revoking.size === 0) return null;

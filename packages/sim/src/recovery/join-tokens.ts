@@ -11,7 +11,7 @@ import { encodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import type { Cluster } from "../cluster/cluster.ts";
 import { joinServiceAt, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 
 interface Invitation {
   readonly number: number;
@@ -33,41 +33,41 @@ export class Invitations {
   readonly #invitations: Invitation[] = [];
 
   constructor(cluster: Cluster) {
-    const { world, operator } = cluster;
-    const { theme, electionMs } = world.scenario;
+    const { sim, operator } = cluster;
+    const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
-    if (theme !== "recovery" && theme !== "everything") return;
-    if (!world.chance.trait("invitations", [true, theme === "recovery", false])) return;
-    world.every("invite", electionMs, (dice) => world.phase === "faults" && this.#step(dice));
+    if (profile !== "recovery" && profile !== "everything") return;
+    if (!sim.prngs.parameter("invitations", [true, profile === "recovery", false])) return;
+    sim.every("invite", electionMs, (rng) => sim.phase === "faults" && this.#step(rng));
     operator.history.onChange.push((change) => {
       const used = change.kind === "add" && this.#invitations.find(({ memberId }) => memberId === change.member.id);
       if (!used) return;
-      world.count("invitationsUsed");
+      sim.count("invitationsUsed");
       if (!used.wasAskedInTime)
         throw this.#broken("an invitation is good only until it ends", used, "has added a member");
     });
   }
 
-  #step(dice: Dice): void {
-    const { operator, world } = this.#cluster;
-    const at = dice.pickIfAny(operator.requests.reachable());
+  #step(rng: Prng): void {
+    const { operator, sim } = this.#cluster;
+    const at = rng.pickIfAny(operator.requests.reachable());
     if (at === null || !operator.isFree) return;
     const hasRoom = operator.history.latest.members.length < MEMBERS_MAX;
-    const isNew = hasRoom && (this.#invitations.length === 0 || dice.oneIn(3));
-    const invitation = isNew ? this.#invite(at, dice) : dice.pickIfAny(this.#invitations.slice(-3));
+    const isNew = hasRoom && (this.#invitations.length === 0 || rng.oneIn(3));
+    const invitation = isNew ? this.#invite(at, rng) : rng.pickIfAny(this.#invitations.slice(-3));
     if (invitation === null) return;
     for (const name of invitation.holders) {
       const isPlaced = name === invitation.admitted;
-      const asked = dice.oneIn(2) ? at : dice.pick(operator.requests.reachable());
-      const ask = (): void => this.#ask(asked, name, invitation, isPlaced && !dice.oneIn(4) ? "vote" : "place");
-      if (!dice.oneIn(4)) world.time.after(dice.between(0, world.scenario.network.delayMs), ask, asked.process);
+      const asked = rng.oneIn(2) ? at : rng.pick(operator.requests.reachable());
+      const ask = (): void => this.#ask(asked, name, invitation, isPlaced && !rng.oneIn(4) ? "vote" : "place");
+      if (!rng.oneIn(4)) sim.time.after(rng.between(0, sim.config.network.delayMs), ask, asked.process);
     }
   }
 
-  #invite(at: SimNode, dice: Dice): Invitation {
-    const { operator, world } = this.#cluster;
-    const memberId = (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
-    const seconds = dice.pick([0, 2, 5, 3600]);
+  #invite(at: SimNode, rng: Prng): Invitation {
+    const { operator, sim } = this.#cluster;
+    const memberId = (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
+    const seconds = rng.pick([0, 2, 5, 3600]);
     const untilMs = (Math.floor(at.process.wallMs() / 1000) + seconds) * 1000;
     const fields = { memberId, replaces: 0n, untilMs, authority: Buffer.alloc(16), peers: [`${at.name}:2380`] };
     const number = this.#invitations.length + 1;
@@ -75,31 +75,31 @@ export class Invitations {
     const code = encodeJoinToken(fields, TOKEN_SECRET);
     const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
     this.#invitations.push(invitation);
-    world.coverage.reach("an invitation is made");
-    world.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
+    sim.coverage.reach("an invitation is made");
+    sim.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
     return invitation;
   }
 
   #ask(at: SimNode, name: string, invitation: Invitation, wants: "place" | "vote"): void {
-    const { world, operator } = this.#cluster;
+    const { sim, operator } = this.#cluster;
     const { process } = at;
-    if (at.state !== "up" || world.phase !== "faults" || !operator.isFree) return;
+    if (at.state !== "up" || sim.phase !== "faults" || !operator.isFree) return;
     invitation.wasAskedInTime ||= process.wallMs() <= invitation.untilMs;
-    world.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
-    world.time.wantMicrotasks();
-    joinServiceAt(at, world)
+    sim.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
+    sim.time.wantMicrotasks();
+    joinServiceAt(at, sim)
       .answer({ code: invitation.code, peerUrl: peerUrlOf(name), wants })
       .then((answer) => process.deliver(() => this.#judge(at, name, invitation, answer)))
-      .catch((cause) => world.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
+      .catch((cause) => sim.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
     this.#cluster.moment(at, "a newcomer asks");
   }
 
   #judge(at: SimNode, name: string, invitation: Invitation, answer: JoinAnswer): void {
-    const { world, operator } = this.#cluster;
+    const { sim, operator } = this.#cluster;
     const why = "why" in answer ? `: ${answer.why}` : "";
-    world.trace.line(name, () => `told by ${at.name}: ${answer.kind}${why}`);
-    if (answer.kind === "refused") world.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
-    if (answer.kind === "vote") world.count("invitedVoters");
+    sim.trace.line(name, () => `told by ${at.name}: ${answer.kind}${why}`);
+    if (answer.kind === "refused") sim.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
+    if (answer.kind === "vote") sim.count("invitedVoters");
     if (answer.kind !== "place") return;
     invitation.admitted ??= name;
     if (invitation.admitted !== name) {
@@ -112,6 +112,6 @@ export class Invitations {
   }
 
   #broken(rule: string, { number }: Invitation, detail: string): Error {
-    return this.#cluster.world.verdict.broken("membership", rule, `invitation ${number} ${detail}`);
+    return this.#cluster.sim.verdict.broken("membership", rule, `invitation ${number} ${detail}`);
   }
 }

@@ -7,33 +7,33 @@ import { MEMBER_DIRECTORY, SimulatedMachine } from "@quorate/member/testing";
 import { singleThreadPlatform } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
 import { SimProcess } from "../cluster/process.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, makeDurably, writeFile } from "./file-operations.ts";
 
 const SNAPSHOT_PATH = "/data/snapshot.db";
 const BUILT_DIRECTORY = "/data/built";
 
 export class Workbench {
-  readonly #world: World;
-  readonly #dice: Dice;
+  readonly #sim: SimRun;
+  readonly #rng: Prng;
   readonly #process: SimProcess;
   readonly #machine: SimulatedMachine;
   readonly #tools: ToolWorld;
 
-  constructor(world: World, dice: Dice) {
-    const { time, scenario } = world;
-    const { settings, segmentBytes, fileBytes } = scenario;
-    const pace = { ...scenario.machine, stallOneIn: 0 };
+  constructor(sim: SimRun, rng: Prng) {
+    const { time, config } = sim;
+    const { settings, segmentBytes, fileBytes } = config;
+    const pace = { ...config.machine, stallOneIn: 0 };
     // The tools are asynchronous functions, which go on in the microtasks after an event.
-    const process = new SimProcess(time, dice, { pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
+    const process = new SimProcess(time, rng, { pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
       time.wantMicrotasks(),
     );
     const defer = (run: () => void): void => process.diskDone(run);
-    this.#world = world;
-    this.#dice = dice;
+    this.#sim = sim;
+    this.#rng = rng;
     this.#process = process;
-    this.#machine = new SimulatedMachine({ random: dice, settings, segmentBytes, fileBytes, defer });
+    this.#machine = new SimulatedMachine({ random: rng, settings, segmentBytes, fileBytes, defer });
     this.#tools = this.#machine.worldOf({ clock: process, timers: process });
   }
 
@@ -79,9 +79,9 @@ export class Workbench {
     makeDurably(disk, `${BUILT_DIRECTORY}/wal`);
     await buildMember(BUILT_DIRECTORY, `${BUILT_DIRECTORY}/wal`, contents, bootstrap, { ...this.#tools, storage });
     disk.syncDirectory(BUILT_DIRECTORY);
-    if (this.#dice.oneIn(2)) {
-      this.#world.trace.line("op", () => "has built a member, and the POWER FAILS");
-      this.#world.count("crashesAfterBuilding");
+    if (this.#rng.oneIn(2)) {
+      this.#sim.trace.line("op", () => "has built a member, and the POWER FAILS");
+      this.#sim.count("crashesAfterBuilding");
       disk.crash();
     }
     copyDirectory(disk, BUILT_DIRECTORY, to, toPath);

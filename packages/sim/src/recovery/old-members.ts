@@ -16,7 +16,7 @@ import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { DATA } from "../cluster/supervisor-host.ts";
-import type { Dice } from "../engine/prng.ts";
+import type { Prng } from "../engine/prng.ts";
 import { copyDirectory, makeDurably } from "./file-operations.ts";
 
 interface Rescued {
@@ -57,27 +57,23 @@ export class OldMembers implements Actor {
     old.listen(this);
     // The survivors have been open to clients all along.
     for (const node of old.served()) this.#watch(node).isReady = true;
-    next.world.every("returns", 2 * next.world.scenario.electionMs, (dice) => this.#comeBack(dice));
+    next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#comeBack(rng));
   }
 
   /** The service manager starts a superseded member once more, and then the operator scraps its machine. */
   opening(node: SimNode): void {
     if (!this.#superseded.has(node)) return;
-    const { world } = this.#next;
+    const { sim } = this.#next;
     this.#old.serviceManager.excuse(node, (error) => {
-      world.count("oldMembersRefused");
-      world.time.after(0, () => node.retire());
+      sim.count("oldMembersRefused");
+      sim.time.after(0, () => node.retire());
       return `${error}`.includes("goes on without this member");
     });
   }
 
   started(node: SimNode): void {
     if (this.#superseded.has(node))
-      throw this.#next.world.verdict.broken(
-        "one-cluster",
-        "a superseded member is not opened again",
-        `${node.name} is`,
-      );
+      throw this.#next.sim.verdict.broken("one-cluster", "a superseded member is not opened again", `${node.name} is`);
     this.#watch(node);
   }
 
@@ -85,10 +81,10 @@ export class OldMembers implements Actor {
     const running = this.#running.get(node);
     if (running === undefined || running.isReady || !node.machine.isReady) return;
     running.isReady = true;
-    const { world } = this.#next;
+    const { sim } = this.#next;
     const { process } = node;
-    world.count("oldMembersReady");
-    world.time.wantMicrotasks();
+    sim.count("oldMembersReady");
+    sim.time.wantMicrotasks();
     void running.inquiry.askOthers().then(() => process.deliver(() => this.#openToClients(node, running)));
   }
 
@@ -100,13 +96,13 @@ export class OldMembers implements Actor {
     return { oracle: "one-cluster", rule, detail: this.#old.describe() };
   }
 
-  #comeBack(dice: Dice): boolean {
-    const { world } = this.#next;
-    if (world.phase !== "faults") return false;
-    for (const node of dice.oneIn(3) ? [dice.pickIfAny([...this.#away])] : [...this.#away]) {
+  #comeBack(rng: Prng): boolean {
+    const { sim } = this.#next;
+    if (sim.phase !== "faults") return false;
+    for (const node of rng.oneIn(3) ? [rng.pickIfAny([...this.#away])] : [...this.#away]) {
       if (node === null) continue;
       this.#away.delete(node);
-      world.trace.line(node.name, () => "of the old cluster COMES BACK");
+      sim.trace.line(node.name, () => "of the old cluster COMES BACK");
       node.start();
     }
     return this.#away.size > 0;
@@ -123,7 +119,7 @@ export class OldMembers implements Actor {
     const running = { inquiry, isReady: false, isExcused: false };
     this.#running.set(node, running);
     const tick = (): void => {
-      if (this.#next.world.phase === "stopped") return node.retire();
+      if (this.#next.sim.phase === "stopped") return node.retire();
       for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(node, inquiry, peer);
       process.after(DIAL_EVERY_MS, tick);
     };
@@ -134,20 +130,20 @@ export class OldMembers implements Actor {
 
   /** The request for a stream has no time limit of its own, and its rejection carries the news. */
   #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
-    const { time, scenario } = this.#next.world;
+    const { time, config } = this.#next.sim;
     const { process, member } = node;
     const asked = this.#next.served().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
     if (asked === undefined) return;
     const answer = (): void => {
       const news = newsFor(asked.member, idText(member.state.membership.clusterId), idText(member.id));
-      if (news !== null) time.after(scenario.network.delayMs, () => inquiry.rejectedBy(id, news), process);
+      if (news !== null) time.after(config.network.delayMs, () => inquiry.rejectedBy(id, news), process);
     };
-    time.after(scenario.network.delayMs, answer, asked.process);
+    time.after(config.network.delayMs, answer, asked.process);
   }
 
   #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<Answer> {
-    const { time, scenario } = this.#next.world;
-    const { delayMs } = scenario.network;
+    const { time, config } = this.#next.sim;
+    const { delayMs } = config.network;
     const { process } = asker;
     const running = this.#running.get(asker)!;
     const asked = this.#next.served().find(({ name }) => urls.includes(peerUrlOf(name)));
@@ -173,38 +169,38 @@ export class OldMembers implements Actor {
   }
 
   #openToClients(node: SimNode, running: Running): void {
-    const { world } = this.#next;
+    const { sim } = this.#next;
     if (node.state !== "up") return;
-    if (running.isExcused || !knows(node, this.#first)) return world.count("oldMembersUnwarned");
-    world.trace.line(node.name, () => "of the old cluster opens to clients");
+    if (running.isExcused || !knows(node, this.#first)) return sim.count("oldMembersUnwarned");
+    sim.trace.line(node.name, () => "of the old cluster opens to clients");
     probe(this.#old, node, (isTaken) => {
       if (!isTaken) return;
       const rule = "an old member that can reach the new cluster takes no write";
-      throw world.verdict.broken("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
+      throw sim.verdict.broken("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
     });
   }
 
   #replaced(node: SimNode, news: Superseded): void {
     if (!node.host.interrupt(news) || news.memberId !== null) return;
-    const { world } = this.#next;
+    const { sim } = this.#next;
     this.#superseded.add(node);
-    world.trace.line(node.name, () => "of the old cluster hears that the new one goes on without it");
-    world.count("oldMembersEnded");
+    sim.trace.line(node.name, () => "of the old cluster hears that the new one goes on without it");
+    sim.count("oldMembersEnded");
   }
 
   /** The machine is another SimNode in the new cluster, which gets the staged directory and adopts it. */
   #follow(node: SimNode, memberId: string): void {
-    const { world, nodes, operator } = this.#next;
+    const { sim, nodes, operator } = this.#next;
     node.retire();
     const successor = nodes.find(({ id }) => idText(id) === memberId);
     if (successor?.name !== node.name || successor.state !== "retired") {
       const rule = "a place in the new cluster is given once, to the member that was taken along";
-      throw world.verdict.broken("one-cluster", rule, `${node.name} is given ${memberId}`);
+      throw sim.verdict.broken("one-cluster", rule, `${node.name} is given ${memberId}`);
     }
     // The operator may have given up on it meanwhile.
-    if (operator.history.member(successor.id) === undefined || world.phase === "stopped") return;
-    world.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
-    world.count("oldMembersFollowed");
+    if (operator.history.member(successor.id) === undefined || sim.phase === "stopped") return;
+    sim.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
+    sim.count("oldMembersFollowed");
     makeDurably(successor.disk, FOLLOWING);
     node.calls.unwatched(() => copyDirectory(node.disk, FOLLOWING, successor.disk, FOLLOWING));
     successor.start();

@@ -24,21 +24,19 @@ export class OldObservers implements Actor {
   readonly #nodes: SimNode[] = [];
 
   constructor(old: Cluster, next: Cluster) {
-    const { world } = next;
+    const { sim } = next;
     this.#next = next;
     const stored = old.observers.filter(({ id }) => (old.durability.logOf(id)?.lastIndex ?? 0) > 0);
     for (const node of stored.slice(-COUNT_MAX)) {
-      const dice = world.step("oldObservers");
-      if (dice === null) continue;
-      world.time.after(dice.between(0, dice.pick(RETURN_TIMEOUTS)) * world.scenario.electionMs, () =>
-        this.#comeBack(node),
-      );
+      const rng = sim.step("oldObservers");
+      if (rng === null) continue;
+      sim.time.after(rng.between(0, rng.pick(RETURN_TIMEOUTS)) * sim.config.electionMs, () => this.#comeBack(node));
     }
   }
 
   /** The next disaster ends them. */
   heal(): void {
-    if (this.#next.world.phase === "stopped") this.#endAll();
+    if (this.#next.sim.phase === "stopped") this.#endAll();
   }
 
   awaitedToServe(): Awaited | null {
@@ -59,11 +57,11 @@ export class OldObservers implements Actor {
 
   #comeBack(old: SimNode): void {
     const next = this.#next;
-    const { world } = next;
+    const { sim } = next;
     const { clusterId } = old.member.state.membership;
     const [first] = next.served();
-    if (world.phase !== "faults") return;
-    if (first === undefined) return void world.time.after(world.scenario.heartbeatMs, () => this.#comeBack(old));
+    if (sim.phase !== "faults") return;
+    if (first === undefined) return void sim.time.after(sim.config.heartbeatMs, () => this.#comeBack(old));
     // The server refuses the lines of another cluster by their headers.
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
@@ -75,25 +73,25 @@ export class OldObservers implements Actor {
         if (!(error instanceof ObserverDiverged) || hasDiverged) throw error;
         hasDiverged = true;
         node.historyId = null;
-        world.trace.line(node.name, () => `DIVERGES: ${error}`);
-        world.count("oldObserversDiverged");
+        sim.trace.line(node.name, () => `DIVERGES: ${error}`);
+        sim.count("oldObserversDiverged");
       },
       exited: (_node, exit) => {
         const detail = `${node.name}: ${"error" in exit ? exit.error : exit.kind}`;
-        throw world.verdict.broken("observers", "an observer of an earlier cluster does not exit", detail);
+        throw sim.verdict.broken("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
         // A resynced observer may apply entries from before the new cluster's ledger begins, so it is judged once it is ready.
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
         judgedIndex = 0;
         this.#undecided.add(node);
-        world.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
+        sim.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
       },
       ran: () => {
         const { failure, isReady } = node.machine;
         if (failure !== null) return node.host.poll();
         if (isReady && this.#undecided.delete(node))
-          world.count(hasDiverged ? "oldObserversResynced" : "oldObserversLetIn");
+          sim.count(hasDiverged ? "oldObserversResynced" : "oldObserversLetIn");
         const { backend, store } = node.member.state;
         if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === judgedIndex || store.isWriting)
           return;
@@ -108,13 +106,13 @@ export class OldObservers implements Actor {
   }
 
   #judge(node: SimNode): void {
-    const { ledger, world } = this.#next;
+    const { ledger, sim } = this.#next;
     const { store } = node.member.state;
     const difference =
       store.revision > ledger.revision
         ? `is at revision ${store.revision} of ${ledger.revision}`
         : differenceOfKeys(keysOf(store), ledger.keysAt(store.revision));
     if (difference !== null)
-      throw world.verdict.broken("observers", "no observer mixes two histories", `${node.name} ${difference}`);
+      throw sim.verdict.broken("observers", "no observer mixes two histories", `${node.name} ${difference}`);
   }
 }

@@ -3,8 +3,8 @@ import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
-import type { Dice } from "../engine/prng.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, leasesAndUsersOf } from "./snapshot-file.ts";
 
@@ -12,8 +12,8 @@ export interface Recovery {
   /** Its faults are undone, and its actors begin nothing more. */
   readonly old: Cluster;
   /** The world of the new cluster. */
-  readonly world: World;
-  readonly dice: Dice;
+  readonly sim: SimRun;
+  readonly rng: Prng;
   /** The newest revision of the old cluster whose entry is in this member's durable log, or in its database. */
   revisionHeldBy(node: SimNode): number;
 }
@@ -50,7 +50,7 @@ export class Beginning implements Actor {
   /** The ledger of `next` has the history up to the source's revision. Its machines that are not retired were built. */
   constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
     const { revision } = source;
-    const { ledger, world } = next;
+    const { ledger, sim } = next;
     this.#next = next;
     this.#source = source;
     this.#memberIds = sorted(next.nodes.map(({ id }) => id));
@@ -62,21 +62,21 @@ export class Beginning implements Actor {
     const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
     ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
     next.listen(this);
-    if (this.#isBumped) world.every("oldclient", 4 * world.scenario.electionMs, (dice) => this.#readOldRevision(dice));
+    if (this.#isBumped) sim.every("oldclient", 4 * sim.config.electionMs, (rng) => this.#readOldRevision(rng));
   }
 
   started(node: SimNode): void {
     if (!this.#unchecked.delete(node)) return;
-    const { world, ledger } = this.#next;
+    const { sim, ledger } = this.#next;
     const { store, backend, membership, confState } = node.member.state;
     const listed = sorted(membership.members().map(({ id }) => id));
     if (listed !== this.#memberIds || sorted(confState.voters) !== this.#memberIds) {
       const detail = `${node.name} lists ${listed}, due is ${this.#memberIds}`;
-      throw world.verdict.broken("one-cluster", "no old member is in a new cluster", detail);
+      throw sim.verdict.broken("one-cluster", "no old member is in a new cluster", detail);
     }
     if (this.#isBumped && store.revision <= this.#seenRevision) {
       const detail = `${node.name} is at ${store.revision}, and clients saw ${this.#seenRevision}`;
-      throw world.verdict.broken("one-cluster", "after a bump revisions are above all that clients have seen", detail);
+      throw sim.verdict.broken("one-cluster", "after a bump revisions are above all that clients have seen", detail);
     }
     const leasesAndUsers = leasesAndUsersOf(backend.storage);
     const difference =
@@ -89,20 +89,20 @@ export class Beginning implements Actor {
         : `has ${leasesAndUsers} for ${this.#source.leasesAndUsers}`);
     if (difference === null) return;
     const rule = "a new cluster begins with exactly the keys, leases and users of its source";
-    throw world.verdict.broken("nothing-lost", rule, `${node.name} ${difference}`);
+    throw sim.verdict.broken("nothing-lost", rule, `${node.name} ${difference}`);
   }
 
   /** A client of the old cluster asks for the revision that it saw last. */
-  #readOldRevision(dice: Dice): void {
-    const { world, calls } = this.#next;
-    const node = dice.pickIfAny(this.#next.served());
+  #readOldRevision(rng: Prng): void {
+    const { sim, calls } = this.#next;
+    const node = rng.pickIfAny(this.#next.served());
     if (node === null) return;
     const request = { key: Buffer.from("k"), revision: this.#seenRevision, serializable: true };
     calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, request, PATIENCE_MS, ({ bytes, error }) => {
-      if (error?.message.includes("compacted")) world.count("oldRevisionsRefused");
+      if (error?.message.includes("compacted")) sim.count("oldRevisionsRefused");
       if (bytes === null) return;
       const detail = `${node.name} answers a read at revision ${request.revision}`;
-      throw world.verdict.broken("one-cluster", "after a bump no revision of the old cluster can be read", detail);
+      throw sim.verdict.broken("one-cluster", "after a bump no revision of the old cluster can be read", detail);
     });
   }
 }
@@ -113,7 +113,7 @@ function sorted(ids: readonly bigint[]): string {
 
 /** The machine loses its power, and does not come back by itself. */
 export function lose(cluster: Cluster, node: SimNode): void {
-  cluster.world.trace.line(node.name, () => "IS LOST");
+  cluster.sim.trace.line(node.name, () => "IS LOST");
   if (node.process.isEnded) node.disk.crash();
   else node.crash();
   node.retire();

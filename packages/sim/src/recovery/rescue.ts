@@ -10,7 +10,7 @@ import { compareEnds } from "@quorate/health";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { World } from "../engine/simulation-run.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
 import { isSameKey, type KeyEvent, type KeyState } from "../oracles/revision-ledger.ts";
 import { takeOver } from "./data-directory-swap.ts";
 import { Workbench } from "./offline-tools.ts";
@@ -24,17 +24,17 @@ const NOTICED_TIMEOUTS = 2.5;
 
 /** `survivors` run, and are at least one. */
 export async function rescue(recovery: Recovery, survivors: readonly SimNode[]): Promise<Recovered> {
-  const { old, world, dice } = recovery;
+  const { old, sim, rng } = recovery;
   const lost = old.live().filter((node) => !survivors.includes(node));
   for (const node of lost) lose(old, node);
   // No late message adds to a survivor's log while the logs are compared.
   for (const from of old.nodes) for (const to of survivors) if (from !== to) old.network.stall(from.id, to.id);
-  await pause(world, NOTICED_TIMEOUTS * world.scenario.electionMs);
+  await pause(sim, NOTICED_TIMEOUTS * sim.config.electionMs);
 
   const endOf = (node: SimNode) => node.member.consensus.lastEntry;
   const best = survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a));
-  world.trace.line("op", () => `RESCUES the cluster with the data of ${best.name}`);
-  const bench = new Workbench(world, dice);
+  sim.trace.line("op", () => `RESCUES the cluster with the data of ${best.name}`);
+  const bench = new Workbench(sim, rng);
   const heldRevision = recovery.revisionHeldBy(best);
   const copy = await bench.readCopy(best.disk, best.member.options);
 
@@ -56,11 +56,11 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     along,
     revision: copy.revision + RAISED_BY,
   } as const;
-  const newId = (): bigint => (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
+  const newId = (): bigint => (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
   const { bootstrap, contents, successors } = newCluster(options, newId, bench.wallMs);
   const founders = new Map([[best.name, bootstrap]]);
   for (const each of along) founders.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
-  const next = new Cluster(world, founders);
+  const next = new Cluster(sim, founders);
   const first = next.nodes[0]!;
   // The other machines are the new cluster's once their old members have heard of it.
   for (const node of next.nodes.slice(1)) node.retire();
@@ -69,9 +69,9 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   const source = continueLedger(old, next, copy.file, heldRevision, best);
   await bench.build(contents, bootstrap, first.disk);
   best.retire();
-  await takeOver(world, dice, best.disk, first.disk);
-  world.count("rescues");
-  world.coverage.reach(`a rescue takes ${along.length} along`);
+  await takeOver(sim, rng, best.disk, first.disk);
+  sim.count("rescues");
+  sim.coverage.reach(`a rescue takes ${along.length} along`);
   const beginning = new Beginning(recovery, next, source, contents.bumpRevision);
   return {
     next,
@@ -84,7 +84,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
  * committed or that nobody has applied yet. Their effects are one change in the new ledger, whose history is compacted anyway.
  */
 function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
-  const { world, ledger } = next;
+  const { sim, ledger } = next;
   const { store, backend } = openSnapshot(file);
   const { revision, compactRevision } = store;
   let difference: string | null = null;
@@ -92,13 +92,13 @@ function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision:
   else if (compactRevision <= heldRevision) difference = differenceFromLedger(store, old.ledger, heldRevision);
   if (difference !== null) {
     const rule = "a new cluster has every committed write that its survivor had stored";
-    throw world.verdict.broken("nothing-lost", rule, `the copy of ${survivor.name}: ${difference}`);
+    throw sim.verdict.broken("nothing-lost", rule, `the copy of ${survivor.name}: ${difference}`);
   }
   ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision });
   if (revision > heldRevision) {
-    world.count("rescuesWithUncommitted");
+    sim.count("rescuesWithUncommitted");
     const events = eventsBetween(ledger.keysAt(heldRevision), keysOf(store));
-    ledger.add({ revision: heldRevision + 1, index: 0, atMs: world.time.nowMs, events }, survivor);
+    ledger.add({ revision: heldRevision + 1, index: 0, atMs: sim.time.nowMs, events }, survivor);
   }
   return { revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) };
 }
@@ -109,7 +109,7 @@ function eventsBetween(before: readonly KeyState[], after: readonly KeyState[]):
   return [...deleted.map(({ key }) => ({ key, state: null })), ...put.map((state) => ({ key: state.key, state }))];
 }
 
-function pause({ time }: World, forMs: number): Promise<void> {
+function pause({ time }: SimRun, forMs: number): Promise<void> {
   return new Promise((resolve) => {
     time.after(forMs, () => {
       time.wantMicrotasks();

@@ -6,28 +6,28 @@ import { Beginning, lose, type Recovered, type Recovery } from "./recovery.ts";
 
 /** `backups` are the old cluster's, oldest first, and at least one. */
 export async function restore(recovery: Recovery, backups: readonly Backup[]): Promise<Recovered> {
-  const { old, world, dice } = recovery;
+  const { old, sim, rng } = recovery;
   for (const node of old.live()) lose(old, node);
-  const backup = dice.oneIn(2) ? backups.at(-1)! : dice.pick(backups);
+  const backup = rng.oneIn(2) ? backups.at(-1)! : rng.pick(backups);
   // The operator knows how far the old cluster has come. A store that was never written to needs one more.
   const leastBump = old.ledger.revision - backup.revision + 2;
-  const bumpRevision = dice.pick([0, 0, leastBump, leastBump + 1_000_000_000]);
+  const bumpRevision = rng.pick([0, 0, leastBump, leastBump + 1_000_000_000]);
   const bump = bumpRevision === 0 ? "" : `, with --bump-revision ${bumpRevision} --mark-compacted`;
-  world.trace.line("op", () => `RESTORES the backup of revision ${backup.revision}${bump}`);
-  world.count(bumpRevision === 0 ? "restores" : "restoresWithBump");
-  world.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
-  if (backup.revision < backups.at(-1)!.revision) world.count("restoresOfOlderBackups");
+  sim.trace.line("op", () => `RESTORES the backup of revision ${backup.revision}${bump}`);
+  sim.count(bumpRevision === 0 ? "restores" : "restoresWithBump");
+  sim.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
+  if (backup.revision < backups.at(-1)!.revision) sim.count("restoresOfOlderBackups");
 
   // With the old token, members at the old addresses get the old ids.
   // Only then does the new cluster have the old one's id too, and let its observers in.
-  const founders = world.hasObservers
-    ? foundersOf(world.scenario.memberCount)
-    : foundersOf(dice.pick([1, 3, 3]), dice.pick(["etcd-cluster", "restored"]));
+  const founders = sim.hasObservers
+    ? foundersOf(sim.config.memberCount)
+    : foundersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
   // After a bump, observers have to notice by their positions alone, as those without a history ID do.
-  if (bumpRevision === 0) world.historyId++;
-  const next = new Cluster(world, founders);
+  if (bumpRevision === 0) sim.historyId++;
+  const next = new Cluster(sim, founders);
   for (const { name, disk } of next.nodes) {
-    const bench = new Workbench(world, dice);
+    const bench = new Workbench(sim, rng);
     await bench.build({ snapshotPath: bench.putSnapshot(backup.file), bumpRevision }, founders.get(name)!, disk);
   }
   next.ledger.continueFrom(old.ledger, backup);

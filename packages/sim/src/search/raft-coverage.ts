@@ -37,7 +37,7 @@ export class RaftSituations implements Actor {
     const outline = mix(mix(raft.role, raft.term), mix(raft.lastEntryId.term, committedTermOf(node)));
     if (this.#outlines.get(node) === outline) return;
     this.#outlines.set(node, outline);
-    this.#cluster.world.coverage.reachHash(this.#groupOutline());
+    this.#cluster.sim.coverage.reachHash(this.#groupOutline());
   }
 
   /** A hash in which the members' names, their order and the size of the numbers do not count. */

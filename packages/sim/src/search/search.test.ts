@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RawNode } from "@quorate/raft";
-import { formatRecipe, parseRecipe } from "../engine/run-spec.ts";
+import { formatRunSpec, parseRunSpec } from "../engine/run-spec.ts";
 import { simulate } from "../simulation.ts";
 import { Search } from "./search.ts";
 import { shrink } from "./shrink.ts";
@@ -10,7 +10,7 @@ test("a search goes on from situations of earlier worlds, and the same seed give
   const worlds: string[][] = [[], []];
   for (const names of worlds) {
     const search = new Search(5, true, ["elections"]);
-    for (let i = 0; i < 2; i++) names.push(formatRecipe((await search.next()).recipe));
+    for (let i = 0; i < 2; i++) names.push(formatRunSpec((await search.next()).spec));
   }
   assert.deepEqual(worlds[0], worlds[1]);
   assert.ok(
@@ -28,13 +28,13 @@ test("a failing world shrinks to a few steps, of which it needs each, and its na
   const small = await shrink(failure, () => true);
   assert.ok(small.steps.length * 4 < failure.steps.length, `${small.steps.length} of ${failure.steps.length} steps`);
 
-  const recipe = parseRecipe(formatRecipe(small.recipe))!;
-  assert.match((await simulate(recipe)).violation?.message ?? "", /planted/);
+  const spec = parseRunSpec(formatRunSpec(small.spec))!;
+  assert.match((await simulate(spec)).violation?.message ?? "", /planted/);
   for (const { actor, number } of small.steps) {
-    const only = new Map(recipe.only).set(
+    const only = new Map(spec.only).set(
       actor,
-      recipe.only!.get(actor)!.filter((each) => each !== number),
+      spec.only!.get(actor)!.filter((each) => each !== number),
     );
-    assert.equal((await simulate({ ...recipe, only })).violation, null, `without ${actor}.${number}`);
+    assert.equal((await simulate({ ...spec, only })).violation, null, `without ${actor}.${number}`);
   }
 });

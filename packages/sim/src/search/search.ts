@@ -7,14 +7,14 @@
  * the same seed gives the same sequence of worlds on every machine.
  */
 
-import { Chance, Dice, hashOf } from "../engine/prng.ts";
-import { scenarioOf, THEMES, type Theme } from "../engine/run-config.ts";
-import { lifecycleRecipeOf, type Recipe, recipeOf } from "../engine/run-spec.ts";
+import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
+import { FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
+import { lifecycleRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
   /** The world that reached it soonest, and when (ms). */
-  recipe: Recipe;
+  spec: RunSpec;
   atMs: number;
   /** How many worlds have reached it by themselves, and how many were made to go on from it. */
   visits: number;
@@ -33,42 +33,48 @@ const BRANCH_SHARE = 1 / 3;
 const TOURNAMENT = 12;
 
 export class Search {
-  readonly #themes: readonly ThemeSearch[];
+  readonly #profiles: readonly ProfileSearch[];
 
   /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
-  constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES, hasObservers = false) {
-    this.#themes = themes
-      .filter((theme) => theme !== "lifecycle" || !hasObservers)
+  constructor(
+    seed: number,
+    isSteered = true,
+    profiles: readonly FaultProfile[] = FAULT_PROFILES,
+    hasObservers = false,
+  ) {
+    this.#profiles = profiles
+      .filter((profile) => profile !== "lifecycle" || !hasObservers)
       .map(
-        (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0, hasObservers),
+        (profile) =>
+          new ProfileSearch(profile, new Prng(hashOf(seed, profile)), isSteered ? BRANCH_SHARE : 0, hasObservers),
       );
   }
 
   /** How many situations the worlds so far have been in. */
   get situations(): number {
-    return new Set(this.#themes.flatMap((theme) => [...theme.known.keys()])).size;
+    return new Set(this.#profiles.flatMap((profile) => [...profile.known.keys()])).size;
   }
 
   /** Simulates the next world. */
   next(): Promise<Outcome> {
-    return this.#themes.reduce((least, each) => (each.events < least.events ? each : least)).next();
+    return this.#profiles.reduce((least, each) => (each.events < least.events ? each : least)).next();
   }
 }
 
-class ThemeSearch {
+class ProfileSearch {
   events = 0;
   readonly known = new Map<number, Situation>();
-  readonly #theme: Theme;
-  readonly #dice: Dice;
+  readonly #profile: FaultProfile;
+  readonly #rng: Prng;
   readonly #branchShare: number;
   readonly #hasObservers: boolean;
   readonly #candidates: Situation[] = [];
   #branchEvents = 0;
 
-  constructor(theme: Theme, dice: Dice, branchShare: number, hasObservers: boolean) {
+  constructor(profile: FaultProfile, rng: Prng, branchShare: number, hasObservers: boolean) {
     this.#hasObservers = hasObservers;
-    this.#theme = theme;
-    this.#dice = dice;
+    this.#profile = profile;
+    this.#rng = rng;
     this.#branchShare = branchShare;
   }
 
@@ -81,50 +87,50 @@ class ThemeSearch {
     return outcome;
   }
 
-  #newWorld(): Recipe {
-    let seed = this.#dice.below(1e6);
-    if (this.#theme === "lifecycle") return lifecycleRecipeOf(seed, LIFECYCLE_SECONDS);
-    while (scenarioOf(new Chance(seed)).theme !== this.#theme) seed++;
-    return recipeOf(
+  #newWorld(): RunSpec {
+    let seed = this.#rng.below(1e6);
+    if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
+    while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
+    return runSpecOf(
       seed,
-      Math.ceil((this.#dice.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000),
+      Math.ceil((this.#rng.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000),
       this.#hasObservers,
     );
   }
 
-  #branch(): Recipe {
-    const dice = this.#dice;
-    let rarest = dice.pick(this.#candidates);
+  #branch(): RunSpec {
+    const rng = this.#rng;
+    let rarest = rng.pick(this.#candidates);
     for (let i = 1; i < TOURNAMENT; i++) {
-      const other = dice.pick(this.#candidates);
+      const other = rng.pick(this.#candidates);
       if (other.visits < rarest.visits) rarest = other;
     }
     rarest.visits++;
-    const { seed, branches } = rarest.recipe;
+    const { seed, branches } = rarest.spec;
     const atMs = Math.floor(rarest.atMs) + 1;
-    const seconds = Math.ceil((atMs + dice.pick(BRANCH_TIMEOUTS) * electionMsOf(seed)) / 1000);
+    const seconds = Math.ceil((atMs + rng.pick(BRANCH_TIMEOUTS) * electionMsOf(seed)) / 1000);
     const earlier = branches.filter((each) => each.atMs < atMs);
-    return { ...rarest.recipe, seconds, branches: [...earlier, { atMs, seed: dice.below(1000) }], only: null };
+    return { ...rarest.spec, seconds, branches: [...earlier, { atMs, seed: rng.below(1000) }], only: null };
   }
 
-  #learn({ recipe, reached }: Outcome): void {
-    const replayedMs = recipe.branches.at(-1)?.atMs ?? 0;
-    const untilMs = Math.min(BRANCH_UNTIL_TIMEOUTS * electionMsOf(recipe.seed), recipe.seconds * 1000 - 1);
+  #learn({ spec, reached }: Outcome): void {
+    const replayedMs = spec.branches.at(-1)?.atMs ?? 0;
+    const untilMs = Math.min(BRANCH_UNTIL_TIMEOUTS * electionMsOf(spec.seed), spec.seconds * 1000 - 1);
     for (const [hash, atMs] of reached) {
       if (atMs < replayedMs) continue;
       let known = this.known.get(hash);
       if (known === undefined) {
-        known = { recipe, atMs: Number.POSITIVE_INFINITY, visits: 0 };
+        known = { spec, atMs: Number.POSITIVE_INFINITY, visits: 0 };
         this.known.set(hash, known);
       }
       known.visits++;
       if (atMs > untilMs || atMs >= known.atMs) continue;
       if (known.atMs === Number.POSITIVE_INFINITY) this.#candidates.push(known);
-      Object.assign(known, { recipe, atMs });
+      Object.assign(known, { recipe: spec, atMs });
     }
   }
 }
 
 function electionMsOf(seed: number): number {
-  return scenarioOf(new Chance(seed)).electionMs;
+  return runConfigOf(new PrngRegistry(seed)).electionMs;
 }

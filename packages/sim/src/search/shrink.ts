@@ -3,7 +3,7 @@
  * steps, for as long as the same rule is still broken. Each attempt is a whole run.
  */
 
-import type { Recipe } from "../engine/run-spec.ts";
+import type { RunSpec } from "../engine/run-spec.ts";
 import type { Step } from "../engine/simulation-run.ts";
 import type { Violation } from "../oracles/verdict.ts";
 import { type Outcome, simulate } from "../simulation.ts";
@@ -15,9 +15,9 @@ import { type Outcome, simulate } from "../simulation.ts";
 export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<Outcome> {
   const symptom = symptomOf(failure.violation);
   let best = failure;
-  const attempt = async (recipe: Recipe): Promise<boolean> => {
+  const attempt = async (spec: RunSpec): Promise<boolean> => {
     if (!hasTime()) return false;
-    const outcome = await simulate(recipe);
+    const outcome = await simulate(spec);
     if (symptomOf(outcome.violation) !== symptom) return false;
     best = outcome;
     return true;
@@ -27,11 +27,11 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
   for (let before = Number.POSITIVE_INFINITY; best.steps.length < before; ) {
     before = best.steps.length;
     for (const share of [0.125, 0.25, 0.5, 0.75, 0.9]) {
-      const seconds = Math.floor(Math.min(best.recipe.seconds, best.simulatedMs / 1000) * share * 10) / 10;
-      if (seconds < best.recipe.seconds && (await attempt({ ...best.recipe, seconds }))) break;
+      const seconds = Math.floor(Math.min(best.spec.seconds, best.simulatedMs / 1000) * share * 10) / 10;
+      if (seconds < best.spec.seconds && (await attempt({ ...best.spec, seconds }))) break;
     }
-    for (const branch of best.recipe.branches) {
-      await attempt({ ...best.recipe, branches: best.recipe.branches.filter((each) => each !== branch) });
+    for (const branch of best.spec.branches) {
+      await attempt({ ...best.spec, branches: best.spec.branches.filter((each) => each !== branch) });
     }
     for (const actor of new Set(best.steps.map((step) => step.actor))) {
       await attemptWith(best.steps.filter((step) => step.actor !== actor));
@@ -43,14 +43,14 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
       }
     }
   }
-  return best.recipe.only === null ? best : { ...best, recipe: withOnly(best, best.steps) };
+  return best.spec.only === null ? best : { ...best, spec: withOnly(best, best.steps) };
 }
 
 /** The world of an outcome with only these steps, and without the time after its violation. */
-function withOnly({ recipe, simulatedMs }: Outcome, steps: readonly Step[]): Recipe {
+function withOnly({ spec, simulatedMs }: Outcome, steps: readonly Step[]): RunSpec {
   const only = new Map<string, number[]>();
   for (const { actor, number } of steps) only.set(actor, [...(only.get(actor) ?? []), number]);
-  return { ...recipe, seconds: Math.min(recipe.seconds, Math.floor(simulatedMs / 1000) + 1), only };
+  return { ...spec, seconds: Math.min(spec.seconds, Math.floor(simulatedMs / 1000) + 1), only };
 }
 
 /** Equal for two violations that count as the same: the rule, and the error behind it without its numbers. */

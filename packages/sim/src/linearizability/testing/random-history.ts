@@ -89,13 +89,13 @@ class Maker {
   #input(key: string): KvInput {
     const { valueCount } = this.#options;
     const value = valueCount === 0 ? `v${this.#started}` : `v${this.#below(valueCount)}`;
-    const chance = this.#random();
-    if (chance < 0.35) return { kind: "get", key };
-    if (chance < 0.6) return { kind: "put", key, value };
-    if (chance < 0.7) return { kind: "delete", key };
+    const roll = this.#random();
+    if (roll < 0.35) return { kind: "get", key };
+    if (roll < 0.6) return { kind: "put", key, value };
+    if (roll < 0.7) return { kind: "delete", key };
     const now = this.#store.get(key);
     const compare: Compare =
-      chance < 0.9
+      roll < 0.9
         ? {
             target: "mod",
             modRevision: this.#random() < 0.7 ? (now?.modRevision ?? 0) : this.#below(this.#revision + 1),
