@@ -15,11 +15,11 @@ describe("the order of the server's directories", () => {
   });
 
   it("rejects every kind of import from a higher directory", () => {
-    const from = "../running/a.ts";
+    const from = "../process/a.ts";
     for (const text of [`import type { A } from "${from}";`, `export * from "${from}";`, `await import("${from}");`]) {
       assert.deepEqual(advices("peers/b.ts", text), [`peers must not import ${from}`]);
     }
-    assert.equal(advices("storage/format-1/b.ts", 'import "../../running/a.ts";').length, 1);
+    assert.equal(advices("storage/format-1/b.ts", 'import "../../process/a.ts";').length, 1);
   });
 
   it("rejects the way around through an entry point", () => {
@@ -31,7 +31,7 @@ describe("the order of the server's directories", () => {
   it("wants a new directory in the order, and leaves tests and entry points alone", () => {
     assert.deepEqual(advices("utils/a.ts", ""), ["add the directory utils to the order in checks/layers.ts"]);
     for (const path of ["system/a.test.ts", "system/testing/a.ts", "testing/a.ts", "index.ts"]) {
-      assert.deepEqual(advices(path, 'import "../running/a.ts";'), []);
+      assert.deepEqual(advices(path, 'import "../process/a.ts";'), []);
     }
   });
 });

@@ -36,7 +36,7 @@ export const SERVER_LAYERS: readonly string[] = [
   "recovery",
   "warm-up",
   "tcp-gateway",
-  "running",
+  "process",
 ];
 
 export function* layers(repository: Repository): Generator<Finding> {
