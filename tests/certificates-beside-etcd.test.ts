@@ -10,7 +10,7 @@ import { after, describe, it } from "node:test";
 import { createServer, type Server } from "node:tls";
 import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { askAsClient } from "../packages/server/src/testing/tls-test-client.ts";
+import { requestWithCertificate } from "../packages/server/src/testing/tls-test-client.ts";
 import { freePorts, PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
@@ -54,9 +54,10 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
 
   it("lets in the same clients", async () => {
     const { ports } = await startEtcd([]);
-    while ((await askAsClient(ports.client, own)) === null) await sleep(50);
+    while ((await requestWithCertificate(ports.client, own)) === null) await sleep(50);
     const good: string[] = [];
-    for (const [what, , shown] of rows) if ((await askAsClient(ports.client, shown)) !== null) good.push(what);
+    for (const [what, , shown] of rows)
+      if ((await requestWithCertificate(ports.client, shown)) !== null) good.push(what);
     assert.deepEqual(good, isGoodAs("client"));
   });
 

@@ -48,7 +48,7 @@ describe("python3-etcd3gw", { skip: without("python3-etcd3gw"), timeout: 300_000
     const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "quorate-etcd3gw-")));
     let server: ServerProcess;
     before(async () => {
-      made.authority("ca");
+      made.ca("ca");
       made.certificate("server", { names: "IP:127.0.0.1" });
       const ports = await freePorts();
       const flags = [

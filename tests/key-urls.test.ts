@@ -48,7 +48,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
   let keys: string;
 
   before(async () => {
-    made.authority("ca");
+    made.ca("ca");
     made.certificate("server", { serial: 1, names: "IP:127.0.0.1", usage: "serverAuth" });
     made.certificate("alice", { serial: 2, usage: "clientAuth" });
     made.certificate("nameless", { serial: 3, usage: "clientAuth", commonName: "" });

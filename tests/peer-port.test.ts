@@ -12,7 +12,7 @@ import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
 import { MachineTimers } from "../packages/server/src/system/clock.ts";
 import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
-import { askPort, type PortRequest, peerHeaders } from "../packages/server/src/testing/peer-requests.ts";
+import { type PortRequest, peerHeaders, requestPeerPort } from "../packages/server/src/testing/peer-requests.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
@@ -119,8 +119,8 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
   };
   for (const [what, request] of Object.entries(cases)) {
     it(`${what}: the same answer`, { skip }, async () => {
-      const theirs = await askPort(server.ports.peer, request());
-      const ours = await askPort(Number(new URL(node.url).port), request());
+      const theirs = await requestPeerPort(server.ports.peer, request());
+      const ours = await requestPeerPort(Number(new URL(node.url).port), request());
       const told = (answer: typeof ours): unknown => ({
         ...answer,
         headers: Object.fromEntries(Object.entries(answer.headers).filter(([name]) => !OWN_HEADERS.includes(name))),

@@ -72,8 +72,8 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
   };
 
   before(async () => {
-    made.authority("ca");
-    made.authority("other-ca");
+    made.ca("ca");
+    made.ca("other-ca");
     const names = "IP:127.0.0.1,DNS:localhost";
     made.certificate("server", { serial: 0x11, names, usage: "serverAuth" });
     // Clients send no server name for a certificate that only has addresses: it has to be replaced all the same.
@@ -81,7 +81,7 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
     made.certificate("alice", { serial: 0x21, usage: "clientAuth" });
     made.certificate("bob", { serial: 0x22, usage: "clientAuth" });
     made.certificate("expired", { serial: 0x23, isExpired: true });
-    made.certificate("stranger", { serial: 0x24, authority: "other-ca" });
+    made.certificate("stranger", { serial: 0x24, ca: "other-ca" });
     use("server");
     revoke();
     const ports = await freePorts();

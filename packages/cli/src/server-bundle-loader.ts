@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import type * as server from "@quorate/server";
-import { workAlone } from "@quorate/server/main-thread";
+import { disableV8HelperThreads } from "@quorate/server/main-thread";
 import { runCompiled, versionTag } from "./compile-cache.ts";
 
 /** The name of that file beside this one, which build.js puts here. */
@@ -20,7 +20,7 @@ const { isMainThread } = process.getBuiltinModule("node:worker_threads");
 const { subscribe } = process.getBuiltinModule("node:diagnostics_channel");
 
 // In another program's process a member is a thread, and that program's main thread is none of our business.
-if (isMainThread) workAlone();
+if (isMainThread) disableV8HelperThreads();
 const compiled = runCompiled<typeof server>(
   join(import.meta.dirname, SERVER_FILE),
   join(import.meta.dirname, ".."),

@@ -84,7 +84,7 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   return new Promise((started, refused) => {
     let member: ThreadMember | null = null;
     const thread = new MemberThread(
-      { settings, isTemporary, isHeard: log !== undefined },
+      { settings, isTemporary, forwardsLog: log !== undefined },
       {
         logged: (line) => log?.(entryOf(line)),
         serving: (place) => {

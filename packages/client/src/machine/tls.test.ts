@@ -28,8 +28,8 @@ describe("TLS", { skip: without("openssl") }, () => {
   const file = (name: string): Buffer => readFileSync(join(directory, name));
 
   before(() => {
-    certificates.authority("ca");
-    certificates.authority("other");
+    certificates.ca("ca");
+    certificates.ca("other");
     certificates.certificate("member", { names: "IP:127.0.0.1" });
     certificates.certificate("elsewhere", { names: "DNS:elsewhere.test", serial: 2 });
     certificates.certificate("old", { names: "IP:127.0.0.1", isExpired: true, serial: 3 });

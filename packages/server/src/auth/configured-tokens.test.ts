@@ -7,10 +7,10 @@ import { parseAuthToken, refusalToIssue } from "../config/auth-token.ts";
 import { tokensOf } from "./configured-tokens.ts";
 
 const clock = new ManualPlatform();
-const world = { clock, random: { below: () => 0 }, log: silentLog };
+const deps = { clock, random: { below: () => 0 }, log: silentLog };
 
 test("simple tokens live as long as --auth-token-ttl says", async () => {
-  const tokens = await tokensOf({ authToken: parseAuthToken("simple", 7) }, world);
+  const tokens = await tokensOf({ authToken: parseAuthToken("simple", 7) }, deps);
   assert.ok(tokens instanceof SimpleTokens);
   tokens.loggedIn({ user: "alice", nonce: tokens.nonce(), revision: 1, index: 4 });
   clock.nowMs += 7000;
@@ -22,12 +22,12 @@ test("simple tokens live as long as --auth-token-ttl says", async () => {
 
 test("an empty --auth-token makes every token invalid, and issues none", async () => {
   const authToken = parseAuthToken("", 300);
-  assert.ok((await tokensOf({ authToken }, world)) instanceof NoTokens);
+  assert.ok((await tokensOf({ authToken }, deps)) instanceof NoTokens);
   assert.equal(refusalToIssue(authToken), "AuthFailed");
 });
 
 test("jwt without keys refuses the start", async () => {
   const authToken = parseAuthToken("jwt,sign-method=RS256", 300);
-  await assert.rejects(tokensOf({ authToken }, world), { kind: "JwtKey", message: "auth: missing key data" });
+  await assert.rejects(tokensOf({ authToken }, deps), { kind: "JwtKey", message: "auth: missing key data" });
   assert.equal(refusalToIssue(authToken), "VerifyOnly");
 });

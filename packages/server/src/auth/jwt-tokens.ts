@@ -29,13 +29,13 @@ import { textOf } from "../config/config-file.ts";
 
 type Jose = typeof import("jose");
 
-interface JwtTokensWorld {
+interface JwtTokensDeps {
   readonly clock: Pick<Clock, "wallMs">;
   readonly log: Log;
 }
 
 /** Verified tokens that are remembered, at about 1 KiB each. */
-const REMEMBERED_MAX = 4096;
+const CACHE_SIZE_MAX = 4096;
 /** Tokens that wait to be verified, and calls that wait for them. */
 const WAITING_TOKENS_MAX = 1024;
 const WAITING_CALLS_MAX = 16_384;
@@ -72,20 +72,20 @@ export class JwtTokens implements Tokens {
   #verifying = 0;
 
   /** Reads the keys. Rejects with JwtKeyError. */
-  static async open(config: JwtConfig, world: JwtTokensWorld): Promise<JwtTokens> {
-    if (config.unknownOptions.length > 0) world.log.warn("unknown JWT options", { keys: config.unknownOptions });
+  static async open(config: JwtConfig, deps: JwtTokensDeps): Promise<JwtTokens> {
+    if (config.unknownOptions.length > 0) deps.log.warn("unknown JWT options", { keys: config.unknownOptions });
     const keys = readJwtKeys(config);
     // Loaded only here, so that members with other tokens save the memory.
-    return new JwtTokens(await import("jose"), keys, config, world);
+    return new JwtTokens(await import("jose"), keys, config, deps);
   }
 
-  private constructor(jose: Jose, keys: JwtKeys, config: JwtConfig, world: JwtTokensWorld) {
+  private constructor(jose: Jose, keys: JwtKeys, config: JwtConfig, deps: JwtTokensDeps) {
     this.#jose = jose;
     this.#keys = keys;
     this.#signMethod = config.signMethod;
     this.#ttlMs = config.ttlMs;
-    this.#clock = world.clock;
-    this.#log = world.log;
+    this.#clock = deps.clock;
+    this.#log = deps.log;
   }
 
   nonce(): string {
@@ -107,7 +107,7 @@ export class JwtTokens implements Tokens {
       .then(
         (token) => {
           const identity = { user: login.user, revision: login.revision };
-          this.#remember(token, { identity, expiresAtMs: exp * 1000 });
+          this.#addToCache(token, { identity, expiresAtMs: exp * 1000 });
           done(token);
         },
         (error: unknown) => {
@@ -146,7 +146,7 @@ export class JwtTokens implements Tokens {
     this.#waitingCalls++;
     this.#waiting.set(token, [done]);
     const displaced = this.#queue.add(null, { token, source });
-    if (displaced !== null) this.#tell(displaced.token, "busy");
+    if (displaced !== null) this.#notify(displaced.token, "busy");
     this.#verifyNext();
   }
 
@@ -173,8 +173,8 @@ export class JwtTokens implements Tokens {
       this.#verifying++;
       this.#verify(token).then((verified) => {
         this.#verifying--;
-        if (verified !== null) this.#remember(token, verified);
-        this.#tell(token, verified?.identity ?? null);
+        if (verified !== null) this.#addToCache(token, verified);
+        this.#notify(token, verified?.identity ?? null);
         this.#verifyNext();
       });
     }
@@ -196,16 +196,16 @@ export class JwtTokens implements Tokens {
     }
   }
 
-  #tell(token: string, identity: Resolved): void {
+  #notify(token: string, identity: Resolved): void {
     const waiting = this.#waiting.get(token)!;
     this.#waiting.delete(token);
     this.#waitingCalls -= waiting.length;
     for (const done of waiting) done(identity);
   }
 
-  #remember(token: string, verified: Verified): void {
+  #addToCache(token: string, verified: Verified): void {
     this.#verified.set(token, verified);
-    if (this.#verified.size <= REMEMBERED_MAX) return;
+    if (this.#verified.size <= CACHE_SIZE_MAX) return;
     const [oldest] = this.#verified.keys();
     this.#verified.delete(oldest!);
   }

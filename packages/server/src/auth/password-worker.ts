@@ -9,26 +9,26 @@ import { timingSafeEqual } from "node:crypto";
 import { getPriority, platform, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
-import type { BcryptHash, PasswordAnswer, PasswordRequest } from "./passwords.ts";
+import type { BcryptHash, PasswordRequest, PasswordResponse } from "./passwords.ts";
 
 /** How much nicer than the others this thread is. With all cores busy it still gets a tenth of one, so log-ins get done. */
-const STEPS_BACK = 10;
+const NICENESS_INCREMENT = 10;
 const NICENESS_MAX = 19;
 
-if (platform() === "linux") standBack();
+if (platform() === "linux") lowerPriority();
 
 const port = parentPort!;
-port.on("message", (request: PasswordRequest) => port.postMessage(answerTo(request)));
+port.on("message", (request: PasswordRequest) => port.postMessage(responseTo(request)));
 
-function standBack(): void {
+function lowerPriority(): void {
   try {
-    setPriority(0, Math.min(NICENESS_MAX, getPriority(0) + STEPS_BACK));
+    setPriority(0, Math.min(NICENESS_MAX, getPriority(0) + NICENESS_INCREMENT));
   } catch {
     // A sandbox may forbid this. Passwords are then checked at normal priority.
   }
 }
 
-function answerTo(request: PasswordRequest): PasswordAnswer {
+function responseTo(request: PasswordRequest): PasswordResponse {
   switch (request.kind) {
     case "hash":
       // $2a$ is what Go's library calls the same algorithm.

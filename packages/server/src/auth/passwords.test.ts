@@ -10,7 +10,7 @@ import { MachineRandom } from "../system/random.ts";
 import {
   type PasswordRequest,
   Passwords,
-  type PasswordThreadOwner,
+  type PasswordThreadListener,
   passwordsOf,
   type StartPasswordThread,
 } from "./passwords.ts";
@@ -18,7 +18,7 @@ import {
 /** A thread for which a test answers. */
 class FakeThread {
   readonly asked: PasswordRequest[] = [];
-  readonly owners: PasswordThreadOwner[] = [];
+  readonly owners: PasswordThreadListener[] = [];
   endedCount = 0;
   readonly start: StartPasswordThread = (owner) => {
     this.owners.push(owner);
@@ -29,7 +29,7 @@ class FakeThread {
       },
     };
   };
-  get owner(): PasswordThreadOwner {
+  get owner(): PasswordThreadListener {
     return this.owners.at(-1)!;
   }
   verified(isRight: boolean): void {
@@ -44,12 +44,12 @@ const HASH = "$2a$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2";
 const OTHER_HASH = "$2a$04$yeIQA8d3kll0I1kyhyWlEuFL0HTQ3iziFDRbeCG1PRJk9WX3l/RYm";
 
 function setUp(): { world: ManualPlatform; thread: FakeThread; passwords: Passwords } {
-  const world = new ManualPlatform();
+  const deps = new ManualPlatform();
   const thread = new FakeThread();
   return {
-    world,
+    world: deps,
     thread,
-    passwords: new Passwords({ cost: 5, timers: world, random: LAST, log: silentLog, startThread: thread.start }),
+    passwords: new Passwords({ cost: 5, timers: deps, random: LAST, log: silentLog, startThread: thread.start }),
   };
 }
 
@@ -77,17 +77,17 @@ function hashing(passwords: Passwords, password: string): string[] {
 }
 
 test("the thread is started by the first job and ended after half a minute without one", () => {
-  const { world, thread, passwords } = setUp();
+  const { world: deps, thread, passwords } = setUp();
   assert.equal(thread.owners.length, 0);
   const first = verifying(passwords);
   assert.equal(thread.owners.length, 1);
   thread.verified(true);
   assert.deepEqual(first, ["right"]);
-  assert.equal(world.fireNext(world.nowMs + 29_999), false);
+  assert.equal(deps.fireNext(deps.nowMs + 29_999), false);
   assert.equal(thread.endedCount, 0);
-  assert.equal(world.fireNext(world.nowMs + 1), true);
+  assert.equal(deps.fireNext(deps.nowMs + 1), true);
   assert.equal(thread.endedCount, 1);
-  assert.equal(world.timerCount, 0);
+  assert.equal(deps.timerCount, 0);
   verifying(passwords, { user: "bob" });
   assert.equal(thread.owners.length, 2);
 });
@@ -213,10 +213,10 @@ test("work that no call waits for any more is not done, and makes room", () => {
 });
 
 test("a job that runs for two minutes is given up, and the next has a new thread", () => {
-  const { world, thread, passwords } = setUp();
+  const { world: deps, thread, passwords } = setUp();
   const first = verifying(passwords);
   const second = verifying(passwords, { user: "bob" });
-  assert.equal(world.fireNext(world.nowMs + 120_000), true);
+  assert.equal(deps.fireNext(deps.nowMs + 120_000), true);
   assert.deepEqual(first, ["Timeout"]);
   assert.equal(thread.endedCount, 1);
   assert.equal(thread.owners.length, 2);
@@ -235,12 +235,12 @@ test("a thread that is lost costs its job, not the others", () => {
 });
 
 test("calls that wait when the server stops are told, and nothing is begun afterwards", () => {
-  const { world, thread, passwords } = setUp();
+  const { world: deps, thread, passwords } = setUp();
   const heard = [verifying(passwords), verifying(passwords, { user: "bob" }), hashing(passwords, "x")];
   passwords.stop();
   assert.deepEqual(heard, [["Stopped"], ["Stopped"], ["Stopped"]]);
   assert.equal(thread.endedCount, 1);
-  assert.equal(world.timerCount, 0);
+  assert.equal(deps.timerCount, 0);
   assert.deepEqual(verifying(passwords), ["Stopped"]);
 });
 
@@ -274,13 +274,13 @@ test("a password of more than 72 bytes is not hashed, whatever its number of cha
 });
 
 test("a cost that bcrypt does not take means 10, with a warning", () => {
-  const world = new ManualPlatform();
+  const deps = new ManualPlatform();
   const warned: (LogFields | undefined)[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => warned.push(fields) };
-  for (const given of [4, 31]) passwordsOf({ bcryptCostConfigured: given }, { timers: world, random: LAST, log });
+  for (const given of [4, 31]) passwordsOf({ bcryptCostConfigured: given }, { timers: deps, random: LAST, log });
   assert.equal(warned.length, 0);
   for (const given of [0, 3, 32, 2 ** 40])
-    passwordsOf({ bcryptCostConfigured: given }, { timers: world, random: LAST, log });
+    passwordsOf({ bcryptCostConfigured: given }, { timers: deps, random: LAST, log });
   assert.deepEqual(
     warned.map((fields) => fields?.["given-cost"]),
     [0, 3, 32, 2 ** 40],

@@ -55,13 +55,13 @@ const WAITING_MAX = 4096;
 const WAITING_PER_USER_MAX = 64;
 /** Calls that wait for one job. */
 const CALLS_PER_JOB_MAX = 16_384;
-const REMEMBERED_MAX = 1024;
+const CACHE_SIZE_MAX = 1024;
 const IDLE_MS = 30_000;
 /** The longest that one hash may take. Cost 20 takes one minute; higher costs would keep all others waiting for hours. */
 const RUN_MS_MAX = 120_000;
 
 /** The parts of a hash that no password gives. */
-const FITS_NOTHING = { salt: ".".repeat(22), digest: ".".repeat(31) } as const;
+const UNMATCHABLE_HASH = { salt: ".".repeat(22), digest: ".".repeat(31) } as const;
 
 const COST_MIN = 4;
 const COST_MAX = 31;
@@ -69,7 +69,7 @@ const COST_DEFAULT = 10;
 
 interface Waiting {
   readonly call: PasswordCall;
-  readonly done: (answer: PasswordAnswer | PasswordFailure) => void;
+  readonly done: (answer: PasswordResponse | PasswordFailure) => void;
 }
 
 interface Job {
@@ -106,7 +106,7 @@ export class Passwords implements PasswordHasher {
   readonly #startThread: StartPasswordThread;
   readonly #key: Buffer = randomBytes(32);
   /** The users by the digests of their right passwords, the least recently used first. */
-  readonly #remembered = new Map<string, string>();
+  readonly #cache = new Map<string, string>();
   readonly #queue: FairQueue<Job>;
   #running: Job | null = null;
   /** Checks that wait or run, by digest. */
@@ -147,11 +147,11 @@ export class Passwords implements PasswordHasher {
   }
 
   verify(check: PasswordCheck, done: (outcome: "right" | "wrong" | PasswordFailure) => void): void {
-    const hash = parseHash(check.hash) ?? { cost: this.#cost, ...FITS_NOTHING };
+    const hash = parseHash(check.hash) ?? { cost: this.#cost, ...UNMATCHABLE_HASH };
     const password = seenByBcrypt(check.password);
     const digest = this.#digestOf(check.user, check.hash, password);
-    if (this.#remembered.has(digest)) {
-      this.#remember(digest, check.user);
+    if (this.#cache.has(digest)) {
+      this.#addToCache(digest, check.user);
       done("right");
       return;
     }
@@ -176,13 +176,13 @@ export class Passwords implements PasswordHasher {
   }
 
   dropUser(user: string): void {
-    for (const [digest, each] of this.#remembered) if (each === user) this.#remembered.delete(digest);
+    for (const [digest, each] of this.#cache) if (each === user) this.#cache.delete(digest);
   }
 
   /** Ends the thread. All waiting calls get `Stopped`. */
   stop(): void {
     this.#isStopped = true;
-    this.#endThread();
+    this.#stopThread();
     const waiting = this.#queue.removeIf(() => true);
     const jobs = this.#running === null ? waiting : [this.#running, ...waiting];
     this.#running = null;
@@ -190,10 +190,10 @@ export class Passwords implements PasswordHasher {
   }
 
   #enqueue(job: Job): void {
-    if (this.#isStopped) return tell(job, "Stopped");
+    if (this.#isStopped) return notify(job, "Stopped");
     if (this.#queue.isFullFor(job.user)) this.#dropUnwanted();
     const displaced = this.#queue.add(job.user, job);
-    if (displaced === job) return tell(job, "TooManyRequests");
+    if (displaced === job) return notify(job, "TooManyRequests");
     if (job.user !== null) this.#checks.set(job.digest, job);
     if (displaced !== null) this.#finish(displaced, "TooManyRequests");
     this.#runNext();
@@ -208,7 +208,7 @@ export class Passwords implements PasswordHasher {
     while (this.#running === null) {
       const job = this.#queue.next();
       if (job === undefined) {
-        this.#restBeforeEnding();
+        this.#scheduleIdleStop();
         return;
       }
       if (!isWanted(job)) this.#finish(job, "Timeout");
@@ -226,30 +226,30 @@ export class Passwords implements PasswordHasher {
     this.#thread.ask(job.request);
   }
 
-  #answered(answer: PasswordAnswer): void {
+  #answered(answer: PasswordResponse): void {
     const job = this.#running;
     assert(job !== null, "an answer about a password was asked for");
     this.#running = null;
-    if (job.user !== null && answer.kind === "verified" && answer.isRight) this.#remember(job.digest, job.user);
+    if (job.user !== null && answer.kind === "verified" && answer.isRight) this.#addToCache(job.digest, job.user);
     this.#finish(job, answer);
     this.#runNext();
   }
 
   #lost(error: Error): void {
     this.#log.error("lost the thread that hashes passwords", { error });
-    this.#endThread();
+    this.#stopThread();
     const job = this.#running;
     this.#running = null;
     if (job !== null) this.#finish(job, "Timeout");
     this.#runNext();
   }
 
-  #restBeforeEnding(): void {
+  #scheduleIdleStop(): void {
     if (this.#thread === null) this.#setTimer(null);
-    else this.#setTimer(IDLE_MS, () => this.#endThread());
+    else this.#setTimer(IDLE_MS, () => this.#stopThread());
   }
 
-  #endThread(): void {
+  #stopThread(): void {
     this.#setTimer(null);
     this.#thread?.end();
     this.#thread = null;
@@ -262,17 +262,17 @@ export class Passwords implements PasswordHasher {
     this.#timer = delayMs === null ? null : this.#timers.after(delayMs, fire!);
   }
 
-  #finish(job: Job, answer: PasswordAnswer | PasswordFailure): void {
+  #finish(job: Job, answer: PasswordResponse | PasswordFailure): void {
     if (job.user !== null) this.#checks.delete(job.digest);
-    tell(job, answer);
+    notify(job, answer);
   }
 
-  #remember(digest: string, user: string): void {
-    this.#remembered.delete(digest);
-    this.#remembered.set(digest, user);
-    if (this.#remembered.size <= REMEMBERED_MAX) return;
-    const [oldest] = this.#remembered.keys();
-    this.#remembered.delete(oldest!);
+  #addToCache(digest: string, user: string): void {
+    this.#cache.delete(digest);
+    this.#cache.set(digest, user);
+    if (this.#cache.size <= CACHE_SIZE_MAX) return;
+    const [oldest] = this.#cache.keys();
+    this.#cache.delete(oldest!);
   }
 
   #digestOf(user: string, hash: Uint8Array, password: string): string {
@@ -281,7 +281,7 @@ export class Passwords implements PasswordHasher {
   }
 }
 
-function tell(job: Job, answer: PasswordAnswer | PasswordFailure): void {
+function notify(job: Job, answer: PasswordResponse | PasswordFailure): void {
   for (const { done } of job.waiting) done(answer);
 }
 
@@ -301,7 +301,7 @@ export type PasswordRequest =
   | { readonly kind: "hash"; readonly password: string; readonly cost: number }
   | { readonly kind: "verify"; readonly password: string; readonly hash: BcryptHash };
 
-export type PasswordAnswer =
+export type PasswordResponse =
   | { readonly kind: "hashed"; readonly hash: string }
   | { readonly kind: "verified"; readonly isRight: boolean };
 
@@ -322,13 +322,13 @@ interface PasswordThread {
   end(): void;
 }
 
-export interface PasswordThreadOwner {
-  answered(answer: PasswordAnswer): void;
+export interface PasswordThreadListener {
+  answered(answer: PasswordResponse): void;
   /** The thread has ended by itself; there will be no more answers. */
   lost(error: Error): void;
 }
 
-export type StartPasswordThread = (owner: PasswordThreadOwner) => PasswordThread;
+export type StartPasswordThread = (owner: PasswordThreadListener) => PasswordThread;
 
 /**
  * Starts the thread in which passwords are hashed (password-worker.ts) and talks to it: one request at a time, each
@@ -351,7 +351,7 @@ const startPasswordThread: StartPasswordThread = (owner) => {
     isOver = true;
     owner.lost(error);
   };
-  worker.on("message", (answer: PasswordAnswer) => {
+  worker.on("message", (answer: PasswordResponse) => {
     if (!isOver) owner.answered(answer);
   });
   worker.on("error", lost);

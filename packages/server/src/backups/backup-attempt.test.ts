@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
-import { parseKeep } from "../config/backups.ts";
+import { parseRetention } from "../config/backups.ts";
 import { attemptBackup, type Made } from "./backup-attempt.ts";
 import { expiredOf } from "./retention.ts";
 import type { Ask, Works } from "./worker-process.ts";
@@ -31,13 +31,13 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
   };
   const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
   const made = attemptBackup({
-    config: { place: "/place", everyMs: 3_600_000, keep: parseKeep("1h"), settings: { to: "" } },
+    config: { destination: "/place", everyMs: 3_600_000, keep: parseRetention("1h"), settings: { to: "" } },
     scratch,
     ask: ask as Ask,
     log: silentLog,
     records: [],
     viewpoint: () => viewpoint,
-    expired: (listed) => expiredOf(listed, viewpoint, parseKeep("1h"), 3_600_000),
+    expired: (listed) => expiredOf(listed, viewpoint, parseRetention("1h"), 3_600_000),
     record: async (snapshot) => backupOf(backupName(snapshot))!,
     capture: async (path) => {
       steps.push("capture");

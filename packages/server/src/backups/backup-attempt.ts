@@ -54,14 +54,14 @@ const CLAIMS_MAX = 20;
 /** Rejects with an Error that says which step has failed, and why. */
 export async function attemptBackup(parts: AttemptParts): Promise<Made> {
   const { config, scratch, ask } = parts;
-  const listed = await ask(SHORT_WORK_MS, "prepare", config.place, parts.viewpoint().clusterId, parts.records);
+  const listed = await ask(SHORT_WORK_MS, "prepare", config.destination, parts.viewpoint().clusterId, parts.records);
   const { left } = await removeExpired(parts, listed);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const folder = await mkdtemp(join(scratch, "attempt-"));
   try {
     const { path, snapshot, limitMs } = await triedSnapshot(parts, folder);
     const backup = await claimedBackup(parts, path, snapshot, left);
-    await ask(limitMs, "put", config.place, path, backup.name, true);
+    await ask(limitMs, "put", config.destination, path, backup.name, true);
     const after = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
@@ -96,7 +96,7 @@ async function claimedBackup(
 ): Promise<Backup> {
   for (let count = 0; count < CLAIMS_MAX; count++) {
     const backup = await parts.record({ ...snapshot, timeMs: snapshot.timeMs + 1000 * count }, listed);
-    if (await parts.ask(SHORT_WORK_MS, "claim", parts.config.place, path, backup)) return backup;
+    if (await parts.ask(SHORT_WORK_MS, "claim", parts.config.destination, path, backup)) return backup;
   }
   throw new Error(
     `another cluster with the same id has taken ${CLAIMS_MAX} names in a row: give each its own --backup-to`,
@@ -113,9 +113,9 @@ async function removeExpired(
   let problem: string | null = null;
   for (const backup of parts.expired(backups)) {
     try {
-      const isRemoved = await ask(SHORT_WORK_MS, "expire", config.place, backup);
+      const isRemoved = await ask(SHORT_WORK_MS, "expire", config.destination, backup);
       left.delete(backup);
-      const fields = { place: config.place, name: backup.name };
+      const fields = { place: config.destination, name: backup.name };
       if (isRemoved) log.info("removed an expired backup", fields);
       else log.warn("left an expired backup alone, because it does not match its owner marker", fields);
     } catch (error) {

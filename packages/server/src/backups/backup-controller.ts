@@ -115,7 +115,7 @@ export class BackupDuty {
       await this.#ledger.save();
       const { clusterId } = this.#viewpoint();
       const listed = await this.#withWorker(WORKER_BYTES, (ask) =>
-        ask(SHORT_WORK_MS, "prepare", config.place, clusterId, this.#ledger.records),
+        ask(SHORT_WORK_MS, "prepare", config.destination, clusterId, this.#ledger.records),
       );
       await this.#noteListing(listed);
       const viewpoint = this.#viewpoint();
@@ -135,7 +135,7 @@ export class BackupDuty {
   }
 
   report(): BackupsReport {
-    const { place, everyMs, settings } = this.#options.config;
+    const { destination: place, everyMs, settings } = this.#options.config;
     const nowMs = this.#nowMs();
     const last = this.#last;
     const failure = this.#failure;
@@ -164,7 +164,7 @@ export class BackupDuty {
 
   /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
-    const { place } = this.#options.config;
+    const { destination: place } = this.#options.config;
     this.#listing ??= this.#withWorker(WORKER_BYTES, (ask) => ask(SHORT_WORK_MS, "list", place))
       .then(
         async (listed) => {
@@ -260,7 +260,7 @@ export class BackupDuty {
     this.#kills = { count: 0, pauseUntilMs: 0 };
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
     log.info("made a backup", {
-      place: config.place,
+      place: config.destination,
       name: backup.name,
       "total-bytes": backup.sizeBytes,
       "took-ms": tookMs,
@@ -299,7 +299,7 @@ export class BackupDuty {
     this.#kills = { count, pauseUntilMs: this.#nowMs() + pauseMs };
     this.#failure = { cause, count, atMs: this.#nowMs() };
     this.#failureCount++;
-    log.warn("failed to make a backup", { place: config.place, error: cause });
+    log.warn("failed to make a backup", { place: config.destination, error: cause });
   }
 
   #killMarkPath(): string {
@@ -319,7 +319,7 @@ export class BackupDuty {
       this.#failureCount++;
       this.#failure = { cause, count: (this.#failure?.count ?? 0) + 1, atMs: this.#nowMs() };
       this.#restsUntilMs = this.#failure.atMs + pauseMsAfter(this.#failure.count, config.everyMs);
-      log.warn("failed to make a backup", { place: config.place, error: cause });
+      log.warn("failed to make a backup", { place: config.destination, error: cause });
     } finally {
       this.#workingSinceMs = null;
       this.#isConfirmed = false;

@@ -19,13 +19,13 @@
 import type { BackupSeries, KeptBackups } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
-import type { Keep } from "../config/backups.ts";
+import type { RetentionPolicy } from "../config/backups.ts";
 import { expiredOf, type Viewpoint } from "./retention.ts";
 
 /** --backup-every and --backup-keep. */
 export interface Policy {
   readonly everyMs: number;
-  readonly keep: Keep;
+  readonly keep: RetentionPolicy;
 }
 
 /** The records travel in every report. Backups of older series are kept, and reported as such. */
@@ -136,7 +136,7 @@ export function recordsIn(value: unknown): BackupSeries[] {
   });
 }
 
-function isKeep(keep: Keep | undefined): keep is Keep {
+function isKeep(keep: RetentionPolicy | undefined): keep is RetentionPolicy {
   if (!isPositive(keep?.allMs) || !Array.isArray(keep.thinned) || keep.thinned.length > THINNED_MAX) return false;
   return keep.thinned.every((span) => isPositive(span?.periodMs) && isPositive(span.count));
 }

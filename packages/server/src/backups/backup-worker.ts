@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { workAlone } from "../system/v8-thread-flags.ts";
+import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { isRecorded } from "./backup-ownership.ts";
 import { tailOf } from "./directory-destination.ts";
 import { openPlace } from "./index.ts";
@@ -64,7 +64,7 @@ try {
 } catch {
   // Other systems have no such file.
 }
-workAlone();
+disableV8HelperThreads();
 // An orderly exit would wait for a thread that hangs in a file server's call.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.on("message", ({ kind, args }: Order) => {

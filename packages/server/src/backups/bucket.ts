@@ -20,12 +20,12 @@ import {
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
-import { type Backup, backupOf, byTime, type PlaceAddress } from "../config/backup-names.ts";
+import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
 import type { Place } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
-type BucketAddress = Extract<PlaceAddress, { kind: "bucket" }>;
+type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }>;
 type Limit = { readonly abortSignal: AbortSignal };
 
 /** More objects than a backup each minute makes in two months. */

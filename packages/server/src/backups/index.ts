@@ -1,6 +1,6 @@
 /** Backups as commands see them: open a place, list what it holds, and fetch one. */
 
-import { parsePlace } from "../config/backup-names.ts";
+import { parseDestination } from "../config/backup-names.ts";
 import type { Place } from "./destination.ts";
 import { Folder } from "./directory-destination.ts";
 
@@ -18,7 +18,7 @@ export type { Place };
  * if `text` names no place, or a variable is missing.
  */
 export async function openPlace(text: string, environment: NodeJS.ProcessEnv = process.env): Promise<Place> {
-  const address = parsePlace(text);
+  const address = parseDestination(text);
   if (address.kind === "folder") return new Folder(address.text);
   const { openBucket } = await import("./bucket.ts");
   return openBucket(address, environment);

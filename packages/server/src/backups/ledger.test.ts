@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { type Backup, backupOf } from "../config/backup-names.ts";
-import { parseKeep } from "../config/backups.ts";
+import { parseRetention } from "../config/backups.ts";
 import { type Review, review } from "./backup-ownership.ts";
 import { Ledger, type LedgerOptions, type Location, locationOf } from "./ledger.ts";
 
@@ -44,7 +44,7 @@ class Member {
 
   /** Makes a backup at each of these hours, as backup-attempt.ts does. Resolves with the last. */
   async backUp(hours: readonly number[], hasHeardAll = true): Promise<Backup> {
-    const policy = { everyMs: HOUR_MS, keep: parseKeep(this.#keep) };
+    const policy = { everyMs: HOUR_MS, keep: parseRetention(this.#keep) };
     for (const hour of hours) {
       const viewpoint = { clusterId: "c1", revision: Math.floor(10 * hour) + 1, nowMs: START_MS + hour * HOUR_MS };
       const expire = (): void => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
-import { parseKeep } from "../config/backups.ts";
+import { parseRetention } from "../config/backups.ts";
 import { expiredOf, latestOf, type Viewpoint } from "./retention.ts";
 
 const HOUR_MS = 3_600_000;
@@ -20,7 +20,7 @@ function after(hours: readonly number[], keep: string, before: readonly Backup[]
   let kept = [...before];
   for (const hour of hours) {
     kept.push(at(hour));
-    const expired = expiredOf(kept, seenAt(hour), parseKeep(keep), HOUR_MS);
+    const expired = expiredOf(kept, seenAt(hour), parseRetention(keep), HOUR_MS);
     kept = kept.filter((each) => !expired.includes(each));
   }
   return kept;
@@ -49,13 +49,13 @@ test("a year without backups, or a clock that jumps by one, costs as much as one
 });
 
 test("the latest stays, however little is to be kept and however old it is", () => {
-  assert.deepEqual(hoursOf(expiredOf([at(0), at(1)], seenAt(9999), parseKeep("1s"), HOUR_MS)), [0]);
+  assert.deepEqual(hoursOf(expiredOf([at(0), at(1)], seenAt(9999), parseRetention("1s"), HOUR_MS)), [0]);
 });
 
 test("backups of another cluster, of a revision yet to come, or from the future neither count nor expire", () => {
   const strangers = [at(0, 1, "c2"), at(9, 9, "c2"), at(1, 500), at(99, 3)];
   const all = [...strangers, at(2), at(3)];
-  assert.deepEqual(expiredOf(all, seenAt(10, 100), parseKeep("1h"), HOUR_MS), [at(2)]);
+  assert.deepEqual(expiredOf(all, seenAt(10, 100), parseRetention("1h"), HOUR_MS), [at(2)]);
   assert.deepEqual(latestOf(all, seenAt(10, 100)), at(3));
   assert.equal(latestOf(strangers, seenAt(10, 100)), null);
 });
@@ -63,5 +63,5 @@ test("backups of another cluster, of a revision yet to come, or from the future 
 test("after the clock was set back, the latest is that with the latest data", () => {
   const all = [at(5, 50), at(6, 60), at(4, 70)];
   assert.deepEqual(latestOf(all, seenAt(6)), at(4, 70));
-  assert.deepEqual(expiredOf(all, seenAt(6), parseKeep("1s"), HOUR_MS), [at(5, 50)]);
+  assert.deepEqual(expiredOf(all, seenAt(6), parseRetention("1s"), HOUR_MS), [at(5, 50)]);
 });

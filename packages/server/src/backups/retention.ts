@@ -7,7 +7,7 @@
 
 import { assert } from "@quorate/platform";
 import { type Backup, byTime } from "../config/backup-names.ts";
-import type { Keep } from "../config/backups.ts";
+import type { RetentionPolicy } from "../config/backups.ts";
 
 /** Who looks at a place, and when. */
 export interface Viewpoint {
@@ -28,7 +28,12 @@ export function latestOf(backups: readonly Backup[], viewpoint: Viewpoint): Back
 }
 
 /** The backups that `keep` does not cover, the oldest first. `everyMs`: the time between two backups. */
-export function expiredOf(backups: readonly Backup[], viewpoint: Viewpoint, keep: Keep, everyMs: number): Backup[] {
+export function expiredOf(
+  backups: readonly Backup[],
+  viewpoint: Viewpoint,
+  keep: RetentionPolicy,
+  everyMs: number,
+): Backup[] {
   const own = ownOf(backups, viewpoint).sort(byTime);
   const newestFirst = own.toReversed();
   const kept = new Set([

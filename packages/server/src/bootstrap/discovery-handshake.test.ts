@@ -4,7 +4,7 @@ import { createServer } from "node:https";
 import type { AddressInfo, Server } from "node:net";
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
-import type { Place } from "../config/join-flags.ts";
+import type { HostPort } from "../config/join-flags.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./discovery-handshake.ts";
 import { passingCertificate } from "./pre-join-listeners.ts";
@@ -12,13 +12,13 @@ import { passingCertificate } from "./pre-join-listeners.ts";
 const STATUS = { kind: "cluster", invitation: "q1-code" } as const;
 const handshakes = await Handshakes.of("a secret of the tests alone", new MachineTimers());
 
-async function placeOf(t: TestContext, server: Server): Promise<Place> {
+async function placeOf(t: TestContext, server: Server): Promise<HostPort> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => void server.close());
   return { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
 }
 
-function member(t: TestContext, asked: () => void): Promise<Place> {
+function member(t: TestContext, asked: () => void): Promise<HostPort> {
   const status = () => {
     asked();
     return STATUS;

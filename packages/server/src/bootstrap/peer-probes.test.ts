@@ -4,7 +4,7 @@ import { afterEach, test } from "node:test";
 import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import { Door } from "../http/connection-limiter.ts";
+import { ConnectionLimiter } from "../http/connection-limiter.ts";
 import { Listener } from "../http/listener.ts";
 import type { MembersOutcome } from "../peers/peer-client.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
@@ -69,8 +69,16 @@ test("a proxy that accepts connections and closes them, because its backend is d
 test("a member whose peer port has no room is found, whether it rejects the probe or closes it for another connection", async (t) => {
   for (const places of [0, 1]) {
     const clock = new MachineClock();
-    const door = new Door({ endpoint: "peer", places, visitors: 0, clock, log: silentLog, advice: {}, patienceMs: 0 });
-    const listener = new Listener([parseUrl("http://127.0.0.1:0")], null, silentLog, { door });
+    const door = new ConnectionLimiter({
+      endpoint: "peer",
+      slots: places,
+      overflowSlots: 0,
+      clock,
+      log: silentLog,
+      advice: {},
+      graceMs: 0,
+    });
+    const listener = new Listener([parseUrl("http://127.0.0.1:0")], null, silentLog, { limiter: door });
     await listener.listen();
     listener.open({ raw: () => {}, isMember: () => false });
     const crowd = setInterval(() => door.enter({ destroy: () => {} }), 20);

@@ -24,7 +24,7 @@ test("a machine that waits notices a member that calls it, though the member han
   free.close();
   const settings = { address: "127.0.0.1", "data-dir": directory, "listen-peer-urls": url };
   const config = configOf(new Map(Object.entries(settings)), false);
-  const authority = new Authority(config.authority!.directory);
+  const authority = new Authority(config.builtInCa!.directory);
   mkdirSync(authority.directory);
   authority.create(clock);
   authority.renew("127.0.0.1", clock);

@@ -7,13 +7,13 @@ import {
 } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { Platform } from "@quorate/member";
 import type { Config } from "../config/config.ts";
-import type { GatheringConfig } from "../config/join-flags.ts";
+import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { Handshakes } from "./discovery-handshake.ts";
 import { WaitingRoom } from "./pre-join-listeners.ts";
 
 type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedToken"> & {
-  readonly gathering: GatheringConfig;
+  readonly gathering: AutoBootstrapConfig;
 };
 
 /** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */

@@ -11,19 +11,19 @@
  */
 import { isIP } from "node:net";
 import {
+  type AutoBootstrapConfig,
+  autoBootstrapOf,
   certificateNamesOf,
-  type GatheringConfig,
-  gatheringOf,
   hostIn,
-  invitationOf,
+  joinTokenOf,
   newPeerUrlsOf,
   PEER_PORT,
-  placesOf,
+  seedsOf,
 } from "./join-flags.ts";
 import { isLoopback } from "./listen-urls.ts";
 import { ConfigError, type Settings, SettingValues } from "./settings.ts";
 
-export interface AuthorityConfig {
+export interface BuiltInCaConfig {
   readonly directory: string;
   /** This member's address, for its certificate. */
   readonly host: string;
@@ -38,7 +38,7 @@ export interface AuthorityConfig {
   /** From --new-addresses: where members that have moved may be found. */
   readonly newPeerUrls: readonly string[];
   /** Null without --join-secret. */
-  readonly gathering: GatheringConfig | null;
+  readonly gathering: AutoBootstrapConfig | null;
 }
 
 /** The common name in members' certificates, which the peer port asks for. */
@@ -53,7 +53,7 @@ const CLIENT_PORT = 2379;
 export function withAddress(
   settings: Settings,
   ownAddress: (towards: string) => string | null,
-): { readonly settings: Settings; readonly authority: AuthorityConfig | null } {
+): { readonly settings: Settings; readonly builtInCa: BuiltInCaConfig | null } {
   const values = new SettingValues(settings);
   const given = values.text("address");
   const more = certificateNamesOf(values);
@@ -65,10 +65,10 @@ export function withAddress(
     if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
     if (newPeerUrls.length > 0) throw new ConfigError("--new-addresses is for members with --address or --join");
     // This refuses the flags that need --join.
-    gatheringOf(values, { name: "", host: "" });
-    return { settings, authority: null };
+    autoBootstrapOf(values, { name: "", host: "" });
+    return { settings, builtInCa: null };
   }
-  const invitation = invitationOf(values);
+  const joinToken = joinTokenOf(values);
   const host = given === "" ? ownHostFor(values, ownAddress) : hostIn(given);
   if (host === null) {
     throw new ConfigError(
@@ -90,7 +90,7 @@ export function withAddress(
   const isLocal = isLoopback({ host });
   const isName = isIP(host) === 0;
   const name = settings.get("name") ?? (isName ? host.split(".")[0]! : host);
-  const gathering = gatheringOf(values, { name, host });
+  const autoBootstrap = autoBootstrapOf(values, { name, host });
   const directory = `${settings.get("data-dir") || `${name}.etcd`}/authority`;
   const shownHost = isIP(host) === 6 ? `[${host}]` : host;
   const url = (scheme: string, port: number): string => `${scheme}://${shownHost}:${port}`;
@@ -121,17 +121,26 @@ export function withAddress(
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);
-  const found = invitation === null ? (gathering?.places ?? []).map((place) => hostIn(place.host)!) : [];
+  const found = joinToken === null ? (autoBootstrap?.places ?? []).map((seed) => hostIn(seed.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
   const impliedFlags = ["address", ...filled.keys()].filter((flag) => !settings.has(flag));
   return {
     settings: filled,
-    authority: { directory, host, names, givenNames: more, invitation, impliedFlags, newPeerUrls, gathering },
+    builtInCa: {
+      directory,
+      host,
+      names,
+      givenNames: more,
+      invitation: joinToken,
+      impliedFlags,
+      newPeerUrls,
+      gathering: autoBootstrap,
+    },
   };
 }
 
 function ownHostFor(values: SettingValues, ownAddress: (towards: string) => string | null): string {
-  const { host } = placesOf(values)[0]!;
+  const { host } = seedsOf(values)[0]!;
   const own = ownAddress(isIP(host) === 0 ? "0.0.0.0" : host);
   if (own === null) throw new ConfigError("this machine's address is not known here: give it with --address");
   return own;

@@ -51,9 +51,9 @@ export function parseAuthToken(text: string, simpleTtlSeconds: number): AuthToke
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const parts = pair.split("=");
-    if (parts.length !== 2) refuse(`${JSON.stringify(pair)} is not name=value`);
+    if (parts.length !== 2) reject(`${JSON.stringify(pair)} is not name=value`);
     const [name, value] = parts as [string, string];
-    if (options.has(name)) refuse(`${name} is given twice`);
+    if (options.has(name)) reject(`${name} is given twice`);
     options.set(name, value);
   }
   switch (kind) {
@@ -64,17 +64,17 @@ export function parseAuthToken(text: string, simpleTtlSeconds: number): AuthToke
     case "jwt":
       return jwtOf(options);
     default:
-      return refuse(`unknown token type ${JSON.stringify(kind)}`);
+      return reject(`unknown token type ${JSON.stringify(kind)}`);
   }
 }
 
 function jwtOf(options: ReadonlyMap<string, string>): JwtConfig {
   const ttl = options.get("ttl") ?? "";
   const ttlMs = ttl === "" ? JWT_TTL_DEFAULT_MS : parseDurationMs(ttl);
-  if (ttlMs === null) return refuse(`invalid duration ${JSON.stringify(ttl)}`);
+  if (ttlMs === null) return reject(`invalid duration ${JSON.stringify(ttl)}`);
   const name = options.get("sign-method") ?? "";
   const signMethod = SIGN_METHODS.find((each) => each === name);
-  if (signMethod === undefined) return refuse(`auth: invalid auth signature method ${JSON.stringify(name)}`);
+  if (signMethod === undefined) return reject(`auth: invalid auth signature method ${JSON.stringify(name)}`);
   const known = ["sign-method", "pub-key", "priv-key", "ttl"];
   return {
     kind: "jwt",
@@ -86,7 +86,7 @@ function jwtOf(options: ReadonlyMap<string, string>): JwtConfig {
   };
 }
 
-function refuse(reason: string): never {
+function reject(reason: string): never {
   throw new Error(`auth: invalid auth options (${reason})`);
 }
 

@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import { readDestination, readSource } from "./backup-destination.ts";
-import { parsePlace } from "./backup-names.ts";
+import { parseDestination } from "./backup-names.ts";
 
 const ENVIRONMENT = { HOME: "/home/me", POD: "m1", EMPTY: "", REMOTE: "nas:/srv" };
 const read = (typed: string): string => readDestination(typed, ENVIRONMENT);
@@ -82,6 +82,6 @@ property("any text is rejected, or becomes a destination that the worker reads a
   for (const chance of round.cases(500)) {
     const typed = chance.mutated(Buffer.from(texts[chance.below(texts.length)]!)).toString();
     const destination = round.attempt(() => read(typed), /^Error: /);
-    if (destination !== undefined) assert.equal(parsePlace(destination).text, destination);
+    if (destination !== undefined) assert.equal(parseDestination(destination).text, destination);
   }
 });

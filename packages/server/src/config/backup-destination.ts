@@ -8,14 +8,14 @@ import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { parsePlace } from "./backup-names.ts";
+import { parseDestination } from "./backup-names.ts";
 import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
 
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
 const LITERAL = "; a folder of just that name is written as ./NAME or as a file:// URL";
 
 /** What a text is if it fits, and what to write instead. */
-const NO_FOLDERS: readonly (readonly [RegExp, string])[] = [
+const NOT_DIRECTORIES: readonly (readonly [RegExp, string])[] = [
   [/^s3(?::|\/\/)|^arn:/i, "a bucket is written s3://BUCKET/PREFIX"],
   [
     /^[a-z][a-z\d+.-]*:\/\//i,
@@ -48,12 +48,12 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
     throw new Error(`it has ${unexpanded}; only ~, $NAME and \${NAME} are expanded here, and nothing in a file:// URL`);
   }
   if (!text.startsWith("s3://")) {
-    const problem = NO_FOLDERS.find(([pattern]) => pattern.test(text))?.[1];
+    const problem = NOT_DIRECTORIES.find(([pattern]) => pattern.test(text))?.[1];
     if (problem !== undefined) throw new Error(problem);
     const host = /^\/(\/[^/]+)/.exec(text)?.[1];
     if (host !== undefined && !existsSync(host)) throw new Error(`this names a share of another machine: ${MOUNT}`);
   }
-  return parsePlace(text).text;
+  return parseDestination(text).text;
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
-import { backupName, backupOf, parsePlace } from "./backup-names.ts";
+import { backupName, backupOf, parseDestination } from "./backup-names.ts";
 
 const NAME = "quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db";
 
@@ -22,14 +22,14 @@ test("a name that only resembles a backup's is none", () => {
 });
 
 test("all spellings of a place have one text", () => {
-  assert.deepEqual(parsePlace("backups/"), { kind: "folder", text: resolve("backups") });
-  assert.deepEqual(parsePlace("s3://vault//a/b/"), {
+  assert.deepEqual(parseDestination("backups/"), { kind: "folder", text: resolve("backups") });
+  assert.deepEqual(parseDestination("s3://vault//a/b/"), {
     kind: "bucket",
     text: "s3://vault/a/b",
     bucket: "vault",
     prefix: "a/b/",
   });
-  assert.deepEqual(parsePlace("s3://vault"), { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "" });
+  assert.deepEqual(parseDestination("s3://vault"), { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "" });
 });
 
 test("a mistyped URL does not become a folder, and its password is not repeated", () => {
@@ -45,7 +45,7 @@ test("a mistyped URL does not become a folder, and its password is not repeated"
   ];
   for (const text of typed) {
     assert.throws(
-      () => parsePlace(text),
+      () => parseDestination(text),
       ({ message }: Error) => !message.includes("hunter2"),
       text,
     );

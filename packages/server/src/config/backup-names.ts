@@ -40,7 +40,7 @@ export function byTime(a: Pick<Backup, "timeMs" | "revision">, b: Pick<Backup, "
 }
 
 /** `text` is the same for all spellings of one place. `prefix` is empty or ends in a slash. */
-export type PlaceAddress =
+export type DestinationAddress =
   | { readonly kind: "folder"; readonly text: string }
   | { readonly kind: "bucket"; readonly text: string; readonly bucket: string; readonly prefix: string };
 
@@ -48,7 +48,7 @@ export type PlaceAddress =
  * Reads a folder's path, which may be relative, or s3://BUCKET/PREFIX. Throws an Error for people, which does not repeat a URL: somebody
  * may have put a password into it.
  */
-export function parsePlace(text: string): PlaceAddress {
+export function parseDestination(text: string): DestinationAddress {
   if (text === "") throw new Error("a place for backups is a folder or s3://BUCKET/PREFIX, and cannot be empty");
   if (!/^(?:s3:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)) return { kind: "folder", text: resolve(text) };
   if (!text.startsWith("s3://")) {
@@ -61,10 +61,10 @@ export function parsePlace(text: string): PlaceAddress {
         "credentials go into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
-  const folders = rest.filter((each) => each !== "");
-  if (folders.some((each) => !/^[\w.=-]+$/.test(each) || /^\.\.?$/.test(each))) {
+  const segments = rest.filter((each) => each !== "");
+  if (segments.some((each) => !/^[\w.=-]+$/.test(each) || /^\.\.?$/.test(each))) {
     throw new Error('a prefix in a bucket is made of letters, digits and . _ = - /, without "." and ".." as folders');
   }
-  const prefix = folders.map((each) => `${each}/`).join("");
-  return { kind: "bucket", text: ["s3:/", bucket, ...folders].join("/"), bucket, prefix };
+  const prefix = segments.map((each) => `${each}/`).join("");
+  return { kind: "bucket", text: ["s3:/", bucket, ...segments].join("/"), bucket, prefix };
 }

@@ -47,8 +47,8 @@ test("an interval without a place is warned of", () => {
 });
 
 test("a variable's quotes and blanks are dropped without a warning, and a remote path is refused", () => {
-  const { settings, doubtful } = parseEnvironment({ ETCD_BACKUP_TO: ' "s3://vault" ' }, new Map());
-  assert.deepEqual([configOf(settings, false).backups?.place, doubtful], ["s3://vault", []]);
+  const { settings, suspicious } = parseEnvironment({ ETCD_BACKUP_TO: ' "s3://vault" ' }, new Map());
+  assert.deepEqual([configOf(settings, false).backups?.destination, suspicious], ["s3://vault", []]);
   assert.throws(() => configWith({ "backup-to": "backup@nas:/srv" }), /--backup-to: this names another machine/);
 });
 

@@ -7,7 +7,7 @@ import { readDestination } from "./backup-destination.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
 /** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */
-export interface Keep {
+export interface RetentionPolicy {
   readonly allMs: number;
   /** The last backup of each of the latest `count` periods that have one. Periods are counted from 1970, in UTC. */
   readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
@@ -15,9 +15,9 @@ export interface Keep {
 
 export interface BackupConfig {
   /** An absolute path, or s3://BUCKET/PREFIX. */
-  readonly place: string;
+  readonly destination: string;
   readonly everyMs: number;
-  readonly keep: Keep;
+  readonly keep: RetentionPolicy;
   /** The same as text, for commands that pass it on. */
   readonly settings: BackupSettings;
 }
@@ -29,15 +29,15 @@ const EVERY_MS_MIN = 1000;
 export function backupsOf(values: SettingValues): BackupConfig | null {
   const to = values.textOrNull("backup-to");
   const everyMs = everyMsOf(values.text("backup-every"));
-  const keep = parseKeep(values.text("backup-keep"));
+  const keep = parseRetention(values.text("backup-keep"));
   if (keep.thinned.length === 0 && values.text("backup-keep").trim().endsWith("m") && keep.allMs < everyMs) {
     throw new ConfigError("--backup-keep is shorter than --backup-every: m means minutes, and a month is 30d");
   }
   if (to === null) return null;
   try {
-    const place = readDestination(to, process.env);
-    const settings = { to: place, every: values.text("backup-every"), keep: values.text("backup-keep") };
-    return { place, everyMs, keep, settings };
+    const destination = readDestination(to, process.env);
+    const settings = { to: destination, every: values.text("backup-every"), keep: values.text("backup-keep") };
+    return { destination, everyMs, keep, settings };
   } catch (error) {
     throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
   }
@@ -47,10 +47,10 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
 export function backupNotices(values: SettingValues): string[] {
   const to = values.textOrNull("backup-to");
   if (to !== null) {
-    const [literal, place] = [resolve(to), backupsOf(values)!.place];
-    if (literal === place || !existsSync(literal)) return [];
+    const [literal, destination] = [resolve(to), backupsOf(values)!.destination];
+    if (literal === destination || !existsSync(literal)) return [];
     return [
-      `--backup-to means ${place}; backups that an earlier release has made in ${JSON.stringify(literal)} stay there`,
+      `--backup-to means ${destination}; backups that an earlier release has made in ${JSON.stringify(literal)} stay there`,
     ];
   }
   return ["backup-every", "backup-keep"]
@@ -67,7 +67,7 @@ function everyMsOf(text: string): number {
 }
 
 /** Reads `24h,30d,52w`. Throws {@link ConfigError}. */
-export function parseKeep(text: string): Keep {
+export function parseRetention(text: string): RetentionPolicy {
   const spans = text.split(",").map((each) => spanOf(each.trim()));
   const [all, ...thinned] = spans.filter((span) => span !== null);
   if (all === undefined || spans.some((span, i) => span === null || span.spanMs <= (spans[i - 1]?.spanMs ?? 0))) {

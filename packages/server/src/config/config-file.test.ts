@@ -6,7 +6,7 @@ import { parseYaml } from "./yaml.ts";
 
 const read = (text: string | Buffer): FileSettings => settingsOf(parseYaml(textOf(Buffer.from(text))));
 const valuesIn = (text: string | Buffer): Record<string, string> => Object.fromEntries(read(text).settings);
-const remarksOn = (text: string): string[] => read(text).remarks.map((each) => `${each.line}: ${each.text}`);
+const remarksOn = (text: string): string[] => read(text).warnings.map((each) => `${each.line}: ${each.text}`);
 
 test("a file gives the same settings as in etcd 3.7.1", () => {
   const table: readonly [string, Record<string, string>][] = [
@@ -112,7 +112,7 @@ test("a likely mistake gives a remark with its line and the key that is probably
       ["4: of older etcds, and without effect: discovery-fallback, proxy"],
     ],
   ];
-  for (const [text, remarks] of table) assert.deepEqual(remarksOn(text), remarks, text);
+  for (const [text, warnings] of table) assert.deepEqual(remarksOn(text), warnings, text);
 });
 
 test("truths are YAML 1.1's, in three spellings each", () => {

@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { type Log, parseDurationMs } from "@quorate/platform";
 import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
-import type { FileDocument, FileMap, FileScalar, FileValue, Remark } from "./yaml.ts";
+import type { FileDocument, FileMap, FileScalar, FileValue, FileWarning } from "./yaml.ts";
 
 /** Settings of text for which an empty text means the default. It does for every list, too. */
 const EMPTY_IS_DEFAULT: ReadonlySet<string> = new Set(["initial-cluster-state", "log-format", "log-level"]);
@@ -15,7 +15,7 @@ const EMPTY_IS_DEFAULT: ReadonlySet<string> = new Set(["initial-cluster-state", 
 export interface FileSettings {
   readonly settings: Settings;
   /** Likely mistakes, sorted by line. */
-  readonly remarks: readonly Remark[];
+  readonly warnings: readonly FileWarning[];
 }
 
 /** Throws {@link ConfigError}. Remarks go to the log. */
@@ -23,8 +23,8 @@ export async function readConfigFile(path: string, log: Log): Promise<Settings> 
   const bytes = readBytes(path);
   const { parseYaml } = await import("./yaml.ts");
   try {
-    const { settings, remarks } = settingsOf(parseYaml(textOf(bytes)));
-    for (const { line, text } of remarks) {
+    const { settings, warnings } = settingsOf(parseYaml(textOf(bytes)));
+    for (const { line, text } of warnings) {
       log.warn("configuration file may not say what was meant", { path, line, remark: text });
     }
     return settings;
@@ -47,25 +47,25 @@ export function settingsOf(document: FileDocument): FileSettings {
   const { root } = document;
   if (root === null || isNothing(root)) {
     const remark = { line: 1, text: "it says nothing: everything has its default" };
-    return { settings: new Map(), remarks: [remark, ...document.remarks] };
+    return { settings: new Map(), warnings: [remark, ...document.warnings] };
   }
   if (root.kind !== "map") throw new ConfigError(`line ${root.line}: the top level must be a mapping (key: value)`);
   const reader = new SettingsReader();
   reader.read(root, "");
-  const remarks = [...document.remarks, ...reader.remarks];
-  if (reader.relics.size > 0) {
-    const [line] = reader.relics.values();
-    const names = [...reader.relics.keys()].join(", ");
-    remarks.push({ line: line!, text: `of older etcds, and without effect: ${names}` });
+  const warnings = [...document.warnings, ...reader.warnings];
+  if (reader.obsoleteKeys.size > 0) {
+    const [line] = reader.obsoleteKeys.values();
+    const names = [...reader.obsoleteKeys.keys()].join(", ");
+    warnings.push({ line: line!, text: `of older etcds, and without effect: ${names}` });
   }
-  return { settings: reader.settings, remarks: remarks.sort((a, b) => a.line - b.line) };
+  return { settings: reader.settings, warnings: warnings.sort((a, b) => a.line - b.line) };
 }
 
 class SettingsReader {
   readonly settings: Settings = new Map();
-  readonly remarks: Remark[] = [];
+  readonly warnings: FileWarning[] = [];
   /** Keys that etcd itself ignores by now, and their lines. One remark names them all, because etcd's sample file has a dozen. */
-  readonly relics = new Map<string, number>();
+  readonly obsoleteKeys = new Map<string, number>();
 
   /** `prefix`: the section's path with its dot. */
   read(section: FileMap, prefix: string): void {
@@ -76,11 +76,11 @@ class SettingsReader {
       const path = prefix + key.toLowerCase();
       const flag = FLAG_BY_KEY.get(path);
       if (flag === undefined && !SECTIONS.has(path)) {
-        if (!RELICS.has(path)) this.#remarkUnknown(given, line);
-        else if (!isNothing(value)) this.relics.set(key, line);
+        if (!OBSOLETE_KEYS.has(path)) this.#warnUnknown(given, line);
+        else if (!isNothing(value)) this.obsoleteKeys.set(key, line);
         continue;
       }
-      if (given !== path) this.remarks.push({ line, text: `${given} is taken for ${path}` });
+      if (given !== path) this.warnings.push({ line, text: `${given} is taken for ${path}` });
       if (isNothing(value)) continue;
       if (flag !== undefined) this.#set(flag, value);
       else if (value.kind === "map") this.read(value, `${path}.`);
@@ -88,10 +88,10 @@ class SettingsReader {
     }
   }
 
-  #remarkUnknown(given: string, line: number): void {
+  #warnUnknown(given: string, line: number): void {
     const likely = likelyKey(given);
     const question = likely === null ? "" : `; ${likely} may be meant`;
-    this.remarks.push({ line, text: `nobody knows ${given}, which is ignored${question}` });
+    this.warnings.push({ line, text: `nobody knows ${given}, which is ignored${question}` });
   }
 
   #set(flag: Flag, value: FileValue): void {
@@ -115,17 +115,17 @@ function textOfValue(flag: Flag, value: FileValue): string {
   const key = flag.fileKey!;
   if (value.kind === "list" && flag.kind === "list") {
     return value.items
-      .map((each) => (each.kind === "scalar" ? wordOf(key, each) : refuse(key, each, "words")))
+      .map((each) => (each.kind === "scalar" ? wordOf(key, each) : reject(key, each, "words")))
       .join(",");
   }
-  if (value.kind !== "scalar") return refuse(key, value, flag.kind === "list" ? "a list of words" : "a single value");
+  if (value.kind !== "scalar") return reject(key, value, flag.kind === "list" ? "a list of words" : "a single value");
   switch (flag.kind) {
     case "boolean":
       return String(
-        (value.isPlain ? booleanOf(value.text) : null) ?? refuse(key, value, "true or false, without quotes"),
+        (value.isPlain ? booleanOf(value.text) : null) ?? reject(key, value, "true or false, without quotes"),
       );
     case "duration":
-      return `${(value.isPlain ? integerOf(value.text) : null) ?? refuse(key, value, nanoseconds(value))}ns`;
+      return `${(value.isPlain ? integerOf(value.text) : null) ?? reject(key, value, nanoseconds(value))}ns`;
     case "integer":
     case "unsigned":
       return numberOf(flag, value);
@@ -158,7 +158,7 @@ function wordOf(key: string, { text, isPlain, line }: FileScalar): string {
 function numberOf(flag: Flag, value: FileScalar): string {
   const text = value.isPlain ? String(integerOf(value.text) ?? value.text) : value.text;
   const problem = valueProblem(flag, text);
-  return problem === null ? text : refuse(flag.fileKey!, value, `a number (${problem})`);
+  return problem === null ? text : reject(flag.fileKey!, value, `a number (${problem})`);
 }
 
 function nanoseconds({ text, isPlain }: FileScalar): string {
@@ -167,7 +167,7 @@ function nanoseconds({ text, isPlain }: FileScalar): string {
   return `an integer of nanoseconds${example}${isPlain ? "" : ", without quotes"}`;
 }
 
-function refuse(key: string, value: FileValue, wanted: string): never {
+function reject(key: string, value: FileValue, wanted: string): never {
   const given = value.kind === "scalar" ? JSON.stringify(value.text) : `a ${value.kind}`;
   throw new ConfigError(`line ${value.line}: ${key} must be ${wanted}, not ${given}`);
 }
@@ -226,7 +226,7 @@ const SECTIONS: ReadonlySet<string> = new Set(
 );
 
 /** Keys of older etcds, which etcd 3.7 ignores. Its sample file still has most of them. */
-const RELICS: ReadonlySet<string> = new Set([
+const OBSOLETE_KEYS: ReadonlySet<string> = new Set([
   "discovery",
   "discovery-fallback",
   "discovery-proxy",
@@ -248,7 +248,7 @@ const RELICS: ReadonlySet<string> = new Set([
  * The key that was probably meant by the unknown key `path`; null if none is similar.
  */
 function likelyKey(path: string): string | null {
-  const given = essenceOf(path);
+  const given = normalizedKey(path);
   let best: string | null = null;
   // One slip in a short word, two in a long one.
   let least = Math.min(2, Math.floor(given.length / 4)) + 1;
@@ -256,16 +256,16 @@ function likelyKey(path: string): string | null {
   // People who forget the section write the flag's own name.
   const flags = FLAGS.flatMap((flag) => (flag.fileKey === null ? [] : [[flag.name, flag.fileKey] as const]));
   for (const [name, key] of [...candidates, ...flags]) {
-    const slips = slipsBetween(given, essenceOf(name), least);
-    if (slips >= least) continue;
-    least = slips;
+    const distance = editDistance(given, normalizedKey(name), least);
+    if (distance >= least) continue;
+    least = distance;
     best = key;
   }
   return best;
 }
 
 /** The letters that matter in a comparison: `ETCD_DATA_DIR`, `dataDir` and `experimental-data-dir` all give `datadir`. */
-function essenceOf(path: string): string {
+function normalizedKey(path: string): string {
   return path
     .toLowerCase()
     .replace(/^(?:etcd_|experimental-)/, "")
@@ -273,7 +273,7 @@ function essenceOf(path: string): string {
 }
 
 /** How many letters are added, missing, changed or swapped with their neighbour; `enough` if there are that many or more. */
-function slipsBetween(a: string, b: string, enough: number): number {
+function editDistance(a: string, b: string, enough: number): number {
   if (Math.abs(a.length - b.length) >= enough) return enough;
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, i) => i);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { DEFAULT_SETTINGS, type MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
 import { settingsOfFile } from "../testing/config-file-settings.ts";
 import { configOf, parseAutoCompaction } from "./config.ts";
-import { addressBeside, interfaceTowards } from "./listen-urls.ts";
+import { addressInSameSubnet, interfaceTowards } from "./listen-urls.ts";
 import { parseArguments, parseEnvironment } from "./read-config.ts";
 import { ConfigError, HelpRequested, UsageError } from "./settings.ts";
 
@@ -175,10 +175,10 @@ test("a text is taken as it stands, and what may not have been meant is said", (
     ETCD_WAL_DIR: "/log ",
     ETCD_CORS: "a, b ",
   };
-  const { settings, doubtful } = parseEnvironment(texts, new Map());
+  const { settings, suspicious } = parseEnvironment(texts, new Map());
   assert.deepEqual([...settings.values()].sort(), Object.values(texts).sort());
   assert.deepEqual(
-    doubtful.map(({ name, why }) => `${name} ${why}`),
+    suspicious.map(({ name, why }) => `${name} ${why}`),
     [
       "ETCD_NAME with what looks like a comment, which needs a line of its own",
       "ETCD_DATA_DIR with the quotes around it",
@@ -353,10 +353,10 @@ test("a member that was invited finds its address beside the one that invites, a
     const address = cidr.replace(/\/.*/, "");
     return { cidr, address, internal: address === "127.0.0.1" };
   });
-  assert.equal(addressBeside("10.1.9.9", own), "10.1.0.2");
-  assert.equal(addressBeside("2001:db8::1", own), "2001:db8::2");
+  assert.equal(addressInSameSubnet("10.1.9.9", own), "10.1.0.2");
+  assert.equal(addressInSameSubnet("2001:db8::1", own), "2001:db8::2");
   for (const far of ["10.2.0.1", "2001:db9::1", "127.0.0.5", "db1.example"])
-    assert.equal(addressBeside(far, own), null);
+    assert.equal(addressInSameSubnet(far, own), null);
 });
 
 test("an empty --join and an --address of all machines are refused", () => {

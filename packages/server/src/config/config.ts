@@ -9,7 +9,7 @@ import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
 import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, Platform } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
-import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./address-flag.ts";
+import { type BuiltInCaConfig, OBSERVER_NAME, withAddress } from "./address-flag.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
 import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";
 import { bootstrapOf } from "./bootstrap.ts";
@@ -25,7 +25,7 @@ import { FLAGS } from "./flags.ts";
 import { guardedPodOf } from "./join-flags.ts";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./listen-urls.ts";
 import { type LogConfig, logOf } from "./logging.ts";
-import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";
+import { asConfigError, ConfigError, isTrue, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
 
@@ -46,7 +46,7 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   readonly tls: TlsConfig;
   readonly peerTls: TlsConfig;
   /** The cluster's own authority, with --address and --join; null: certificates are the operator's business. */
-  readonly authority: AuthorityConfig | null;
+  readonly builtInCa: BuiltInCaConfig | null;
   readonly authToken: AuthTokenConfig;
   /** As configured: a cost that bcrypt does not take means bcrypt's default. */
   readonly bcryptCostConfigured: number;
@@ -144,9 +144,9 @@ export function configOf(
   fromFile: boolean,
   defaultHost: (towards?: string) => string | null = () => null,
 ): Config {
-  const { settings, authority } = withAddress(given, defaultHost);
+  const { settings, builtInCa: authority } = withAddress(given, defaultHost);
   const values = new SettingValues(settings);
-  checkUpkeep(values);
+  checkCorruptionIntervals(values);
 
   const gates = gatesOf(values.text("feature-gates"));
   const name = values.text("name");
@@ -165,7 +165,7 @@ export function configOf(
     walDirectory: values.textOrNull("wal-dir") ?? `${dataDirectory}/member/wal`,
     ...addresses,
     ...bootstrap,
-    authority,
+    builtInCa: authority,
     tls,
     peerTls: authority === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },
     log: logOf(values),
@@ -175,21 +175,21 @@ export function configOf(
     snapshotCount: values.positive("snapshot-count", 10_000),
     snapshotCatchupEntries: values.positive("snapshot-catchup-entries", 5_000),
     electionTicks: Math.floor(electionMs / heartbeatMs),
-    advanceFirstElection: values.truth("initial-election-tick-advance"),
-    forceNewCluster: values.truth("force-new-cluster"),
-    strictReconfigCheck: values.truth("strict-reconfig-check"),
-    observes: values.truth("observer"),
-    importsEtcd: values.truth("import-etcd"),
+    advanceFirstElection: values.boolean("initial-election-tick-advance"),
+    forceNewCluster: values.boolean("force-new-cluster"),
+    strictReconfigCheck: values.boolean("strict-reconfig-check"),
+    observes: values.boolean("observer"),
+    importsEtcd: values.boolean("import-etcd"),
     guardedPod: guardedPodOf(values),
     maxLearners: values.number("max-learners"),
     leaseCheckpointMs: gates.LeaseCheckpoint ? LEASE_CHECKPOINT_MS : null,
     fastLeaseKeepAlive: gates.FastLeaseKeepAlive,
     raftReadTimeoutMs: Math.max(RAFT_TIMEOUT_MIN_MS, values.duration("raft-read-timeout")),
     raftWriteTimeoutMs: Math.max(RAFT_TIMEOUT_MIN_MS, values.duration("raft-write-timeout")),
-    preVote: values.truth("pre-vote"),
+    preVote: values.boolean("pre-vote"),
     quotaBytes: values.number("quota-backend-bytes") || QUOTA_DEFAULT_BYTES,
     historyLimitBytes: values.number("history-limit-bytes"),
-    autoDisarmNoSpace: values.truth("auto-disarm-nospace"),
+    autoDisarmNoSpace: values.boolean("auto-disarm-nospace"),
     flushIntervalMs: values.positiveDuration("backend-batch-interval", FLUSH_INTERVAL_MS),
     flushOperations: values.positive("backend-batch-limit", 10_000),
     maxTxnOps: values.number("max-txn-ops"),
@@ -200,7 +200,7 @@ export function configOf(
     keepaliveMinTimeMs: values.duration("grpc-keepalive-min-time"),
     keepaliveIntervalMs: values.duration("grpc-keepalive-interval"),
     keepaliveTimeoutMs: values.duration("grpc-keepalive-timeout"),
-    authToken: refusing(() => parseAuthToken(values.text("auth-token"), values.number("auth-token-ttl"))),
+    authToken: asConfigError(() => parseAuthToken(values.text("auth-token"), values.number("auth-token-ttl"))),
     bcryptCostConfigured: values.number("bcrypt-cost"),
     cors: values.list("cors"),
     keyOrigins: values.isSet("cors") ? values.list("cors") : [],
@@ -208,9 +208,9 @@ export function configOf(
     hostWhitelist: values.list("host-whitelist"),
     pageHosts: pageHostsOf(values, addresses),
     extensiveMetrics: values.text("metrics") === "extensive",
-    servesProfiles: values.truth("enable-pprof"),
-    servesGateway: values.truth("enable-grpc-gateway"),
-    servesConsole: values.truth("enable-grpc-gateway") && values.truth("enable-console"),
+    servesProfiles: values.boolean("enable-pprof"),
+    servesGateway: values.boolean("enable-grpc-gateway"),
+    servesConsole: values.boolean("enable-grpc-gateway") && values.boolean("enable-console"),
     features: featuresOf(gates),
     slowRequestMs: values.duration("warning-unary-request-duration"),
     slowApplyMs: values.duration("warning-apply-duration"),
@@ -222,10 +222,10 @@ export function configOf(
     compactHashCheckMs: gates.CompactHashCheck ? values.duration("compact-hash-check-time") : 0,
     autoCompaction: autoCompactionOf(values, authority !== null),
     downgradeCheckMs: values.duration("downgrade-check-time"),
-    reviewsWatches: values.truth("recheck-watch-permissions"),
+    reviewsWatches: values.boolean("recheck-watch-permissions"),
     progressNotifyMs: Math.max(100, values.positiveDuration("watch-progress-notify-interval", 600_000)),
-    isSynced: !values.truth("unsafe-no-fsync"),
-    reusePort: values.truth("socket-reuse-port") && portProblem === null,
+    isSynced: !values.boolean("unsafe-no-fsync"),
+    reusePort: values.boolean("socket-reuse-port") && portProblem === null,
     peerLocalAddress: gates.SetMemberLocalAddr ? localAddressIn(addresses.advertisePeerUrls) : null,
     stopsServingOnDefrag: gates.StopGRPCServiceOnDefrag,
     prioritisesRevocations: gates.PriorityRequest,
@@ -245,7 +245,7 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
     // Only a file can say 0 and mean the default.
     return String(values.number(name) || (fromFile ? 1 : 0));
   };
-  const tls = refusing(() => tlsOf("client", text, [...listenClientUrls, ...listenClientHttpUrls]));
+  const tls = asConfigError(() => tlsOf("client", text, [...listenClientUrls, ...listenClientHttpUrls]));
   const flags = "(--cert-file, --key-file) must be provided for";
   for (const url of [...listenClientUrls, ...listenClientHttpUrls]) {
     if (isTls(url) && tls.keyPair === null) {
@@ -255,7 +255,7 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
   if (tls.keyPair === null && listenMetricsUrls.some(isTls)) {
     throw new ConfigError(`client TLS key/cert ${flags} metrics secure url`);
   }
-  const peerTls = refusing(() => tlsOf("peer", text, listenPeerUrls));
+  const peerTls = asConfigError(() => tlsOf("peer", text, listenPeerUrls));
   for (const url of listenPeerUrls) {
     const problem = peerListenProblem(url, peerTls);
     if (problem !== null) throw new ConfigError(problem);
@@ -264,14 +264,14 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
 }
 
 function gatesOf(text: string): FeatureGates {
-  const gates = refusing(() => parseFeatureGates(text));
+  const gates = asConfigError(() => parseFeatureGates(text));
   const problem = featureGatesProblem(gates);
   if (problem !== null) throw new ConfigError(problem);
   return gates;
 }
 
 /** Refuses values that etcd refuses or crashes on. */
-function checkUpkeep(values: SettingValues): void {
+function checkCorruptionIntervals(values: SettingValues): void {
   if (values.duration("compact-hash-check-time") <= 0) {
     throw new ConfigError(`--compact-hash-check-time must be >0 (set to ${values.text("compact-hash-check-time")})`);
   }
@@ -311,8 +311,8 @@ function noticesOf(
   reusePortProblem: string | null,
 ): string[] {
   const notices = backupNotices(values);
-  if (values.truth("unsafe-no-fsync")) notices.push(NO_FSYNC);
-  if (values.truth("socket-reuse-port") && reusePortProblem !== null) {
+  if (values.boolean("unsafe-no-fsync")) notices.push(NO_FSYNC);
+  if (values.boolean("socket-reuse-port") && reusePortProblem !== null) {
     notices.push(`--socket-reuse-port has no effect: ${reusePortProblem}`);
   }
   for (const suite of forbiddenSuites(values.list("cipher-suites"))) {

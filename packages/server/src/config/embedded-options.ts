@@ -4,7 +4,7 @@
  */
 import { parseDurationMs } from "@quorate/platform";
 import { type Flag, type FlagKind, SETTING_BY_NAME } from "./flags.ts";
-import { shownValue } from "./secret-redaction.ts";
+import { redactedValue } from "./secret-redaction.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 
 /** These are for a command line alone: they print something, or name a file with all other settings. */
@@ -52,7 +52,7 @@ function textOf(field: string, flag: Flag, value: unknown): string {
   const text = asText(flag.kind, value);
   const problem = text === null ? "parse error" : valueProblem(flag, text);
   if (text !== null && problem === null) return text;
-  const given = shownValue(flag.name, shown(value));
+  const given = redactedValue(flag.name, shown(value));
   const isOfWrongKind = problem === "parse error" || problem === "value out of range";
   throw new ConfigError(
     isOfWrongKind

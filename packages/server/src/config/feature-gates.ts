@@ -87,7 +87,7 @@ function givenIn(text: string): ReadonlyMap<string, boolean> {
     const equals = part.indexOf("=");
     const name = (equals < 0 ? part : part.slice(0, equals)).trim();
     if (equals < 0) throw new Error(`missing bool value for ${name}`);
-    given.set(name, truthOf(name, part.slice(equals + 1).trim()));
+    given.set(name, parseBoolean(name, part.slice(equals + 1).trim()));
   }
   for (const name of given.keys()) {
     if (!Object.hasOwn(GATES, name) && !Object.hasOwn(STAGES, name)) {
@@ -97,7 +97,7 @@ function givenIn(text: string): ReadonlyMap<string, boolean> {
   return given;
 }
 
-function truthOf(name: string, value: string): boolean {
+function parseBoolean(name: string, value: string): boolean {
   if (/^(1|t|T|true|TRUE|True)$/.test(value)) return true;
   if (/^(0|f|F|false|FALSE|False)$/.test(value)) return false;
   const problem = `strconv.ParseBool: parsing ${JSON.stringify(value)}: invalid syntax`;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { decodeJoinToken, encodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { configOf } from "./config.ts";
 import { parseArguments } from "./read-config.ts";
-import { shownArguments } from "./secret-redaction.ts";
+import { redactedArguments } from "./secret-redaction.ts";
 
 const SECRET = "--join-secret=0123456789abcdef";
 const configFrom = (...args: string[]) => configOf(parseArguments(args), false, () => "10.0.0.9");
@@ -26,8 +26,8 @@ test("a name as the address is advertised, and the member listens everywhere, in
     [...config.listenPeerUrls, ...config.listenClientUrls].map(({ text }) => text),
     ["https://0.0.0.0:2380", "http://127.0.0.1:2379", "https://0.0.0.0:2379"],
   );
-  assert.deepEqual(config.authority!.names, ["db.shop.svc", "store", "10.9.0.1"]);
-  assert.deepEqual(config.authority!.gathering!.pod, { set: "db", ordinal: 1 });
+  assert.deepEqual(config.builtInCa!.names, ["db.shop.svc", "store", "10.9.0.1"]);
+  assert.deepEqual(config.builtInCa!.gathering!.pod, { set: "db", ordinal: 1 });
 });
 
 test("members with an address keep a day of history, unless a flag of the automatic compaction is given", () => {
@@ -45,7 +45,7 @@ test("members with an address keep a day of history, unless a flag of the automa
 });
 
 test("names, addresses and ports are read as people write them, and a secret without its line end", () => {
-  const { places, secret, pod } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).authority!
+  const { places, secret, pod } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).builtInCa!
     .gathering!;
   assert.deepEqual(
     places.map(({ host, port }) => `${host} ${port}`),
@@ -57,7 +57,7 @@ test("names, addresses and ports are read as people write them, and a secret wit
 test("an invitation stays one beside a secret, and has room for a long name", () => {
   const peer = `${"a.".repeat(100)}b:2380`;
   assert.deepEqual(decodeJoinToken(codeFor(peer)).peers, [peer]);
-  assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).authority!.invitation, codeFor("a:1"));
+  assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).builtInCa!.invitation, codeFor("a:1"));
 });
 
 test("what cannot be meant is refused in one sentence", () => {
@@ -80,6 +80,6 @@ test("what cannot be meant is refused in one sentence", () => {
 });
 
 test("names are shown, and secrets and invitations are not", () => {
-  const shown = shownArguments(["--join=db", SECRET, "--join", codeFor("a:1")]).join(" ");
+  const shown = redactedArguments(["--join=db", SECRET, "--join", codeFor("a:1")]).join(" ");
   assert.match(shown, /^--join=db --join-secret=(\S+) --join \1$/);
 });

@@ -3,11 +3,11 @@
 import { isIP } from "node:net";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
-import { ConfigError, refusing, type SettingValues } from "./settings.ts";
+import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
-export interface GatheringConfig {
+export interface AutoBootstrapConfig {
   /** Where the members' peer ports are found. A name may stand for many of them. */
-  readonly places: readonly Place[];
+  readonly places: readonly HostPort[];
   readonly secret: string;
   /** So many machines without data have to find each other before a cluster begins. */
   readonly count: number;
@@ -17,7 +17,7 @@ export interface GatheringConfig {
   readonly followsStatefulSet: boolean;
 }
 
-export interface Place {
+export interface HostPort {
   readonly host: string;
   readonly port: number;
 }
@@ -28,12 +28,12 @@ const SECRET_CHARACTERS_MIN = 16;
 const WITH_SECRET = ["join-secret", "join-count", "follow-stateful-set"] as const;
 
 /** The code in --join; null if it has names, or is not given. Throws {@link ConfigError}. */
-export function invitationOf(values: SettingValues): string | null {
+export function joinTokenOf(values: SettingValues): string | null {
   const text = values.text("join");
   if (text === "") return null;
   if (values.isSet("join-secret")) {
     // The name of a service may begin as an invitation does.
-    return text.includes("q1-") && !listOf(text).every((each) => placeIn(each) !== null) ? text : null;
+    return text.includes("q1-") && !listOf(text).every((each) => parseHostPort(each) !== null) ? text : null;
   }
   if (text.includes("q1-")) return text;
   throw new ConfigError(
@@ -42,13 +42,13 @@ export function invitationOf(values: SettingValues): string | null {
 }
 
 /** Null without --join-secret. `own`: this member's name and address. Throws {@link ConfigError}. */
-export function gatheringOf(
+export function autoBootstrapOf(
   values: SettingValues,
   own: { readonly name: string; readonly host: string },
-): GatheringConfig | null {
+): AutoBootstrapConfig | null {
   const secret = values.text("join-secret").trim();
   const count = values.number("join-count");
-  const followsStatefulSet = values.truth("follow-stateful-set");
+  const followsStatefulSet = values.boolean("follow-stateful-set");
   if (!values.isSet("join") || !values.isSet("join-secret")) {
     // With --join missing by mistake, each copy would begin a cluster of its own.
     const stray = WITH_SECRET.find((name) =>
@@ -64,7 +64,7 @@ export function gatheringOf(
     );
   }
   if (count === 0) throw new ConfigError("--join-count has to be at least 1");
-  const places = placesOf(values);
+  const seeds = seedsOf(values);
   if (followsStatefulSet && podOf(own.name) === null) {
     throw new ConfigError(
       `--follow-stateful-set needs a member with the name of its pod, such as quorate-0, and not ${own.name}`,
@@ -72,13 +72,13 @@ export function gatheringOf(
   }
   // The address of such a pod is its own name before that of its service.
   const [, service] = own.host.split(".");
-  const isPod = followsStatefulSet || places.some(({ host }) => isIP(host) === 0 && host.split(".")[0] === service);
-  return { places, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
+  const isPod = followsStatefulSet || seeds.some(({ host }) => isIP(host) === 0 && host.split(".")[0] === service);
+  return { places: seeds, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
 }
 
 /** The pod that --keep-quorum guards; null without the flag. Throws {@link ConfigError}. */
 export function guardedPodOf(values: SettingValues): Pod | null {
-  if (!values.truth("keep-quorum")) return null;
+  if (!values.boolean("keep-quorum")) return null;
   const name = values.text("name");
   const pod = podOf(name);
   if (pod !== null) return pod;
@@ -86,13 +86,13 @@ export function guardedPodOf(values: SettingValues): Pod | null {
 }
 
 /** What --join names, or the members that its invitation does. Throws {@link ConfigError}. */
-export function placesOf(values: SettingValues): Place[] {
-  const code = invitationOf(values);
-  const texts = code === null ? listOf(values.text("join")) : refusing(() => decodeJoinToken(code)).peers;
+export function seedsOf(values: SettingValues): HostPort[] {
+  const token = joinTokenOf(values);
+  const texts = token === null ? listOf(values.text("join")) : asConfigError(() => decodeJoinToken(token)).peers;
   if (texts.length === 0) throw new ConfigError("--join has no value");
   return texts.map((text) => {
-    const place = placeIn(text);
-    if (place !== null) return place;
+    const seed = parseHostPort(text);
+    if (seed !== null) return seed;
     throw new ConfigError(
       `--join takes names or addresses, each perhaps with a port, and ${JSON.stringify(text)} is none`,
     );
@@ -116,17 +116,17 @@ export function newPeerUrlsOf(values: SettingValues): string[] {
   if (texts.length > NEW_ADDRESSES_MAX)
     throw new ConfigError(`--new-addresses takes at most ${NEW_ADDRESSES_MAX} addresses`);
   return texts.map((text) => {
-    const place = placeIn(text.replace(/^https:\/\//, ""));
-    if (place !== null) return peerUrlOf(place);
+    const seed = parseHostPort(text.replace(/^https:\/\//, ""));
+    if (seed !== null) return peerUrlOf(seed);
     throw new ConfigError(
       `--new-addresses takes addresses or names, with the peer port if that is not ${PEER_PORT}, and ${JSON.stringify(text)} is none`,
     );
   });
 }
 
-export function peerUrlOf(place: Place): string {
-  const host = hostIn(place.host)!;
-  return `https://${isIP(host) === 6 ? `[${host}]` : host}:${place.port}`;
+export function peerUrlOf(seed: HostPort): string {
+  const host = hostIn(seed.host)!;
+  return `https://${isIP(host) === 6 ? `[${host}]` : host}:${seed.port}`;
 }
 
 /** An IP address or a DNS name, as a certificate has it; null if the text is neither. */
@@ -138,7 +138,7 @@ export function hostIn(text: string): string | null {
   return /^([\w-]{1,63}\.)*(?!\d+$)[\w-]{1,63}$/.test(name) && name.length < 250 ? name : null;
 }
 
-function placeIn(text: string): Place | null {
+function parseHostPort(text: string): HostPort | null {
   const [, before = text, digits = PEER_PORT] = isIP(text) === 0 ? (/^(.*):(\d+)$/.exec(text) ?? []) : [];
   const [host, port] = [hostIn(before), Number(digits)];
   if (host === null || port === 0 || port > 65535) return null;

@@ -147,7 +147,7 @@ export function localAddressIn(advertisePeerUrls: readonly string[]): string | n
  * Null if there is no such route, or if the interface has no IPv4 address. An IPv6 address is found only in the same subnet.
  */
 export function defaultHost(towards = "0.0.0.0"): string | null {
-  const beside = addressBeside(towards, Object.values(networkInterfaces()).flat());
+  const beside = addressInSameSubnet(towards, Object.values(networkInterfaces()).flat());
   if (beside !== null || isIP(towards) === 6) return beside;
   let table: string;
   try {
@@ -161,7 +161,7 @@ export function defaultHost(towards = "0.0.0.0"): string | null {
 }
 
 /** The one of `own` whose subnet contains `address`; null if none does. */
-export function addressBeside(
+export function addressInSameSubnet(
   address: string,
   own: readonly (Pick<NetworkInterfaceInfo, "address" | "cidr" | "internal"> | undefined)[],
 ): string | null {

@@ -1,6 +1,6 @@
 /** The flags about the server's own log: level, format, outputs and rotation. */
 import { fileURLToPath } from "node:url";
-import { ConfigError, refusing, type SettingValues } from "./settings.ts";
+import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
 export interface LogConfig {
   readonly level: "debug" | "info" | "warn" | "error" | "panic" | "fatal";
@@ -20,7 +20,7 @@ export function logOf(values: SettingValues): LogConfig {
   if (outputs.length > 1 && outputs.includes("default")) {
     throw new ConfigError(`multi logoutput for "default" is not supported yet`);
   }
-  const rotation = values.truth("enable-log-rotation")
+  const rotation = values.boolean("enable-log-rotation")
     ? logRotationOf(outputs, values.text("log-rotation-config-json"))
     : null;
   const format = values.text("log-format") || "json";
@@ -40,7 +40,9 @@ export function logOf(values: SettingValues): LogConfig {
 /** The outputs without repetitions. A file may also be given as a file: URL. */
 function outputsOf(texts: readonly string[]): string[] {
   if (texts.length === 0) return ["default"];
-  return [...new Set(texts.map((text) => (text.startsWith("file:") ? refusing(() => fileURLToPath(text)) : text)))];
+  return [
+    ...new Set(texts.map((text) => (text.startsWith("file:") ? asConfigError(() => fileURLToPath(text)) : text))),
+  ];
 }
 
 /** Takes levels in any case, and by the other names that Go's zap library has for them. */

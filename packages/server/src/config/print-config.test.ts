@@ -8,7 +8,7 @@ import { MachineClock } from "../system/clock.ts";
 import { FLAGS } from "./flags.ts";
 import { printedConfig } from "./print-config.ts";
 import { configFrom, type FoundSettings, findSettings, parseArguments } from "./read-config.ts";
-import { shownArguments, shownVariable } from "./secret-redaction.ts";
+import { redactedArguments, redactedVariable } from "./secret-redaction.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "printed-config-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -94,7 +94,7 @@ test("secrets are shown nowhere", () => {
   const text = printed(found(args));
   assert.ok(!text.includes("s3cret"));
   assert.ok(text.includes('--discovery-user: "me:(hidden)" (flag)'));
-  assert.deepEqual(shownArguments([...args, "--name", "s"]), [
+  assert.deepEqual(redactedArguments([...args, "--name", "s"]), [
     "--discovery-token=(hidden)",
     "-discovery-password",
     "(hidden)",
@@ -103,6 +103,6 @@ test("secrets are shown nowhere", () => {
     "--name",
     "s",
   ]);
-  assert.equal(shownVariable("ETCD_DISCOVERY_PASSWORD", "s3cret"), "(hidden)");
-  assert.equal(shownVariable("ETCD_NAME", "m1"), "m1");
+  assert.equal(redactedVariable("ETCD_DISCOVERY_PASSWORD", "s3cret"), "(hidden)");
+  assert.equal(redactedVariable("ETCD_NAME", "m1"), "m1");
 });

@@ -15,14 +15,14 @@ import { formatDuration, parseDurationMs } from "@quorate/platform";
 import type { Config } from "./config.ts";
 import { environmentName, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import type { FoundSettings } from "./read-config.ts";
-import { shownValue } from "./secret-redaction.ts";
+import { redactedValue } from "./secret-redaction.ts";
 import { integerIn, isTrue, SettingValues } from "./settings.ts";
 
 /** Flags that make the process do something else than serve, or name the file with the settings. */
 const NOT_SETTINGS: ReadonlySet<string> = new Set(["config-file", "version", "print-config"]);
 
 /** The value in force for flags whose text may stand for another one: an empty text, 0, or an address found on this machine. */
-const IN_FORCE: Readonly<Record<string, (config: Config) => string>> = {
+const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
   "data-dir": (config) => config.dataDirectory,
   "wal-dir": (config) => config.walDirectory,
   "initial-advertise-peer-urls": (config) => config.advertisePeerUrls.join(","),
@@ -50,7 +50,7 @@ const KEEPS_A_DAY =
 export function printedConfig(config: Config, found: FoundSettings): string {
   const values = new SettingValues(found.settings);
   const flags = [...SETTING_BY_NAME.values()].filter(({ name }) => !NOT_SETTINGS.has(name));
-  const text = (flag: Flag): string => IN_FORCE[flag.name]?.(config) ?? values.text(flag.name);
+  const text = (flag: Flag): string => EFFECTIVE_VALUES[flag.name]?.(config) ?? values.text(flag.name);
   const set = flags.filter(({ name }) => values.isSet(name));
   const others = flags.filter(({ name }) => !values.isSet(name));
   return [
@@ -60,7 +60,7 @@ export function printedConfig(config: Config, found: FoundSettings): string {
     ...setLines(set, text, found),
     "",
     "# Defaults (in a file, a dot stands for a section):",
-    ...others.map((flag) => `# ${flag.fileKey ?? `--${flag.name}`}: ${spokenText(flag, text(flag))}`),
+    ...others.map((flag) => `# ${flag.fileKey ?? `--${flag.name}`}: ${readableText(flag, text(flag))}`),
     "",
   ].join("\n");
 }
@@ -72,11 +72,11 @@ function setLines(set: readonly Flag[], text: (flag: Flag) => string, found: Fou
   const inOrder = [...set].sort((a, b) => sectionOf(a).localeCompare(sectionOf(b)));
   for (const flag of inOrder) {
     const value = text(flag);
-    const shown = shownValue(flag.name, value);
+    const shown = redactedValue(flag.name, value);
     const origin = originOf(flag, found);
     if (flag.fileKey === null || shown !== value) {
       const why = flag.fileKey === null ? "; a file cannot say it" : "";
-      lines.push(`# --${flag.name}: ${spokenText(flag, shown)} (${origin}${why})`);
+      lines.push(`# --${flag.name}: ${readableText(flag, shown)} (${origin}${why})`);
       continue;
     }
     const path = flag.fileKey.split(".");
@@ -88,7 +88,7 @@ function setLines(set: readonly Flag[], text: (flag: Flag) => string, found: Fou
       lines.push(`${"  ".repeat(depth)}${section}:`);
     }
     open.length = path.length;
-    const spoken = flag.kind === "duration" ? `${spokenText(flag, value)}, ` : "";
+    const spoken = flag.kind === "duration" ? `${readableText(flag, value)}, ` : "";
     lines.push(`${"  ".repeat(path.length)}${key}: ${fileText(flag, value)} # ${spoken}${origin}`);
   }
   return lines;
@@ -104,7 +104,7 @@ function originOf({ name }: Flag, { file, fromVariables }: FoundSettings): strin
 }
 
 /** A value as people read it, on one line: durations as on the command line. */
-function spokenText(flag: Flag, text: string): string {
+function readableText(flag: Flag, text: string): string {
   return flag.kind === "duration" ? formatDuration(parseDurationMs(text)!) : fileText(flag, text);
 }
 

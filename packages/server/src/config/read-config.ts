@@ -5,7 +5,7 @@ import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
 import { defaultHost } from "./listen-urls.ts";
-import { shownVariable } from "./secret-redaction.ts";
+import { redactedVariable } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
 import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
 
@@ -45,13 +45,13 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
   for (const name of environment.recognized) {
     log.info("recognized and used environment variable", {
       "variable-name": name,
-      "variable-value": shownVariable(name, process.env[name]!),
+      "variable-value": redactedVariable(name, process.env[name]!),
     });
   }
-  for (const { name, why } of environment.doubtful) {
+  for (const { name, why } of environment.suspicious) {
     log.warn(`the value of ${name} is taken as it stands, ${why}`, {
       "variable-name": name,
-      "variable-value": shownVariable(name, process.env[name]!),
+      "variable-value": redactedVariable(name, process.env[name]!),
     });
   }
   for (const name of environment.unrecognized) {
@@ -126,14 +126,14 @@ interface EnvironmentSettings {
   /** Variables that were used, for the log. */
   readonly recognized: readonly string[];
   /** Variables whose value may not be what was meant, and why, for the log. */
-  readonly doubtful: readonly DoubtfulVariable[];
+  readonly suspicious: readonly SuspiciousVariable[];
   /** ETCD_* variables that belong to no flag, for the log. */
   readonly unrecognized: readonly string[];
   /** A variable whose flag is also on the command line. The start is refused, as by etcd: one of the two would silently lose. */
   readonly shadowed: string | null;
 }
 
-interface DoubtfulVariable {
+interface SuspiciousVariable {
   readonly name: string;
   /** "with the quotes around it" */
   readonly why: string;
@@ -165,12 +165,12 @@ export function parseEnvironment(
 ): EnvironmentSettings {
   const settings: Settings = new Map();
   const recognized: string[] = [];
-  const doubtful: DoubtfulVariable[] = [];
+  const suspicious: SuspiciousVariable[] = [];
   const known = new Set<string>();
   let shadowed: string | null = null;
   for (const flag of FLAGS) {
     const variable = environmentName(flag.name);
-    if (flag.name === "address" && isOthersAddress(environment, given)) continue;
+    if (flag.name === "address" && isUnrelatedAddressVariable(environment, given)) continue;
     known.add(variable);
     // A file of variables with the line ends of Windows leaves them on every value.
     const value = environment[variable]?.replace(/\r$/, "");
@@ -179,17 +179,17 @@ export function parseEnvironment(
       shadowed ??= variable;
       continue;
     }
-    const meant = meantBy(value, flag, variable);
+    const meant = intendedValue(value, flag, variable);
     if (meant === "") continue;
     settings.set(flag.name, meant);
     recognized.push(variable);
-    const why = doubtAbout(meant, flag);
-    if (why !== null) doubtful.push({ name: variable, why });
+    const why = suspicionAbout(meant, flag);
+    if (why !== null) suspicious.push({ name: variable, why });
   }
   const unrecognized = Object.keys(environment)
     .filter((name) => name.startsWith("ETCD_") && !known.has(name) && !ENVIRONMENT_ONLY.has(name))
     .sort();
-  return { settings, recognized, doubtful, unrecognized, shadowed };
+  return { settings, recognized, suspicious, unrecognized, shadowed };
 }
 
 /** Texts of which config.ts refuses all but certain words, numbers, durations or URLs, or drops the quotes itself. */
@@ -207,7 +207,7 @@ const NEVER_QUOTED: ReadonlySet<string> = new Set([
 ]);
 
 /** The value, without blanks and quotes around it if it is valid only so. Throws {@link ConfigError}. */
-function meantBy(value: string, flag: Flag, variable: string): string {
+function intendedValue(value: string, flag: Flag, variable: string): string {
   const problem = valueProblem(flag, value);
   if (problem === null && !NEVER_QUOTED.has(flag.name)) return value;
   const bare = withoutQuotes(value.trim()).trim();
@@ -223,7 +223,7 @@ function withoutQuotes(text: string): string {
 }
 
 /** What in a valid value may not have been meant as a part of it; null if nothing looks so. */
-function doubtAbout(value: string, { kind }: Flag): string | null {
+function suspicionAbout(value: string, { kind }: Flag): string | null {
   if (COMMENT.test(value)) return "with what looks like a comment, which needs a line of its own";
   if (withoutQuotes(value.trim()) !== value.trim()) return "with the quotes around it";
   // Blanks between the parts of a list do not count.
@@ -235,7 +235,10 @@ const OWN_ADDRESSES =
   /^((listen|advertise|initial-advertise)-(client|peer)-urls|initial-cluster|discovery-(srv|endpoints))$/;
 
 /** Scripts and applications around etcd have long had a variable ETCD_ADDRESS of their own, which must not change their members. */
-function isOthersAddress(environment: Readonly<Record<string, string | undefined>>, given: Settings): boolean {
+function isUnrelatedAddressVariable(
+  environment: Readonly<Record<string, string | undefined>>,
+  given: Settings,
+): boolean {
   const isSet = (name: string): boolean => given.has(name) || Boolean(environment[environmentName(name)]);
   if (isSet("join")) return false;
   const isEndpoint = /[/,]|^[^:]*:\d+\s*$/.test(environment.ETCD_ADDRESS ?? "");

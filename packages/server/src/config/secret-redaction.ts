@@ -6,7 +6,7 @@ import { environmentName } from "./flags.ts";
 const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join", "join-secret"]);
 
 /** A flag's value with its secret part hidden. */
-export function shownValue(name: string, text: string): string {
+export function redactedValue(name: string, text: string): string {
   if (text === "") return text;
   // Names are no secret. An invitation is longer than a label of one, also if its beginning is missing.
   if (name === "join" && !/q1-|[\w-]{64}/.test(text)) return text;
@@ -16,17 +16,17 @@ export function shownValue(name: string, text: string): string {
 }
 
 /** The value of an ETCD_* variable with its secret part hidden. */
-export function shownVariable(variable: string, text: string): string {
+export function redactedVariable(variable: string, text: string): string {
   const name = [...SECRETS, "discovery-user"].find((each) => environmentName(each) === variable);
-  return shownValue(name ?? "", text);
+  return redactedValue(name ?? "", text);
 }
 
 /** The arguments of a command line with their secret parts hidden. */
-export function shownArguments(args: readonly string[]): string[] {
+export function redactedArguments(args: readonly string[]): string[] {
   return args.map((argument, i) => {
     const [, flag, value] = /^(--?[^=]+=)(.*)$/s.exec(argument) ?? [];
-    if (flag !== undefined) return flag + shownValue(flag.replace(/^--?|=$/g, ""), value!);
+    if (flag !== undefined) return flag + redactedValue(flag.replace(/^--?|=$/g, ""), value!);
     const before = /^--?([^=-][^=]*)$/.exec(args[i - 1] ?? "")?.[1];
-    return shownValue(before ?? "", argument);
+    return redactedValue(before ?? "", argument);
   });
 }

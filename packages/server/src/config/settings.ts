@@ -52,7 +52,7 @@ export class SettingValues {
     return text === "" ? [] : text.split(",").map((each) => each.trim());
   }
 
-  truth(name: string): boolean {
+  boolean(name: string): boolean {
     return isTrue(this.text(name));
   }
 
@@ -77,7 +77,7 @@ export class SettingValues {
 
   /** Throws {@link ConfigError}. */
   urls(name: string): ServiceUrl[] {
-    return refusing(() => parseUrls(this.text(name)));
+    return asConfigError(() => parseUrls(this.text(name)));
   }
 }
 
@@ -86,7 +86,7 @@ function orDefault(value: number, otherwise: number): number {
 }
 
 /** Runs `parse`, and throws its error as a {@link ConfigError}. */
-export function refusing<T>(parse: () => T): T {
+export function asConfigError<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {

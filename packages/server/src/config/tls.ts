@@ -98,7 +98,7 @@ export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls:
   }
   const asksForAuto = isTrue(text(names.auto));
   const isAuto = asksForAuto && shown === null;
-  if (isAuto) refuseWithAuto(port, text);
+  if (isAuto) rejectWithAutoTls(port, text);
   const keyPair = isAuto ? selfSignedFiles(port, text) : shown;
   const trustedCaFile = orNull(text(names.trustedCaFile));
   const isCertAuth = isTrue(text(names.certAuth));
@@ -145,7 +145,7 @@ function dialKeyPairOf(certFile: string, keyFile: string): KeyPairFiles | null {
 }
 
 /** Refuses flags that etcd ignores when it makes the certificate itself, which silently lets everybody in. */
-function refuseWithAuto(port: TlsPort, text: (name: string) => string): void {
+function rejectWithAutoTls(port: TlsPort, text: (name: string) => string): void {
   const { auto, certFile, trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname } = NAMES[port];
   const isGiven = (name: string): boolean => (name === certAuth ? isTrue(text(name)) : text(name) !== "");
   for (const name of [trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname]) {

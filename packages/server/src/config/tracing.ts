@@ -18,7 +18,7 @@ const PORT_DEFAULT = 443;
 
 /** null: off. Throws {@link ConfigError}. */
 export function tracingOf(values: SettingValues): TracingConfig | null {
-  if (!values.truth("enable-distributed-tracing")) return null;
+  if (!values.boolean("enable-distributed-tracing")) return null;
   const samplesPerMillion = values.number("distributed-tracing-sampling-rate");
   if (samplesPerMillion < 0) throw invalid("tracing sampling rate must be positive");
   if (samplesPerMillion > MILLION) throw invalid(`tracing sampling rate must be less than ${MILLION}`);

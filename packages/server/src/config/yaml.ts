@@ -48,11 +48,11 @@ interface FileEntry {
 export interface FileDocument {
   /** null: the document has only comments. */
   readonly root: FileValue | null;
-  readonly remarks: readonly Remark[];
+  readonly warnings: readonly FileWarning[];
 }
 
 /** A likely mistake: the text is read in another way than its author may have meant. */
-export interface Remark {
+export interface FileWarning {
   readonly line: number;
   readonly text: string;
 }
@@ -61,20 +61,20 @@ export interface Remark {
 export function parseYaml(given: string): FileDocument {
   const { documents, text, lineAt } = parseText(given);
   const [first, second] = documents;
-  if (first === undefined) return { root: null, remarks: [] };
+  if (first === undefined) return { root: null, warnings: [] };
   const reader = new DocumentReader(first, text, lineAt);
   const root = first.contents === null ? null : reader.valueOf(first.contents);
   if (second !== undefined) {
-    reader.remarks.push({
+    reader.warnings.push({
       line: lineAt(second.range[0]),
       text: "a second document begins here; only the first is read",
     });
   }
-  return { root, remarks: reader.remarks };
+  return { root, warnings: reader.warnings };
 }
 
 class DocumentReader {
-  readonly remarks: Remark[] = [];
+  readonly warnings: FileWarning[] = [];
   readonly #document: Document;
   readonly #text: string;
   readonly #lineAt: (offset: number) => number;
@@ -109,7 +109,7 @@ class DocumentReader {
     if (isSeq(node)) return { kind: "list", items: node.items.map((each) => this.valueOf(each as Node)), line };
     if (!isScalar(node)) throw new ConfigError(`line ${line}: unexpected content`);
     const [start, end] = node.range!;
-    refuseUnreadable(this.#text.slice(start, end), line);
+    rejectUnreadable(this.#text.slice(start, end), line);
     const isPlain = node.tag === undefined ? node.type === "PLAIN" : /:(?:int|float|bool|null)$/.test(node.tag);
     return { kind: "scalar", text: String(node.value), isPlain, line };
   }
@@ -126,7 +126,7 @@ class DocumentReader {
         continue;
       }
       if (own.has(key.text)) {
-        this.remarks.push({ line: key.line, text: `${key.text} is given again; the last one counts` });
+        this.warnings.push({ line: key.line, text: `${key.text} is given again; the last one counts` });
       }
       own.add(key.text);
       entries.set(key.text, { line: key.line, value });
@@ -180,7 +180,7 @@ function parseText(text: string): ParsedText {
     parsed = parseOnce(parsed.text.slice(0, start) + FAR_ENOUGH + parsed.text.slice(start));
   }
   if (parsed.documents[0]?.errors.length === 0) return parsed;
-  refuseErrors(given);
+  rejectErrors(given);
   return given;
 }
 
@@ -199,19 +199,19 @@ function parseOnce(text: string): ParsedText {
   return { documents, text, lineAt: (offset) => lineCounter.linePos(offset).line };
 }
 
-function refuseErrors({ documents, text, lineAt }: ParsedText): void {
+function rejectErrors({ documents, text, lineAt }: ParsedText): void {
   const error = documents[0]?.errors[0];
   if (error === undefined) return;
   const line = lineAt(error.pos[0]);
   const lines = text.split("\n");
-  refuseUnreadable(lines[line - 1]!, line);
+  rejectUnreadable(lines[line - 1]!, line);
   const odd = lines.findIndex((each) => /^[^#]*[\u00a0\u200b\u202f\u3000]/.test(each)) + 1;
   const hint = odd === 0 ? "" : `; line ${odd} has a blank from a web page or a text that YAML takes for a letter`;
   throw new ConfigError(`line ${line}: ${error.message}${hint}`, { cause: error });
 }
 
 /** Throws {@link ConfigError} for control characters, and for bytes that were no text in the file's encoding (config-file.ts). */
-function refuseUnreadable(text: string, line: number): void {
+function rejectUnreadable(text: string, line: number): void {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
   if (!/[\0-\x08\x0b-\x1f\x7f-\x9f\ufffd]/.test(text)) return;
   throw new ConfigError(`line ${line}: this is no text in UTF-8: save the file as UTF-8`);

@@ -16,7 +16,7 @@ export interface ClusterReportSources {
 /** A report is shown to all who ask within this time. */
 const FRESH_MS = 500;
 /** A member that takes longer counts as silent. With the time above, a failure shows within two seconds. */
-const ANSWER_LIMIT_MS = 900;
+const RESPONSE_TIMEOUT_MS = 900;
 
 /** Makes reports for clients: only when one asks, and at most two a second, however many ask. */
 export function sharedReports(sources: ClusterReportSources, clock: Clock): () => Promise<ClusterReport> {
@@ -24,14 +24,18 @@ export function sharedReports(sources: ClusterReportSources, clock: Clock): () =
   return () => {
     const nowMs = clock.monotonicMs();
     if (latest === null || nowMs - latest.askedMs >= FRESH_MS) {
-      latest = { askedMs: nowMs, report: askCluster(sources, ANSWER_LIMIT_MS, clock) };
+      latest = { askedMs: nowMs, report: collectClusterReport(sources, RESPONSE_TIMEOUT_MS, clock) };
     }
     return latest.report;
   };
 }
 
 /** A member that takes longer than `limitMs` counts as silent. The report has all that is for root. */
-export async function askCluster(sources: ClusterReportSources, limitMs: number, clock: Clock): Promise<ClusterReport> {
+export async function collectClusterReport(
+  sources: ClusterReportSources,
+  limitMs: number,
+  clock: Clock,
+): Promise<ClusterReport> {
   const { member } = sources;
   const { answers } = await askAll(member.state.membership.members(), (each) => ask(each, sources, limitMs, clock));
   const { alarms, store } = member.state;

@@ -13,40 +13,40 @@ import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfB
 
 const FIRST_MS = 15_000;
 const EVERY_MS = 30_000;
-const AGAIN_MS = 5_000;
+const CONFIRM_MS = 5_000;
 const REMINDER_MS = 86_400_000;
 
-interface Around {
+interface FindingLogDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
 }
 
 export class FindingLog {
-  readonly #look: () => Promise<ClusterReport | SelfReport>;
-  readonly #around: Around;
+  readonly #collect: () => Promise<ClusterReport | SelfReport>;
+  readonly #deps: FindingLogDeps;
   /** Those that were logged and have not ended, as they were last seen. */
-  readonly #standing = new Map<string, { finding: Finding; loggedMs: number }>();
-  /** The keys in which the last look differed from {@link #standing}. */
-  #doubted: ReadonlySet<string> = new Set();
+  readonly #active = new Map<string, { finding: Finding; loggedMs: number }>();
+  /** The keys in which the last look differed from {@link #active}. */
+  #unconfirmed: ReadonlySet<string> = new Set();
   #earlier: ClusterReport | null = null;
   /** Null before the start and after the end. */
   #timer: Timer | null = null;
 
-  constructor(look: () => Promise<ClusterReport | SelfReport>, around: Around) {
-    this.#look = look;
-    this.#around = around;
+  constructor(collect: () => Promise<ClusterReport | SelfReport>, deps: FindingLogDeps) {
+    this.#collect = collect;
+    this.#deps = deps;
   }
 
   /** The findings that were logged and have not ended. */
   get findings(): readonly Finding[] {
-    return [...this.#standing.values()].map(({ finding }) => finding);
+    return [...this.#active.values()].map(({ finding }) => finding);
   }
 
   /** `isNewMember`: it looks once at once, without logging, because the member that it replaces may be removed before the first look. */
   start(isNewMember = false): void {
-    if (isNewMember) void this.#look().catch(throwIfBroken);
-    this.#lookAfter(FIRST_MS);
+    if (isNewMember) void this.#collect().catch(throwIfBroken);
+    this.#diagnoseAfter(FIRST_MS);
   }
 
   stop(): void {
@@ -54,15 +54,15 @@ export class FindingLog {
     this.#timer = null;
   }
 
-  #lookAfter(delayMs: number): void {
-    this.#timer = this.#around.timers.after(delayMs, () => void this.#diagnose());
+  #diagnoseAfter(delayMs: number): void {
+    this.#timer = this.#deps.timers.after(delayMs, () => void this.#diagnose());
   }
 
   async #diagnose(): Promise<void> {
-    const { log } = this.#around;
+    const { log } = this.#deps;
     let findings: readonly Finding[] | null = null;
     try {
-      findings = this.#findingsIn(await this.#look());
+      findings = this.#findingsIn(await this.#collect());
     } catch (error) {
       // Another member's report is taken as it comes. One that makes no sense must not end this member.
       if (!(error instanceof TypeError)) throw error;
@@ -70,11 +70,11 @@ export class FindingLog {
     }
     if (this.#timer === null) return;
     if (findings !== null) this.#compare(findings);
-    this.#lookAfter(findings !== null && this.#doubted.size > 0 ? AGAIN_MS : EVERY_MS);
+    this.#diagnoseAfter(findings !== null && this.#unconfirmed.size > 0 ? CONFIRM_MS : EVERY_MS);
   }
 
   #findingsIn(report: ClusterReport | SelfReport): readonly Finding[] {
-    const nowMs = this.#around.clock.wallMs();
+    const nowMs = this.#deps.clock.wallMs();
     if (!("members" in report)) return aboutItself(report, nowMs);
     const earlier = this.#earlier ?? report;
     this.#earlier = report;
@@ -82,28 +82,28 @@ export class FindingLog {
   }
 
   #compare(findings: readonly Finding[]): void {
-    const { clock, log } = this.#around;
+    const { clock, log } = this.#deps;
     const nowMs = clock.monotonicMs();
     const found = byKey(findings);
-    const doubted = new Set<string>();
-    for (const [key, { finding }] of this.#standing) {
+    const unconfirmed = new Set<string>();
+    for (const [key, { finding }] of this.#active) {
       if (found.has(key)) continue;
-      if (!this.#doubted.has(key)) doubted.add(key);
+      if (!this.#unconfirmed.has(key)) unconfirmed.add(key);
       else {
-        this.#standing.delete(key);
+        this.#active.delete(key);
         log.info("a finding has ended", { kind: finding.kind, finding: finding.title });
       }
     }
     for (const [key, finding] of found) {
-      const standing = this.#standing.get(key);
-      if (standing === undefined && !this.#doubted.has(key)) doubted.add(key);
-      else if (standing !== undefined && nowMs - standing.loggedMs < REMINDER_MS) standing.finding = finding;
+      const active = this.#active.get(key);
+      if (active === undefined && !this.#unconfirmed.has(key)) unconfirmed.add(key);
+      else if (active !== undefined && nowMs - active.loggedMs < REMINDER_MS) active.finding = finding;
       else {
-        this.#standing.set(key, { finding, loggedMs: nowMs });
+        this.#active.set(key, { finding, loggedMs: nowMs });
         log[finding.severity === "note" ? "info" : "warn"]("the diagnosis has a finding", fieldsOf(finding));
       }
     }
-    this.#doubted = doubted;
+    this.#unconfirmed = unconfirmed;
   }
 }
 
@@ -120,13 +120,12 @@ function byKey(findings: readonly Finding[]): ReadonlyMap<string, Finding> {
 
 function fieldsOf(finding: Finding): LogFields {
   const { kind, severity, title, advice = "", ownCommands = [], clusterCommand, commands = [] } = finding;
-  const mending =
-    clusterCommand === undefined ? commands.map((words) => `ctl ${words}`) : [`cluster ${clusterCommand}`];
+  const fixes = clusterCommand === undefined ? commands.map((words) => `ctl ${words}`) : [`cluster ${clusterCommand}`];
   return {
     kind,
     severity,
     finding: title,
     advice,
-    commands: [...ownCommands, ...mending].map((words) => `quorate ${words}`),
+    commands: [...ownCommands, ...fixes].map((words) => `quorate ${words}`),
   };
 }

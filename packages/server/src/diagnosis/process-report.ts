@@ -2,30 +2,30 @@
 import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
-import type { Door } from "../http/connection-limiter.ts";
+import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
 import { expiriesOf } from "../tls/certificate-expiry.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 
 export interface ProcessSources {
-  readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "isPeerUrlGiven" | "isSynced">;
+  readonly config: Pick<Config, "advertisePeerUrls" | "builtInCa" | "isPeerUrlGiven" | "isSynced">;
   readonly tls: PortCredentials;
-  readonly clientDoor: Pick<Door, "count" | "places">;
+  readonly clientLimiter: Pick<ConnectionLimiter, "count" | "slots">;
   readonly links: readonly Link[];
 }
 
-export function processReportOf({ config, tls, clientDoor, links }: ProcessSources): ProcessReport {
+export function processReportOf({ config, tls, clientLimiter, links }: ProcessSources): ProcessReport {
   const descriptors = { used: descriptorsUsed(), limit: descriptorLimit() };
   // Short visits are let in beyond the places.
-  const connections = { used: Math.min(clientDoor.count, clientDoor.places), limit: clientDoor.places };
+  const connections = { used: Math.min(clientLimiter.count, clientLimiter.slots), limit: clientLimiter.slots };
   return {
-    certificates: expiriesOf(tls, config.authority?.directory ?? null),
+    certificates: expiriesOf(tls, config.builtInCa?.directory ?? null),
     links,
-    ...(config.authority?.gathering ? { hasJoinSecret: true } : {}),
+    ...(config.builtInCa?.gathering ? { hasJoinSecret: true } : {}),
     ...(config.isPeerUrlGiven ? { peerUrls: config.advertisePeerUrls } : {}),
     // JSON has no room for NaN and infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
-    ...(Number.isFinite(clientDoor.places) ? { connections } : {}),
+    ...(Number.isFinite(clientLimiter.slots) ? { connections } : {}),
     memory: { used: process.memoryUsage.rss(), ...memoryLimit() },
     isUnsynced: !config.isSynced,
   };

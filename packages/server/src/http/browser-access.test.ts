@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { HeaderFields } from "@quorate/rpc";
-import { type AskedRequest, requestOf } from "../testing/http-request.ts";
-import { HostsFile, Origins, PageNames } from "./browser-access.ts";
+import { type RequestOverrides, requestOf } from "../testing/http-request.ts";
+import { BrowserHostCheck, HostsFile, Origins } from "./browser-access.ts";
 
 /** What Chromium sends with a GET to http: under a name that is not this machine's, however a page tries to hide it. */
 const page = { "accept-language": "", "accept-encoding": "gzip, deflate" };
-const given = new PageNames(["db.org"]);
+const given = new BrowserHostCheck(["db.org"]);
 
 test("a page may ask under addresses, names of this machine and those that were given", () => {
   const own = [
@@ -21,7 +21,7 @@ test("a page may ask under addresses, names of this machine and those that were 
     "LocalHost.:1",
     "DB.org",
   ];
-  for (const host of own) assert.equal(given.refusalFor(requestOf({ host, headers: page })), null, host);
+  for (const host of own) assert.equal(given.rejectionFor(requestOf({ host, headers: page })), null, host);
 });
 
 test("a page under any other name is refused, and told the flag", () => {
@@ -34,19 +34,22 @@ test("a page under any other name is refused, and told the flag", () => {
     "$(touch x).org",
   ];
   for (const host of foreign) {
-    const { status, body } = given.refusalFor(requestOf({ host, headers: page }))!;
+    const { status, body } = given.rejectionFor(requestOf({ host, headers: page }))!;
     assert.equal(status, 421, host);
     assert.match(`${body}`, / --host-whitelist=NAME,localhost,127\.0\.0\.1\n$/);
   }
-  assert.equal(given.refusalFor(requestOf({ host: "evil.org", headers: { origin: "http://evil.org" } }))!.status, 421);
+  assert.equal(
+    given.rejectionFor(requestOf({ host: "evil.org", headers: { origin: "http://evil.org" } }))!.status,
+    421,
+  );
 });
 
 test("a page may ask under names of this machine's /etc/hosts, as it is at the time", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "hosts");
-  const names = new PageNames([], new HostsFile(path));
-  const mayAsk = (host: string): boolean => names.refusalFor(requestOf({ host, headers: page })) === null;
+  const names = new BrowserHostCheck([], new HostsFile(path));
+  const mayAsk = (host: string): boolean => names.rejectionFor(requestOf({ host, headers: page })) === null;
   assert.ok(!mayAsk("etcd.local"));
   writeFileSync(path, "127.0.0.1 localhost\n::1\tLaptop  etcd.local # of.tests\n#127.0.0.1 old\n");
   assert.deepEqual(["etcd.local:2379", "laptop", "of.tests", "old", ""].filter(mayAsk), ["etcd.local:2379", "laptop"]);
@@ -65,10 +68,10 @@ test("programs may ask under any name, and pages too where TLS has shown it or a
     { origin: "https://db", "accept-language": "en", "sec-fetch-site": "same-origin", "sec-fetch-mode": "cors" },
     { origin: "https://db", "accept-language": "en", "accept-encoding": "gzip, deflate, br, zstd" },
   ]) {
-    assert.equal(given.refusalFor(requestOf({ host: "db", headers })), null);
+    assert.equal(given.rejectionFor(requestOf({ host: "db", headers })), null);
   }
-  assert.equal(given.refusalFor(requestOf({ host: "db", headers: page, isTls: true })), null);
-  assert.equal(new PageNames(null).refusalFor(requestOf({ host: "db", headers: page })), null);
+  assert.equal(given.rejectionFor(requestOf({ host: "db", headers: page, isTls: true })), null);
+  assert.equal(new BrowserHostCheck(null).rejectionFor(requestOf({ host: "db", headers: page })), null);
 });
 
 /** A page's origin, and how the browser says that the page is related to this server; "" for what it does not say. */
@@ -79,7 +82,7 @@ function from(origin: string, site = "", more: Readonly<Record<string, string>> 
 const opened = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "document" };
 const framed = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "iframe" };
 
-const CASES: readonly [claim: string, asked: AskedRequest, passes: boolean][] = [
+const CASES: readonly [claim: string, asked: RequestOverrides, passes: boolean][] = [
   ["a program", { headers: {} }, true],
   ["a program that stores", { method: "PUT", headers: {} }, true],
   ["our own page", { method: "PUT", headers: from("http://10.0.0.5:2379") }, true],

@@ -6,7 +6,7 @@ import { AGE, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { HeaderFields, HttpRequest } from "@quorate/rpc";
 import type { HttpResponse } from "./responses.ts";
 
-export class PageNames {
+export class BrowserHostCheck {
   readonly #given: ReadonlySet<string> | null;
   readonly #hosts: HostsFile;
 
@@ -17,7 +17,7 @@ export class PageNames {
   }
 
   /** The answer to a page that asks under another name; null if the request may pass. */
-  refusalFor(request: HttpRequest): HttpResponse | null {
+  rejectionFor(request: HttpRequest): HttpResponse | null {
     // Over TLS the browser has seen a certificate for the name.
     if (this.#given === null || request.isTls || !mayBeRebound(request)) return null;
     const name = request.host.replace(/:\d*$/, "").replace(/\.$/, "").toLowerCase();
@@ -99,7 +99,7 @@ function namesIn(text: string): ReadonlySet<string> {
  * front may have taken TLS off, so an https: page also counts as own on a port without TLS. A foreign page cannot use that: pages
  * of https: are not let through to plain http:, except on the user's own machine, and there Sec-Fetch-Site is sent.
  *
- * Pages that reach this machine by DNS rebinding look like own ones here. {@link PageNames} keeps them out.
+ * Pages that reach this machine by DNS rebinding look like own ones here. {@link BrowserHostCheck} keeps them out.
  */
 export class Origins {
   readonly #allowsAll: boolean;
@@ -207,7 +207,7 @@ export class Access {
   }
 
   /** The answer to a request for a host that is not served; null if it is. */
-  refusalFor({ isTls, host }: Pick<HttpRequest, "isTls" | "host">): HttpResponse | null {
+  rejectionFor({ isTls, host }: Pick<HttpRequest, "isTls" | "host">): HttpResponse | null {
     if (isTls || this.#hostIsAllowed(host)) return null;
     return { status: 421, headers: { "content-type": "text/plain; charset=utf-8" }, body: misdirected(host) };
   }

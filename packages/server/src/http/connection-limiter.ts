@@ -1,5 +1,5 @@
 /**
- * Divides the process's file descriptors among the ports, and makes a {@link Door} for each kind of port. A
+ * Divides the process's file descriptors among the ports, and makes a {@link ConnectionLimiter} for each kind of port. A
  * member must end if its log cannot open the next file or its database cannot start a thread, so those come
  * first and connections get the rest:
  *
@@ -15,12 +15,12 @@
 
 import type { Clock, Log, LogFields } from "@quorate/platform";
 import type { ConnectionUse } from "@quorate/rpc";
-import { moreDatabaseFiles } from "../system/process-stats.ts";
+import { extraDatabaseFiles } from "../system/process-stats.ts";
 
 type Endpoint = "client" | "peer" | "metrics";
 
 /** All ports of one kind share a door, whatever their address. */
-export type Doors = Readonly<Record<Endpoint, Door>>;
+export type ConnectionLimiters = Readonly<Record<Endpoint, ConnectionLimiter>>;
 
 /**
  * For files, threads and our own connections. An idle member has 40 open; snapshots, reads of the database and password
@@ -28,79 +28,90 @@ export type Doors = Readonly<Record<Endpoint, Door>>;
  */
 const INTERNAL = 82;
 /** The least for connections from other members. An etcd member opens up to eight to each of the others. */
-const PEERS_LEAST = 48;
+const PEER_SLOTS_MIN = 48;
 /**
  * The patience of the peer port's door. Members are near each other, send their requests at once and then keep their
  * places. The sooner other connections make room, the sooner a starting member gets through a crowd of them.
  */
-const PEER_PATIENCE_MS = 500;
+const PEER_GRACE_MS = 500;
 /** The most for connections from other members, and more than any cluster needs. */
-const PEERS_MOST = 1024;
+const PEER_SLOTS_MAX = 1024;
 const METRICS = 12;
 /** Short-lived connections over HTTP/1.1 beside the clients that stay. The other ports speak only HTTP/1.1. */
-const VISITORS = 8;
+const OVERFLOW_SLOTS = 8;
 /** What is kept back from clients. etcd does not start with a limit of this or less. */
-const RESERVED = INTERNAL + PEERS_LEAST + METRICS + VISITORS;
+const RESERVED = INTERNAL + PEER_SLOTS_MIN + METRICS + OVERFLOW_SLOTS;
 /** From this limit on, members, metrics and health checks have all their places. */
-const ENOUGH = 200;
+const LIMIT_FOR_ALL_SLOTS = 200;
 /** The lowest limit a member starts with. It leaves 8 places for members and 9 for clients. */
-const LEAST = INTERNAL + 20;
+const LIMIT_MIN = INTERNAL + 20;
 
 /**
- * `descriptorLimit` is the process's limit of open files, which may be infinite. `mostClients` limits client
+ * `descriptorLimit` is the process's limit of open files, which may be infinite. `maxClients` limits client
  * connections, because they cost memory as well.
  * @throws Error if the limit is too low for a member.
  */
-export function makeDoors(descriptorLimit: number, mostClients: number, clock: Clock, log: Log): Doors {
+export function createLimiters(
+  descriptorLimit: number,
+  maxClients: number,
+  clock: Clock,
+  log: Log,
+): ConnectionLimiters {
   if (descriptorLimit <= RESERVED) {
     const message = "file descriptor limit of etcd process is too low; please set higher";
-    if (descriptorLimit < LEAST) throw new Error(`${message}: it is ${descriptorLimit}, and ${LEAST} the least`);
+    if (descriptorLimit < LIMIT_MIN)
+      throw new Error(`${message}: it is ${descriptorLimit}, and ${LIMIT_MIN} the least`);
     log.warn(message, { limit: descriptorLimit, "recommended-limit": 2 * RESERVED });
   }
-  const { visitors, ...places } = placesWithin(descriptorLimit, mostClients);
-  const raise = places.client === mostClients ? "--max-client-connections" : "the limit of open files (ulimit -n)";
-  const doorOf = (endpoint: Endpoint): Door =>
-    new Door({
+  const { visitors: overflowSlots, ...slots } = slotsWithin(descriptorLimit, maxClients);
+  const raise = slots.client === maxClients ? "--max-client-connections" : "the limit of open files (ulimit -n)";
+  const limiterOf = (endpoint: Endpoint): ConnectionLimiter =>
+    new ConnectionLimiter({
       endpoint,
-      places: places[endpoint],
-      visitors: endpoint === "client" ? visitors : 0,
+      slots: slots[endpoint],
+      overflowSlots: endpoint === "client" ? overflowSlots : 0,
       clock,
       log,
-      ...(endpoint === "peer" ? { patienceMs: PEER_PATIENCE_MS } : {}),
+      ...(endpoint === "peer" ? { graceMs: PEER_GRACE_MS } : {}),
       advice: {
         "open-files-limit": descriptorLimit,
         advice: `look for who opens connections and keeps them, or raise ${raise}`,
       },
     });
-  return { client: doorOf("client"), peer: doorOf("peer"), metrics: doorOf("metrics") };
+  return { client: limiterOf("client"), peer: limiterOf("peer"), metrics: limiterOf("metrics") };
 }
 
 /** How many connections each door lets in; `visitors` are those on the client port beside the ones that stay. */
-export function placesWithin(
+export function slotsWithin(
   descriptorLimit: number,
-  mostClients: number,
+  maxClients: number,
 ): Readonly<Record<Endpoint | "visitors", number>> {
-  const left = descriptorLimit - INTERNAL - moreDatabaseFiles(descriptorLimit);
-  const share = Math.min(1, left / (ENOUGH - INTERNAL));
-  const peer = Math.floor(Math.min(PEERS_MOST, Math.max(PEERS_LEAST * share, descriptorLimit / 32)));
+  const left = descriptorLimit - INTERNAL - extraDatabaseFiles(descriptorLimit);
+  const share = Math.min(1, left / (LIMIT_FOR_ALL_SLOTS - INTERNAL));
+  const peer = Math.floor(Math.min(PEER_SLOTS_MAX, Math.max(PEER_SLOTS_MIN * share, descriptorLimit / 32)));
   const metrics = Math.floor(METRICS * share);
-  const visitors = Math.floor(VISITORS * share);
-  return { client: Math.min(mostClients, left - peer - metrics - visitors), visitors, peer, metrics };
+  const overflowSlots = Math.floor(OVERFLOW_SLOTS * share);
+  return {
+    client: Math.min(maxClients, left - peer - metrics - overflowSlots),
+    visitors: overflowSlots,
+    peer,
+    metrics,
+  };
 }
 
-interface DoorOptions {
+interface ConnectionLimiterOptions {
   /** The kind of port: "client", "peer" or "metrics". A field of the log lines and a label of the metrics. */
   readonly endpoint: string;
   /** How many connections may stay. */
-  readonly places: number;
+  readonly slots: number;
   /** How many more are let in for a short time. */
-  readonly visitors: number;
+  readonly overflowSlots: number;
   readonly clock: Clock;
   readonly log: Log;
   /** Fields for the log lines about too many connections: what limits them, and what to do. */
   readonly advice: LogFields;
-  /** A connection may arrive, or ask, for this long before a new one can replace it. Default: {@link PATIENCE_MS}. */
-  readonly patienceMs?: number;
+  /** A connection may arrive, or ask, for this long before a new one can replace it. Default: {@link GRACE_MS}. */
+  readonly graceMs?: number;
 }
 
 /** What the door needs of a socket. */
@@ -111,13 +122,13 @@ export interface Connection {
 }
 
 /** Enough for a handshake and a request across the world, or by a busy client. */
-const PATIENCE_MS = 2000;
+const GRACE_MS = 2000;
 /** A client that has asked over HTTP/2, and asks for nothing now, keeps its place for this long when others want it. */
-const REST_MS = 60_000;
+const IDLE_GRACE_MS = 60_000;
 /** How many places are looked at for one that nobody uses. The next client has the next ones looked at. */
-const LOOKED_AT = 100;
+const SCAN_LIMIT = 100;
 /** The least time between two log lines of a kind; clients that are turned away come back every second. */
-const SAY_EVERY_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 
 /**
  * Limits the connections to the ports of one kind (clients', members', metrics), so that a flood of them cannot exhaust
@@ -135,7 +146,7 @@ const SAY_EVERY_MS = 10_000;
  * have gone, and only a probe a minute later would show that.
  *
  * When all room is taken, a new connection replaces the one that has been idle for longest, or else the one that
- * has been arriving or asking for longest, if that has had its time (`patienceMs`). One that is waiting for us
+ * has been arriving or asking for longest, if that has had its time (`graceMs`). One that is waiting for us
  * is never closed for a new one.
  *
  * There are a few more connections than places (`visitors`), so that short requests get in when all places are taken.
@@ -152,92 +163,94 @@ const SAY_EVERY_MS = 10_000;
  * reset those in the queue and might lose the port. A connection without room is therefore accepted and closed at once.
  * gRPC clients try again after 1 s and then at growing intervals, or go to another member at once.
  */
-export class Door {
+export class ConnectionLimiter {
   readonly endpoint: string;
-  readonly places: number;
+  readonly slots: number;
   /** Connections closed for want of room. */
-  turnedAway = 0;
-  readonly #options: DoorOptions;
-  readonly #patienceMs: number;
+  rejectedCount = 0;
+  readonly #options: ConnectionLimiterOptions;
+  readonly #graceMs: number;
   // Each connection is in one of these five, in the order in which they came there. The times
   // say when, on the monotonic clock.
-  readonly #arriving = new Map<Connection, number>();
+  readonly #connecting = new Map<Connection, number>();
   readonly #waiting = new Set<Connection>();
-  readonly #asking = new Map<Connection, number>();
+  readonly #requesting = new Map<Connection, number>();
   readonly #idle = new Set<Connection>();
-  readonly #seated = new Set<Connection>();
+  readonly #slotHolders = new Set<Connection>();
   /** How those over HTTP/2 are used; the one that was looked at last is at the end. */
   readonly #uses = new Map<Connection, ConnectionUse>();
   /** Requests without an answer, by connection. There may be several: HTTP/1.1 allows the next before the answer. */
   readonly #requests = new Map<Connection, number>();
-  readonly #refusals = new Happening("too many connections; turning new ones away", "turned-away");
-  readonly #closures = new Happening("too many connections; closing some to make room", "closed");
+  readonly #rejections = new ThrottledWarning("too many connections; turning new ones away", "turned-away");
+  readonly #closures = new ThrottledWarning("too many connections; closing some to make room", "closed");
 
-  constructor(options: DoorOptions) {
+  constructor(options: ConnectionLimiterOptions) {
     this.endpoint = options.endpoint;
-    this.places = options.places;
+    this.slots = options.slots;
     this.#options = options;
-    this.#patienceMs = options.patienceMs ?? PATIENCE_MS;
+    this.#graceMs = options.graceMs ?? GRACE_MS;
   }
 
   get count(): number {
-    return this.#arriving.size + this.#waiting.size + this.#asking.size + this.#idle.size + this.#seated.size;
+    return (
+      this.#connecting.size + this.#waiting.size + this.#requesting.size + this.#idle.size + this.#slotHolders.size
+    );
   }
 
   /** A new connection. False if there is no room: close it. Otherwise call {@link leave} when it has closed. */
   enter(connection: Connection): boolean {
-    if (this.count >= this.places + this.#options.visitors) {
-      const dispensable = this.#dispensable();
-      if (dispensable === undefined) {
-        this.#countTurnedAway(this.#refusals);
-        this.#showLife(connection);
+    if (this.count >= this.slots + this.#options.overflowSlots) {
+      const candidate = this.#evictionCandidate();
+      if (candidate === undefined) {
+        this.#countRejected(this.#rejections);
+        this.#signalAlive(connection);
         return false;
       }
-      this.#close(dispensable);
+      this.#close(candidate);
     }
-    this.#arriving.set(connection, this.#options.clock.monotonicMs());
+    this.#connecting.set(connection, this.#options.clock.monotonicMs());
     return true;
   }
 
   /** The connection waits for us. Until {@link arrives} is called, it is not closed for a new one. */
   waits(connection: Connection): void {
-    if (this.#arriving.delete(connection)) this.#waiting.add(connection);
+    if (this.#connecting.delete(connection)) this.#waiting.add(connection);
   }
 
   /** The connection waits for its client, whose time begins anew. */
   arrives(connection: Connection): void {
-    if (!this.#waiting.delete(connection) && !this.#arriving.delete(connection)) return;
-    this.#arriving.set(connection, this.#options.clock.monotonicMs());
+    if (!this.#waiting.delete(connection) && !this.#connecting.delete(connection)) return;
+    this.#connecting.set(connection, this.#options.clock.monotonicMs());
   }
 
   /**
    * The connection speaks HTTP/2, or will after its TLS handshake: it gets a place for as long as it likes.
-   * False if all places are taken: turn it away. With `mayVisit` it may then be served without a place, until a
+   * False if all places are taken: turn it away. With `mayOverflow` it may then be served without a place, until a
    * new connection needs the room.
    */
-  seat(connection: Connection, mayVisit = false): boolean {
-    if (this.#seated.has(connection)) return true;
-    if (!this.#hasPlace()) {
-      if (mayVisit) return true;
-      this.#countTurnedAway(this.#refusals);
+  seat(connection: Connection, mayOverflow = false): boolean {
+    if (this.#slotHolders.has(connection)) return true;
+    if (!this.#hasSlot()) {
+      if (mayOverflow) return true;
+      this.#countRejected(this.#rejections);
       return false;
     }
-    if (this.#arriving.delete(connection)) this.#seated.add(connection);
+    if (this.#connecting.delete(connection)) this.#slotHolders.add(connection);
     return true;
   }
 
   /** The connection is served over HTTP/2. */
   serves(connection: Connection, use: ConnectionUse): void {
-    if (this.#seated.has(connection)) this.#uses.set(connection, use);
+    if (this.#slotHolders.has(connection)) this.#uses.set(connection, use);
   }
 
   /** A request has arrived over HTTP/1.1. With `isMember`, another member's, it may take as long as it likes. */
   asks(connection: Connection, isMember = false): void {
     const requests = this.#requests.get(connection) ?? 0;
     if (requests === 0) {
-      if (!this.#arriving.delete(connection) && !this.#idle.delete(connection)) return;
-      if (isMember && this.#hasPlace()) this.#seated.add(connection);
-      else this.#asking.set(connection, this.#options.clock.monotonicMs());
+      if (!this.#connecting.delete(connection) && !this.#idle.delete(connection)) return;
+      if (isMember && this.#hasSlot()) this.#slotHolders.add(connection);
+      else this.#requesting.set(connection, this.#options.clock.monotonicMs());
     }
     this.#requests.set(connection, requests + 1);
   }
@@ -247,14 +260,14 @@ export class Door {
    * it, like a client over HTTP/2.
    */
   stays(connection: Connection): void {
-    if (this.#asking.has(connection) && this.#hasPlace() && this.#asking.delete(connection)) {
-      this.#seated.add(connection);
+    if (this.#requesting.has(connection) && this.#hasSlot() && this.#requesting.delete(connection)) {
+      this.#slotHolders.add(connection);
     }
   }
 
   /** The client has closed its side and may have gone, so it keeps no place that others want. */
   mayHaveGone(connection: Connection): void {
-    if (this.#seated.delete(connection)) this.#asking.set(connection, this.#options.clock.monotonicMs());
+    if (this.#slotHolders.delete(connection)) this.#requesting.set(connection, this.#options.clock.monotonicMs());
   }
 
   /** One of the connection's requests has been answered. */
@@ -272,17 +285,17 @@ export class Door {
   /** The connection has closed. Has no effect if it was not let in. */
   leave(connection: Connection): void {
     this.#requests.delete(connection);
-    this.#arriving.delete(connection);
+    this.#connecting.delete(connection);
     this.#waiting.delete(connection);
-    this.#asking.delete(connection);
+    this.#requesting.delete(connection);
     this.#idle.delete(connection);
-    this.#seated.delete(connection);
+    this.#slotHolders.delete(connection);
     this.#uses.delete(connection);
   }
 
   /** Closes a connection because the member itself needs its file descriptor. False if there is none to close. */
   giveUpOne(): boolean {
-    const connection = this.#leastMissed();
+    const connection = this.#leastImportant();
     if (connection === undefined) return false;
     this.#close(connection);
     return true;
@@ -292,19 +305,19 @@ export class Door {
    * The connection that clients miss least. Among those with a place it is the newest,
    * since work depends on the oldest.
    */
-  #leastMissed(): Connection | undefined {
-    for (const group of [this.#idle, this.#arriving.keys(), this.#waiting, this.#asking.keys()]) {
+  #leastImportant(): Connection | undefined {
+    for (const group of [this.#idle, this.#connecting.keys(), this.#waiting, this.#requesting.keys()]) {
       const [longest] = group;
       if (longest !== undefined) return longest;
     }
     let newest: Connection | undefined;
-    for (const each of this.#seated) newest = each;
+    for (const each of this.#slotHolders) newest = each;
     return newest;
   }
 
   /** Whether there is a place for a client that wants to stay, if need be that of one that does not use it. */
-  #hasPlace(): boolean {
-    if (this.#seated.size < this.places) return true;
+  #hasSlot(): boolean {
+    if (this.#slotHolders.size < this.slots) return true;
     const unused = this.#unused();
     if (unused === undefined) return false;
     this.#close(unused);
@@ -314,10 +327,10 @@ export class Door {
   /** A connection over HTTP/2 whose client asks for nothing; undefined if none is found. */
   #unused(): Connection | undefined {
     const nowMs = this.#options.clock.monotonicMs();
-    let left = Math.min(LOOKED_AT, this.#uses.size);
+    let left = Math.min(SCAN_LIMIT, this.#uses.size);
     for (const [connection, use] of this.#uses) {
-      const patienceMs = use.hasAsked ? REST_MS : this.#patienceMs;
-      if (use.streamCount === 0 && nowMs - use.idleSinceMs >= patienceMs) return connection;
+      const graceMs = use.hasAsked ? IDLE_GRACE_MS : this.#graceMs;
+      if (use.streamCount === 0 && nowMs - use.idleSinceMs >= graceMs) return connection;
       this.#uses.delete(connection);
       this.#uses.set(connection, use);
       if (--left === 0) break;
@@ -326,22 +339,22 @@ export class Door {
   }
 
   /** The connection that a new one may replace, if there is any. */
-  #dispensable(): Connection | undefined {
+  #evictionCandidate(): Connection | undefined {
     const [longestIdle] = this.#idle;
     if (longestIdle !== undefined) return longestIdle;
-    let dispensable: Connection | undefined;
-    let sinceMs = this.#options.clock.monotonicMs() - this.#patienceMs;
-    for (const group of [this.#arriving, this.#asking]) {
+    let candidate: Connection | undefined;
+    let sinceMs = this.#options.clock.monotonicMs() - this.#graceMs;
+    for (const group of [this.#connecting, this.#requesting]) {
       const [longest] = group;
-      if (longest !== undefined && longest[1] <= sinceMs) [dispensable, sinceMs] = longest;
+      if (longest !== undefined && longest[1] <= sinceMs) [candidate, sinceMs] = longest;
     }
-    return dispensable ?? this.#unused();
+    return candidate ?? this.#unused();
   }
 
   #close(connection: Connection): void {
-    this.#countTurnedAway(this.#closures);
+    this.#countRejected(this.#closures);
     this.leave(connection);
-    this.#showLife(connection);
+    this.#signalAlive(connection);
     connection.destroy();
   }
 
@@ -349,35 +362,35 @@ export class Door {
    * A peer port that closes an idle connection without a byte counts as a proxy whose member is down (bootstrap/peer-probes.ts).
    * An empty line is neither an HTTP response nor a TLS record, so other callers see only that the connection has closed.
    */
-  #showLife(connection: Connection): void {
+  #signalAlive(connection: Connection): void {
     if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");
   }
 
-  #countTurnedAway(happening: Happening): void {
-    this.turnedAway++;
-    happening.count++;
+  #countRejected(warning: ThrottledWarning): void {
+    this.rejectedCount++;
+    warning.count++;
     const { clock, log, advice } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs - happening.saidMs < SAY_EVERY_MS) return;
-    log.warn(happening.message, {
+    if (nowMs - warning.loggedMs < LOG_INTERVAL_MS) return;
+    log.warn(warning.message, {
       endpoint: this.endpoint,
       connections: this.count,
-      limit: this.places,
-      [happening.field]: happening.count,
+      limit: this.slots,
+      [warning.field]: warning.count,
       ...advice,
     });
-    happening.saidMs = nowMs;
-    happening.count = 0;
+    warning.loggedMs = nowMs;
+    warning.count = 0;
   }
 }
 
 /** A kind of event that is logged once in a while, with the number of times that it has happened. */
-class Happening {
+class ThrottledWarning {
   readonly message: string;
   readonly field: string;
   /** Since the last line. */
   count = 0;
-  saidMs: number = Number.NEGATIVE_INFINITY;
+  loggedMs: number = Number.NEGATIVE_INFINITY;
 
   constructor(message: string, field: string) {
     this.message = message;

@@ -7,7 +7,7 @@ import type { MemberView, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { ProgressState, Role, Status } from "@quorate/raft";
 import type { Config } from "../config/config.ts";
-import { shownArguments } from "../config/secret-redaction.ts";
+import { redactedArguments } from "../config/secret-redaction.ts";
 import { Profiles } from "../profiling/profiles.ts";
 import { descriptorLimit, memoryUse } from "../system/process-stats.ts";
 import type { HttpResponse } from "./responses.ts";
@@ -18,10 +18,10 @@ export interface DebugSources {
   /** The process's variables by name; values are any JSON. */
   variables(): Readonly<Record<string, unknown>>;
   /** null if profiles are turned off. */
-  readonly profiles: ProfileMaker | null;
+  readonly profiles: ProfileSource | null;
 }
 
-type ProfileMaker = Pick<Profiles, "cpu" | "heap">;
+type ProfileSource = Pick<Profiles, "cpu" | "heap">;
 
 const SECONDS_DEFAULT = 30;
 /** The longest profile. Each second of it slows all requests a little and takes memory. */
@@ -37,7 +37,7 @@ go tool pprof http://HOST:PORT/debug/pprof/profile?seconds=30
 `;
 
 /** The profiles of a Go process that there are none of here, and why. */
-const ELSEWHERE: Readonly<Record<string, string>> = {
+const GO_ONLY_PROFILES: Readonly<Record<string, string>> = {
   allocs: "what is garbage by now is not remembered; see heap",
   block: "nothing blocks here: one thread serves all; see profile",
   goroutine: "there are no goroutines here; see profile",
@@ -80,7 +80,7 @@ export class DebugRoutes {
   }
 
   #profile(
-    profiles: ProfileMaker,
+    profiles: ProfileSource,
     name: string,
     query: URLSearchParams,
     respond: (response: HttpResponse) => void,
@@ -97,28 +97,28 @@ export class DebugRoutes {
       });
     switch (name) {
       case "":
-        return respond(sentence(200, INDEX));
+        return respond(plainText(200, INDEX));
       case "cmdline":
-        return respond(sentence(200, this.#sources.cmdline.join("\0")));
+        return respond(plainText(200, this.#sources.cmdline.join("\0")));
       case "heap":
         return profiles.heap(attach);
       case "profile": {
         const given = Number.parseInt(query.get("seconds") ?? "", 10);
         const seconds = given > 0 ? given : SECONDS_DEFAULT;
-        if (seconds > SECONDS_MAX) return respond(sentence(400, `at most ${SECONDS_MAX} seconds, not ${seconds}\n`));
+        if (seconds > SECONDS_MAX) return respond(plainText(400, `at most ${SECONDS_MAX} seconds, not ${seconds}\n`));
         if (profiles.cpu(seconds, attach)) return;
-        return respond(sentence(500, "Could not enable CPU profiling: cpu profiling already in use\n"));
+        return respond(plainText(500, "Could not enable CPU profiling: cpu profiling already in use\n"));
       }
       default: {
-        const reason = Object.hasOwn(ELSEWHERE, name) ? ELSEWHERE[name] : "Unknown profile";
-        return respond(sentence(404, `${reason}\n`));
+        const reason = Object.hasOwn(GO_ONLY_PROFILES, name) ? GO_ONLY_PROFILES[name] : "Unknown profile";
+        return respond(plainText(404, `${reason}\n`));
       }
     }
   }
 }
 
 /** An answer in plain text. With x-go-pprof, pprof shows the text of an error to its user. */
-function sentence(status: number, body: string): HttpResponse {
+function plainText(status: number, body: string): HttpResponse {
   return {
     status,
     headers: {
@@ -143,7 +143,7 @@ export function debugRoutesOf(
 ): DebugRoutes {
   if (config.servesProfiles) log.info("pprof is enabled", { path: "/debug/pprof" });
   return new DebugRoutes({
-    cmdline: ["quorate", ...shownArguments(process.argv.slice(2))],
+    cmdline: ["quorate", ...redactedArguments(process.argv.slice(2))],
     variables: () => ({
       file_descriptor_limit: descriptorLimit(),
       memstats: memory(),

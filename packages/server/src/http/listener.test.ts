@@ -18,7 +18,7 @@ import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { makeSelfSigned } from "../tls/self-signed.ts";
-import { Door } from "./connection-limiter.ts";
+import { ConnectionLimiter } from "./connection-limiter.ts";
 import { type ClientHandlers, Listener } from "./listener.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "listener-"));
@@ -145,16 +145,16 @@ test("connections wait until the member is ready, and then each gets what it spe
 test("when all places are taken HTTP/2 is turned away, and HTTP/1.1 gets its answer", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
-  const door = new Door({
+  const limiter = new ConnectionLimiter({
     endpoint: "client",
-    places: 1,
-    visitors: 1,
+    slots: 1,
+    overflowSlots: 1,
     clock: new MachineClock(),
     log: silentLog,
     advice: {},
-    patienceMs: 0,
+    graceMs: 0,
   });
-  const listener = new Listener([url], null, silentLog, { door });
+  const listener = new Listener([url], null, silentLog, { limiter });
   await listener.listen();
   const seated = Promise.withResolvers<void>();
   listener.open({
@@ -177,7 +177,7 @@ test("when all places are taken HTTP/2 is turned away, and HTTP/1.1 gets its ans
   await asking.closed;
   await unfinished.closed;
   assert.match(asking.received(), /here$/);
-  assert.equal(door.turnedAway, 2);
+  assert.equal(limiter.rejectedCount, 2);
   listener.stop();
   listener.destroyAll();
   await first.closed;
@@ -187,8 +187,15 @@ test("a pipelined request that is under way keeps its connection when its place 
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
   const clock = new MachineClock();
-  const door = new Door({ endpoint: "client", places: 1, visitors: 0, clock, log: silentLog, advice: {} });
-  const listener = new Listener([url], null, silentLog, { door });
+  const limiter = new ConnectionLimiter({
+    endpoint: "client",
+    slots: 1,
+    overflowSlots: 0,
+    clock,
+    log: silentLog,
+    advice: {},
+  });
+  const listener = new Listener([url], null, silentLog, { limiter });
   await listener.listen();
   const slow = Promise.withResolvers<() => void>();
   listener.open({
@@ -269,8 +276,14 @@ test("0.0.0.0 is served where another process has the port for IPv6, and :: is n
 
 test("0.0.0.0 leaves IPv6 to an address that is listened on beside it", async (context) => {
   const port = await freePort();
-  const beside: ServiceUrl[] = ["0.0.0.0", "::1"].map((host) => ({ scheme: "http", host, port, path: "", text: "" }));
-  const listeners = beside.map((url) => new Listener([url], null, silentLog, { beside }));
+  const otherUrls: ServiceUrl[] = ["0.0.0.0", "::1"].map((host) => ({
+    scheme: "http",
+    host,
+    port,
+    path: "",
+    text: "",
+  }));
+  const listeners = otherUrls.map((url) => new Listener([url], null, silentLog, { otherUrls }));
   await listeners[0]!.listen();
   if (hasIpv6) await listeners[1]!.listen();
   else context.diagnostic("this machine has no IPv6");
@@ -385,8 +398,15 @@ test("when all places are taken gRPC's clients are turned away before their TLS 
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,
   );
   const clock = new MachineClock();
-  const door = new Door({ endpoint: "client", places: 1, visitors: 3, clock, log: silentLog, advice: {} });
-  const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { door });
+  const limiter = new ConnectionLimiter({
+    endpoint: "client",
+    slots: 1,
+    overflowSlots: 3,
+    clock,
+    log: silentLog,
+    advice: {},
+  });
+  const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { limiter });
   await listener.listen();
   const seated = Promise.withResolvers<void>();
   listener.open({
@@ -402,7 +422,7 @@ test("when all places are taken gRPC's clients are turned away before their TLS 
   assert.deepEqual(await converse(path, ["h2"], HTTP2), { received: "", isSecure: false });
   assert.match((await converse(path, ["h2", "http/1.1"], HTTP2)).received, /here$/);
   assert.match((await converse(path, ["http/1.1"], HTTP1)).received, /here$/);
-  assert.equal(door.turnedAway, 1);
+  assert.equal(limiter.rejectedCount, 1);
   listener.stop();
   listener.destroyAll();
   await first.closed;
@@ -415,7 +435,7 @@ test("a client that stops in the middle of a TLS handshake makes room for a new 
   );
   const clock = new MachineClock();
   const options = { endpoint: "client", places: 1, visitors: 0, clock, log: silentLog, advice: {}, patienceMs: 0 };
-  const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { door: new Door(options) });
+  const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { limiter: new ConnectionLimiter(options) });
   await listener.listen();
   listener.open({ http: answering(sayHere) });
   const hello = await new Promise<Buffer>((resolve) => {

@@ -20,21 +20,21 @@ import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
 import { keepAlive } from "../system/sockets.ts";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
-import type { Door } from "./connection-limiter.ts";
-import { type MemberHandlers, MemberRequests } from "./peer-http-server.ts";
+import type { ConnectionLimiter } from "./connection-limiter.ts";
+import { type PeerHandlers, PeerHttpServer } from "./peer-http-server.ts";
 
 /** What the listener says about an HTTP/1.1 connection. */
-type Http1Terms = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "hooks">>;
+type Http1Options = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "hooks">>;
 
 /** Take over connections; `received` holds their first bytes. */
 export interface ClientHandlers {
   /** Gets HTTP/2 connections, and says how each is used. If absent, HTTP/2 is refused. */
   grpc?(socket: Socket, received: Buffer): ConnectionUse;
   /** Gets HTTP/1.1 connections. */
-  http(socket: Socket, received: Buffer, terms: Http1Terms): void;
+  http(socket: Socket, received: Buffer, terms: Http1Options): void;
 }
 
-export type ListenerHandlers = ClientHandlers | MemberHandlers;
+export type ListenerHandlers = ClientHandlers | PeerHandlers;
 
 interface ListenerOptions {
   /**
@@ -43,11 +43,11 @@ interface ListenerOptions {
    */
   readonly decideMs?: number;
   /** Counts and limits the connections; several listeners may share one. Default: no limit. */
-  readonly door?: Door;
+  readonly limiter?: ConnectionLimiter;
   /** Other processes may listen on the same port; config/listen-urls.ts says where. Default false. */
   readonly reusePort?: boolean;
   /** The process's other addresses. If one of them is an IPv6 address with the same port, 0.0.0.0 covers IPv4 only. */
-  readonly beside?: readonly ServiceUrl[];
+  readonly otherUrls?: readonly ServiceUrl[];
 }
 
 /** gRPC clients give a connection this long to become usable, so one that takes longer has been given up anyway. */
@@ -64,16 +64,16 @@ export class Listener {
   #handlers: ListenerHandlers | null = null;
   readonly #server: Server;
   /** Null unless other members are served here. */
-  #members: MemberRequests | null = null;
+  #peerServer: PeerHttpServer | null = null;
   readonly #sockets = new Set<Socket>();
-  readonly #door: Door | null;
+  readonly #limiter: ConnectionLimiter | null;
   readonly #tls: TlsAcceptor | null;
   readonly #allowsPlain: boolean;
   /** Plain text is served to those who have called this address, though the listener has all; null: no such exception. */
   readonly #plainHost: string | null;
   readonly #log: Log;
   readonly #decideMs: number;
-  readonly #beside: readonly ServiceUrl[];
+  readonly #otherUrls: readonly ServiceUrl[];
   readonly #reusePort: boolean;
 
   /**
@@ -81,12 +81,12 @@ export class Listener {
    * addresses, a plain one may name one of them.
    */
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
-    const { decideMs = DECIDE_MS, door = null, beside = [], reusePort = false } = options;
+    const { decideMs = DECIDE_MS, limiter = null, otherUrls = [], reusePort = false } = options;
     this.#reusePort = reusePort;
     this.urls = urls;
-    this.#beside = beside;
+    this.#otherUrls = otherUrls;
     this.#decideMs = decideMs;
-    this.#door = door;
+    this.#limiter = limiter;
     this.#tls = urls.some(isTls) ? tls : null;
     const plain = urls.find((url) => !isTls(url));
     this.#allowsPlain = plain !== undefined && plain.host === urls[0]!.host;
@@ -116,7 +116,7 @@ export class Listener {
   }
 
   #leavesIpv6({ host, port }: ServiceUrl): boolean {
-    return host === "0.0.0.0" && this.#beside.some((each) => each.port === port && each.host.includes(":"));
+    return host === "0.0.0.0" && this.#otherUrls.some((each) => each.port === port && each.host.includes(":"));
   }
 
   /**
@@ -141,14 +141,14 @@ export class Listener {
   open(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
     if ("raw" in handlers) {
-      this.#members ??= new MemberRequests(handlers, this.#door, this.#decideMs);
-      this.#members.handlers = handlers;
+      this.#peerServer ??= new PeerHttpServer(handlers, this.#limiter, this.#decideMs);
+      this.#peerServer.handlers = handlers;
     }
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const socket of waiting) {
       if (socket.destroyed) continue;
-      this.#door?.arrives(socket);
+      this.#limiter?.arrives(socket);
       this.#serve(socket);
     }
   }
@@ -156,7 +156,7 @@ export class Listener {
   /** Stops accepting. Connections that are open stay until they end or {@link destroyAll}. */
   stop(): void {
     this.#server.close();
-    this.#members?.stop();
+    this.#peerServer?.stop();
   }
 
   destroyAll(): void {
@@ -165,14 +165,14 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on("error", ignoreReset);
-    if (this.#door?.enter(socket) === false) {
+    if (this.#limiter?.enter(socket) === false) {
       socket.destroy();
       return;
     }
     this.#sockets.add(socket);
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      this.#door?.leave(socket);
+      this.#limiter?.leave(socket);
     });
     keepAlive(socket);
     if (this.#handlers !== null) {
@@ -180,7 +180,7 @@ export class Listener {
       return;
     }
     this.#waiting.push(socket);
-    this.#door?.waits(socket);
+    this.#limiter?.waits(socket);
   }
 
   #serve(socket: Socket): void {
@@ -197,58 +197,58 @@ export class Listener {
       socket.destroy();
     };
     // Other members speak at once, and who comes for TLS begins with a handshake.
-    const maySayNothing = tls === null && "http" in handlers;
-    if (!maySayNothing) socket.setTimeout(this.#decideMs, onSilence);
+    const mayStaySilent = tls === null && "http" in handlers;
+    if (!mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);
     const onData = (chunk: Buffer): void => {
-      if (received.length === 0 && maySayNothing) socket.setTimeout(this.#decideMs, onSilence);
+      if (received.length === 0 && mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);
       received = received.length === 0 ? chunk : Buffer.concat([received, chunk]);
       const protocol = protocolOf(received);
       if (protocol === null) return;
-      const wantsPlace = protocol === "tls" && grpc !== undefined && speaksOnlyHttp2(received);
-      if (wantsPlace === null) return;
+      const wantsSlot = protocol === "tls" && grpc !== undefined && speaksOnlyHttp2(received);
+      if (wantsSlot === null) return;
       socket.off("data", onData);
       socket.setTimeout(0, onSilence);
       if (protocol === "tls") {
         // Turn it away now: a handshake would cost us a signature, and delay the client's next attempt.
-        if (tls === null || (wantsPlace && this.#door?.seat(connection) === false)) {
+        if (tls === null || (wantsSlot && this.#limiter?.seat(connection) === false)) {
           socket.destroy();
           return;
         }
         socket.pause();
         socket.unshift(received);
-        this.#door?.waits(connection);
-        const begins = (): void => this.#door?.arrives(connection);
+        this.#limiter?.waits(connection);
+        const begins = (): void => this.#limiter?.arrives(connection);
         const accepted = (secure: TLSSocket): void => {
           begins();
           this.#decide(connection, secure, null, true);
         };
-        tls.accept(socket, accepted, { begins, mayAskHttp1: !wantsPlace });
+        tls.accept(socket, accepted, { begins, mayAskHttp1: !wantsSlot });
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {
         // gRPC clients got their places before the TLS handshake. What else speaks HTTP/2
         // over TLS is a browser, or curl.
-        const mayVisit = socket !== connection;
-        if (this.#door?.seat(connection, mayVisit) !== false) {
+        const mayOverflow = socket !== connection;
+        if (this.#limiter?.seat(connection, mayOverflow) !== false) {
           const use = grpc(socket, received);
-          this.#door?.serves(connection, use);
+          this.#limiter?.serves(connection, use);
         } else {
           socket.write(TOO_MANY_CONNECTIONS);
           socket.destroySoon();
         }
-      } else if ("raw" in handlers) this.#members!.accept(connection, socket, received);
-      else handlers.http(socket, received, this.#termsOf(connection));
+      } else if ("raw" in handlers) this.#peerServer!.accept(connection, socket, received);
+      else handlers.http(socket, received, this.#http1OptionsOf(connection));
     };
     socket.on("data", onData);
   }
 
-  #termsOf(connection: Socket): Http1Terms {
-    const door = this.#door;
+  #http1OptionsOf(connection: Socket): Http1Options {
+    const limiter = this.#limiter;
     const hooks = {
-      asked: () => door?.asks(connection),
-      streams: () => door?.stays(connection),
-      mayHaveGone: () => door?.mayHaveGone(connection),
-      answered: () => door?.answered(connection),
+      asked: () => limiter?.asks(connection),
+      streams: () => limiter?.stays(connection),
+      mayHaveGone: () => limiter?.mayHaveGone(connection),
+      answered: () => limiter?.answered(connection),
     };
     return { carrier: connection, headMs: this.#decideMs, hooks };
   }

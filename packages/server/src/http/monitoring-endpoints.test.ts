@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import type { Condition } from "../../../member/src/services/maintenance/member-status.ts";
-import { type AskedRequest, requestOf } from "../testing/http-request.ts";
+import { type RequestOverrides, requestOf } from "../testing/http-request.ts";
 import { Access } from "./browser-access.ts";
 import { Endpoints } from "./monitoring-endpoints.ts";
 import type { HttpResponse } from "./responses.ts";
@@ -22,7 +22,7 @@ const healthy: Condition = {
 function ask(
   target: string,
   condition: Partial<Condition> = {},
-  request: AskedRequest = {},
+  request: RequestOverrides = {},
   access = { cors: ["*"], hostWhitelist: ["*"] },
 ): HttpResponse & { readonly body: string } {
   let answer: HttpResponse | null = null;

@@ -62,8 +62,8 @@ export class Endpoints {
       this.#route(request, metricsOnly, respond);
       return;
     }
-    const refusal = this.#access.refusalFor(request);
-    if (refusal !== null) return respond(refusal);
+    const rejection = this.#access.rejectionFor(request);
+    if (rejection !== null) return respond(rejection);
     const cors = this.#access.corsHeaders(request.header("origin") ?? "");
     const withCors: Respond = (response) => respond({ ...response, headers: { ...cors, ...response.headers } });
     if (request.method === "OPTIONS") withCors({ status: 200, headers: {}, body: "" });

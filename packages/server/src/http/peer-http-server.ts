@@ -3,9 +3,9 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Door } from "./connection-limiter.ts";
+import type { ConnectionLimiter } from "./connection-limiter.ts";
 
-export interface MemberHandlers {
+export interface PeerHandlers {
   /**
    * Gets HTTP/1.1 requests as node:http gives them. The handler limits the time that they may take, except for a request's head,
    * and answers requests for unknown paths.
@@ -17,22 +17,22 @@ export interface MemberHandlers {
    * The door at which a request that never ends takes its place instead; null: the port's own. Observers' lines count as clients, so
    * that no number of them leaves a member without a place.
    */
-  otherDoor?(request: IncomingMessage): Door | null;
+  otherLimiter?(request: IncomingMessage): ConnectionLimiter | null;
 }
 
-export class MemberRequests {
-  handlers: MemberHandlers;
+export class PeerHttpServer {
+  handlers: PeerHandlers;
   /** Made for the first connection, because a lone member never has one. */
   #http: Server | null = null;
-  readonly #door: Door | null;
+  readonly #limiter: ConnectionLimiter | null;
   readonly #headMs: number;
   /** The TCP connection below each socket that was given to the server. */
   readonly #connections = new WeakMap<Socket, Socket>();
 
   /** `headMs`: how long a request's head may take. */
-  constructor(handlers: MemberHandlers, door: Door | null, headMs: number) {
+  constructor(handlers: PeerHandlers, limiter: ConnectionLimiter | null, headMs: number) {
     this.handlers = handlers;
-    this.#door = door;
+    this.#limiter = limiter;
     this.#headMs = headMs;
   }
 
@@ -41,7 +41,7 @@ export class MemberRequests {
     socket.pause();
     socket.unshift(received);
     this.#connections.set(socket, connection);
-    this.#http ??= this.#makeServer();
+    this.#http ??= this.#createServer();
     this.#http.emit("connection", socket);
     socket.resume();
   }
@@ -50,7 +50,7 @@ export class MemberRequests {
     this.#http?.close();
   }
 
-  #makeServer(): Server {
+  #createServer(): Server {
     // An ES import of node:http evaluates every export it has, WebSocket and fetch among them: 14 MB of memory for nothing.
     const { createServer } = process.getBuiltinModule("node:http");
     const server = createServer(
@@ -72,26 +72,26 @@ export class MemberRequests {
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.#connections.get(request.socket)!;
-    const other = this.handlers.otherDoor?.(request) ?? null;
+    const other = this.handlers.otherLimiter?.(request) ?? null;
     if (other !== null) return this.#serveAt(other, connection, request, response);
-    this.#door?.asks(connection, this.handlers.isMember?.(request) === true);
-    response.once("close", () => this.#door?.answered(connection));
+    this.#limiter?.asks(connection, this.handlers.isMember?.(request) === true);
+    response.once("close", () => this.#limiter?.answered(connection));
     this.handlers.raw(request, response);
   }
 
-  #serveAt(door: Door, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
+  #serveAt(limiter: ConnectionLimiter, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
     // The place is for this one request.
     response.setHeader("connection", "close");
     if (connection.destroyed) return;
-    if (!door.enter(connection) || !door.seat(connection)) {
-      door.leave(connection);
+    if (!limiter.enter(connection) || !limiter.seat(connection)) {
+      limiter.leave(connection);
       request.on("error", () => {}).resume();
       const advice = "raise its --max-client-connections, or its limit of open files";
-      response.writeHead(503).end(`clients and observers have all ${door.places} places of this member: ${advice}\n`);
+      response.writeHead(503).end(`clients and observers have all ${limiter.slots} places of this member: ${advice}\n`);
       return;
     }
-    this.#door?.leave(connection);
-    connection.once("close", () => door.leave(connection));
+    this.#limiter?.leave(connection);
+    connection.once("close", () => limiter.leave(connection));
     this.handlers.raw(request, response);
   }
 }

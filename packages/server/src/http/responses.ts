@@ -33,14 +33,14 @@ const LEVEL = 1;
  * cause much work by asking often.
  */
 export class Compression {
-  #underWay: { readonly body: string; readonly waiting: ((compressed: Buffer | null) => void)[] } | null = null;
+  #inProgress: { readonly body: string; readonly waiting: ((compressed: Buffer | null) => void)[] } | null = null;
 
   /** Passes the answer on, now or later. `acceptEncoding`: the request's header, "" if there is none. */
   respond(acceptEncoding: string, response: HttpResponse, respond: Respond): void {
     const { body, headers } = response;
     if (typeof body !== "string" || body.length < BODY_BYTES_MIN) return respond(response);
     const varied = { ...response, headers: { ...headers, vary: "accept-encoding" } };
-    if (!acceptsGzip(acceptEncoding) || (this.#underWay !== null && this.#underWay.body !== body)) {
+    if (!acceptsGzip(acceptEncoding) || (this.#inProgress !== null && this.#inProgress.body !== body)) {
       return respond(varied);
     }
     this.#compress(body, (compressed) => {
@@ -50,14 +50,14 @@ export class Compression {
   }
 
   #compress(body: string, done: (compressed: Buffer | null) => void): void {
-    if (this.#underWay !== null) {
-      this.#underWay.waiting.push(done);
+    if (this.#inProgress !== null) {
+      this.#inProgress.waiting.push(done);
       return;
     }
     const waiting = [done];
-    this.#underWay = { body, waiting };
+    this.#inProgress = { body, waiting };
     gzip(body, { level: LEVEL }, (error, compressed) => {
-      this.#underWay = null;
+      this.#inProgress = null;
       for (const each of waiting) each(error === null ? compressed : null);
     });
   }

@@ -23,9 +23,9 @@ import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, th
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { callerAt } from "../bootstrap/lost-disk-detection.ts";
-import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
-import type { GatheringConfig } from "../config/join-flags.ts";
+import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
@@ -53,7 +53,7 @@ class ForeignToken extends BootstrapError {
 
 export class AuthorityDuties {
   readonly #authority: Authority;
-  readonly #config: AuthorityConfig;
+  readonly #config: BuiltInCaConfig;
   readonly #peerUrl: string;
   readonly #world: DutiesWorld;
   #hasWarned = false;
@@ -64,7 +64,7 @@ export class AuthorityDuties {
   #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
   #scaleDown: ScaleDown | null = null;
 
-  private constructor(authority: Authority, config: AuthorityConfig, peerUrl: string, world: DutiesWorld) {
+  private constructor(authority: Authority, config: BuiltInCaConfig, peerUrl: string, world: DutiesWorld) {
     this.#authority = authority;
     this.#config = config;
     this.#peerUrl = peerUrl;
@@ -76,11 +76,11 @@ export class AuthorityDuties {
    * BootstrapError if the start is refused; the cluster has not changed then.
    */
   static async begin(
-    all: Config & { readonly authority: AuthorityConfig },
+    all: Config & { readonly authority: BuiltInCaConfig },
     makePrivate: (directory: string) => void,
     world: DutiesWorld & { readonly disk: Disk },
   ): Promise<AuthorityDuties> {
-    const { walDirectory, advertisePeerUrls, listenPeerUrls, authority: config } = all;
+    const { walDirectory, advertisePeerUrls, listenPeerUrls, builtInCa: config } = all;
     const authority = new Authority(config.directory);
     const duties = new AuthorityDuties(authority, config, advertisePeerUrls[0]!, world);
     const { invitation, gathering } = config;
@@ -133,7 +133,7 @@ export class AuthorityDuties {
     return duties;
   }
 
-  async #load({ secret, pod, followsStatefulSet }: GatheringConfig): Promise<void> {
+  async #load({ secret, pod, followsStatefulSet }: AutoBootstrapConfig): Promise<void> {
     const { Handshakes } = await import("../bootstrap/discovery-handshake.ts");
     this.#handshakes = await Handshakes.of(secret, this.#world.timers);
     if (!followsStatefulSet) return;
@@ -182,7 +182,7 @@ export class AuthorityDuties {
     this.#scaleDown?.start(intervals);
   }
 
-  async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
+  async #askIfRemoved(member: Member, { places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
     const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
     const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;

@@ -16,7 +16,7 @@ import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
-import { MemberRequests } from "../http/peer-http-server.ts";
+import { PeerHttpServer } from "../http/peer-http-server.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
@@ -37,7 +37,7 @@ const HEAD_MS = 5_000;
 
 export class JoinListener {
   readonly #service: JoinService;
-  readonly #http: MemberRequests;
+  readonly #http: PeerHttpServer;
 
   constructor(options: JoinListenerOptions) {
     this.#service = new JoinService({
@@ -54,7 +54,7 @@ export class JoinListener {
       timers,
       provesJoinSecret: (request) => handshakes?.isProvenBy(request) === true,
     });
-    this.#http = new MemberRequests({ raw }, null, HEAD_MS);
+    this.#http = new PeerHttpServer({ raw }, null, HEAD_MS);
   }
 
   /** Takes over a connection that has shown no certificate. */

@@ -6,7 +6,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/platform";
-import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { Authority, isObservers } from "../pki/built-in-ca.ts";
 import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
@@ -26,7 +26,7 @@ export class ObserverCertificate {
   #failureCount = 0;
   #problem = "";
 
-  constructor({ directory, host, givenNames }: AuthorityConfig, world: JoinClientWorld) {
+  constructor({ directory, host, givenNames }: BuiltInCaConfig, world: JoinClientWorld) {
     this.#files = new Authority(directory);
     this.#hosts = [host, ...givenNames];
     this.#world = world;

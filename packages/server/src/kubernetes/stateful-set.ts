@@ -9,25 +9,25 @@ import type { Log, Timers } from "@quorate/platform";
 import { readSmallBody } from "../peers/dialer.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
-const ANSWER_MS = 3000;
+const RESPONSE_TIMEOUT_MS = 3000;
 /** etcd's default limit on a request, and so on an object of Kubernetes, is 1.5 MiB. JSON is longer than what is stored. */
 const OBJECT_BYTES = 4 * 1024 * 1024;
 const DENIALS = [401, 403, 404];
 
-interface StatefulSetWorld {
+interface StatefulSetDeps {
   readonly timers: Timers;
   readonly log: Log;
 }
 
 export class StatefulSet implements StatefulSetView {
   readonly name: string;
-  readonly #world: StatefulSetWorld;
+  readonly #deps: StatefulSetDeps;
   #problem = "";
   #isDenied = false;
 
-  constructor(name: string, world: StatefulSetWorld) {
+  constructor(name: string, deps: StatefulSetDeps) {
     this.name = name;
-    this.#world = world;
+    this.#deps = deps;
   }
 
   /** The last request found no StatefulSet, or no service account that may read it. `helm uninstall` deletes both. */
@@ -44,7 +44,7 @@ export class StatefulSet implements StatefulSetView {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#problem) {
-        this.#world.log.warn("cannot read the replicas of the StatefulSet, so no member leaves", {
+        this.#deps.log.warn("cannot read the replicas of the StatefulSet, so no member leaves", {
           name: this.name,
           error,
         });
@@ -98,11 +98,11 @@ export class StatefulSet implements StatefulSetView {
     const request = process
       .getBuiltinModule("node:https")
       .get({ host, port, path, headers, ca: read("ca.crt"), agent: false });
-    const limit = this.#world.timers.after(ANSWER_MS, () => request.destroy(new Error("no answer in time")));
+    const limit = this.#deps.timers.after(RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
     return new Promise<string>((resolve, reject) => {
       request.on("error", reject).on("response", (response) => {
         onStatus?.(response.statusCode ?? 0);
-        readSmallBody(response, { silenceMs: ANSWER_MS, sizeBytes: OBJECT_BYTES }, (body) => {
+        readSmallBody(response, { silenceMs: RESPONSE_TIMEOUT_MS, sizeBytes: OBJECT_BYTES }, (body) => {
           if (body !== null && response.statusCode === 200) resolve(body.toString("utf8"));
           else reject(new Error(`GET ${path} has the status ${response.statusCode} ${response.statusMessage}`));
         });

@@ -30,7 +30,7 @@ export class RotatingFile {
   #descriptor: number;
   #sizeBytes: number;
   /** Whether old files are being deleted and compressed; "again": another one has come since that began. */
-  #tidying: "no" | "yes" | "again" = "no";
+  #cleanupState: "no" | "yes" | "again" = "no";
 
   /** Appends to an existing file. Throws the system's error if it cannot be opened. */
   constructor(path: string, rotation: LogRotation, clock: Pick<Clock, "wallMs">) {
@@ -40,7 +40,7 @@ export class RotatingFile {
     mkdirSync(dirname(path), { recursive: true });
     this.#descriptor = openSync(path, "a", PRIVATE);
     this.#sizeBytes = fstatSync(this.#descriptor).size;
-    this.#tidy();
+    this.#cleanUp();
   }
 
   /** `line` is a whole line. Throws the system's error if it cannot be written. */
@@ -70,7 +70,7 @@ export class RotatingFile {
     } catch {
       return;
     }
-    this.#tidy();
+    this.#cleanUp();
   }
 
   /** A path that is free: two files may be renamed within a millisecond. */
@@ -82,18 +82,18 @@ export class RotatingFile {
   }
 
   /** Old files that cannot be deleted or compressed stay; the next rotation tries again. */
-  #tidy(): void {
-    if (this.#tidying !== "no") {
-      this.#tidying = "again";
+  #cleanUp(): void {
+    if (this.#cleanupState !== "no") {
+      this.#cleanupState = "again";
       return;
     }
-    this.#tidying = "yes";
+    this.#cleanupState = "yes";
     const done = (): void => {
-      const isAskedAgain = this.#tidying === "again";
-      this.#tidying = "no";
-      if (isAskedAgain) this.#tidy();
+      const isAskedAgain = this.#cleanupState === "again";
+      this.#cleanupState = "no";
+      if (isAskedAgain) this.#cleanUp();
     };
-    tidyOldLogs(this.#path, this.#rotation, this.#clock.wallMs()).then(done, done);
+    cleanUpOldLogs(this.#path, this.#rotation, this.#clock.wallMs()).then(done, done);
   }
 }
 
@@ -116,7 +116,7 @@ export function oldLogPath(path: string, wallMs: number, isLocalTime: boolean): 
 }
 
 /** Deletes or compresses the old files of the log at `path`, as `rotation` says. Stops at the first error and rejects with it. */
-async function tidyOldLogs(path: string, rotation: LogRotation, wallMs: number): Promise<void> {
+async function cleanUpOldLogs(path: string, rotation: LogRotation, wallMs: number): Promise<void> {
   if (rotation.maxBackups === 0 && rotation.maxAgeDays === 0 && !rotation.isCompressed) return;
   // Importing it would load node:readline with every start.
   const { readdir, rm } = process.getBuiltinModule("node:fs/promises");
@@ -143,7 +143,7 @@ export function sortOldLogs(
   const remove: string[] = [];
   const compress: string[] = [];
   for (const { name, timeMs } of old) {
-    kept.add(withoutEnding(name));
+    kept.add(withoutSuffix(name));
     if (timeMs < oldestMs || (maxBackups > 0 && kept.size > maxBackups)) remove.push(name);
     else if (isCompressed && !name.endsWith(COMPRESSED)) compress.push(name);
   }
@@ -168,7 +168,7 @@ async function compressFile(path: string): Promise<void> {
 /** When this file was renamed; NaN if it is not an old file of the log at `path`. */
 function timeOf(path: string, name: string, isLocalTime: boolean): number {
   const { before, after } = partsOf(path);
-  const plain = name.endsWith(`${after}${COMPRESSED}`) ? withoutEnding(name) : name;
+  const plain = name.endsWith(`${after}${COMPRESSED}`) ? withoutSuffix(name) : name;
   if (!plain.startsWith(before) || !plain.endsWith(after)) return Number.NaN;
   const time = plain.slice(before.length, plain.length - after.length);
   const parts = /^(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d)-(\d\d\.\d{3})$/.exec(time);
@@ -176,7 +176,7 @@ function timeOf(path: string, name: string, isLocalTime: boolean): number {
   return Date.parse(`${parts[1]}T${parts[2]}:${parts[3]}:${parts[4]}${isLocalTime ? "" : "Z"}`);
 }
 
-function withoutEnding(name: string): string {
+function withoutSuffix(name: string): string {
   return name.endsWith(COMPRESSED) ? name.slice(0, -COMPRESSED.length) : name;
 }
 

@@ -58,7 +58,7 @@ export class ZapLog implements Log {
   readonly #sink: Sink;
   readonly #logger: string;
   readonly #caller: string;
-  readonly #least: number;
+  readonly #minRank: number;
 
   constructor(options: ZapLogOptions);
   /** @internal */
@@ -67,7 +67,7 @@ export class ZapLog implements Log {
     this.#sink = from instanceof Sink ? from : new Sink(from);
     this.#logger = logger;
     this.#caller = caller;
-    this.#least = RANK[this.#sink.options.level];
+    this.#minRank = RANK[this.#sink.options.level];
   }
 
   /** A log for one room; `caller` is the room's file as zap's caller column, `logger` zap's logger name if any. */
@@ -76,7 +76,7 @@ export class ZapLog implements Log {
   }
 
   isEnabled(level: LogLevel): boolean {
-    return RANK[level] >= this.#least;
+    return RANK[level] >= this.#minRank;
   }
   debug(message: string, fields?: LogFields | FieldsOf): void {
     this.log("debug", message, fields);
@@ -96,7 +96,7 @@ export class ZapLog implements Log {
   }
 
   log(level: ZapLevel, message: string, fields: LogFields | FieldsOf = {}): void {
-    if (RANK[level] < this.#least || !this.#sink.admits(message)) return;
+    if (RANK[level] < this.#minRank || !this.#sink.admits(message)) return;
     const { format, clock, write } = this.#sink.options;
     const ts = timestamp(clock.wallMs());
     const rest = fieldsJson(typeof fields === "function" ? fields() : fields);

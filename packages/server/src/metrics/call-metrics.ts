@@ -180,7 +180,7 @@ const TYPED = /^\/etcdserverpb\.(KV\/(Range|Put|DeleteRange|Txn)|Lease\/(LeaseGr
 const AUTH = "/etcdserverpb.Auth/";
 
 /** The request was refused before it was proposed or read. */
-const REFUSALS: ReadonlySet<number> = new Set([
+const REJECTION_CODES: ReadonlySet<number> = new Set([
   StatusCode.InvalidArgument,
   StatusCode.ResourceExhausted,
   StatusCode.Unauthenticated,
@@ -198,7 +198,7 @@ const FAILURES: ReadonlySet<number> = new Set([
 ]);
 
 /** A read of a revision that has been compacted, or is in the future. */
-function isUnanswered(code: number): boolean {
+function isRevisionOutOfRange(code: number): boolean {
   return code === StatusCode.OutOfRange;
 }
 
@@ -236,8 +236,9 @@ export class RequestTimes {
   ended(series: RequestSeries, isRead: boolean, code: number, seconds: number): void {
     const { success, failure } = isRead ? this.#readOnlyTxns : series;
     if (code === StatusCode.Ok) success.observe(seconds);
-    else if (FAILURES.has(code) || (isUnanswered(code) && (isRead || series.type === RANGE))) failure.observe(seconds);
-    else if (!REFUSALS.has(code)) success.observe(seconds);
+    else if (FAILURES.has(code) || (isRevisionOutOfRange(code) && (isRead || series.type === RANGE)))
+      failure.observe(seconds);
+    else if (!REJECTION_CODES.has(code)) success.observe(seconds);
   }
 
   #make(type: string): RequestSeries {

@@ -7,7 +7,7 @@ import { encodeMessage, type Index, Message, MessageType, type Term } from "@quo
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { encodeFrame } from "../peers/message-frames.ts";
 import { CLUSTER_ID, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { askPort, peerHeaders } from "../testing/peer-requests.ts";
+import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import { MetricsRegistry } from "./exposition.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 
@@ -136,12 +136,17 @@ test("messages posted alone are counted on both sides, and what cannot be read b
   assert.equal(value(b, 'etcd_network_peer_received_bytes_total{From="a"}'), length);
   const port = Number(new URL(b.url).port);
   const headers = peerHeaders(CLUSTER_ID);
-  await askPort(port, { method: "POST", path: "/raft", headers, body: Buffer.from([0xff]) });
+  await requestPeerPort(port, { method: "POST", path: "/raft", headers, body: Buffer.from([0xff]) });
   assert.equal(value(b, 'etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 1);
-  await askPort(port, { method: "POST", path: "/raft/snapshot", headers, body: Buffer.from([0, 0, 0]) });
+  await requestPeerPort(port, { method: "POST", path: "/raft/snapshot", headers, body: Buffer.from([0, 0, 0]) });
   assert.equal(value(b, 'etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 2);
   assert.equal(value(b, 'etcd_network_snapshot_receive_failures{From="0"}'), 1);
-  await askPort(port, { method: "POST", path: "/raft/snapshot", headers: peerHeaders(1n), body: Buffer.alloc(1) });
+  await requestPeerPort(port, {
+    method: "POST",
+    path: "/raft/snapshot",
+    headers: peerHeaders(1n),
+    body: Buffer.alloc(1),
+  });
   assert.equal(value(b, 'etcd_network_snapshot_receive_failures{From="UNKNOWN_SNAPSHOT_SENDER"}'), 1);
 });
 

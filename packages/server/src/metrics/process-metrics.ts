@@ -4,7 +4,7 @@
 
 import { availableParallelism } from "node:os";
 import type { Clock } from "@quorate/platform";
-import type { Door } from "../http/connection-limiter.ts";
+import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import {
   descriptorLimit,
   descriptorsUsed,
@@ -59,16 +59,16 @@ export function watchProcess(registry: MetricsRegistry, clock: Clock): void {
 }
 
 /** The connections of each kind of port: how many there are, their limit, and those turned away. */
-export function watchDoors(registry: MetricsRegistry, doors: readonly Door[]): void {
-  for (const door of doors) {
-    const labels = { endpoint: door.endpoint };
-    registry.sampled("gauge", "quorate_connections", "Open connections.", () => door.count, labels);
-    registry.sampled("gauge", "quorate_connections_limit", "Most connections at a time.", () => door.places, labels);
+export function watchConnectionLimiters(registry: MetricsRegistry, limiters: readonly ConnectionLimiter[]): void {
+  for (const limiter of limiters) {
+    const labels = { endpoint: limiter.endpoint };
+    registry.sampled("gauge", "quorate_connections", "Open connections.", () => limiter.count, labels);
+    registry.sampled("gauge", "quorate_connections_limit", "Most connections at a time.", () => limiter.slots, labels);
     registry.sampled(
       "counter",
       "quorate_connections_turned_away_total",
       "Connections closed because the limit was reached.",
-      () => door.turnedAway,
+      () => limiter.rejectedCount,
       labels,
     );
   }
@@ -156,7 +156,7 @@ export function watchRuntime(registry: MetricsRegistry): void {
 
 /** The quantiles are of this many last pauses, as in Go. */
 const PAUSES_MAX = 256;
-const SHARES = [0, 0.25, 0.5, 0.75, 1];
+const QUANTILES = [0, 0.25, 0.5, 0.75, 1];
 
 /**
  * Measures garbage collections, from the first scrape on. The observer takes a megabyte, which a member
@@ -197,7 +197,7 @@ class Collections {
 
   get summary(): Summary {
     const ascending = [...this.#pauses].sort((a, b) => a - b);
-    const quantiles = SHARES.map((share) => {
+    const quantiles = QUANTILES.map((share) => {
       return [share, ascending[Math.round(share * (ascending.length - 1))] ?? 0] as const;
     });
     return { quantiles, sum: this.#sum, count: this.#count };

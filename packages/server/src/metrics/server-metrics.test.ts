@@ -17,7 +17,7 @@ async function scrape(isExtensive: boolean): Promise<string> {
   const { member, world } = simulated;
   const metrics = new ServerMetrics(isExtensive, 300, world, silentLog);
   const rpc = { connectionCount: 0, streamCount: 0 } as RpcServer;
-  metrics.watch(member, { rpc, doors: [], features: featuresOf(parseFeatureGates("")) });
+  metrics.watch(member, { rpc, limiters: [], features: featuresOf(parseFeatureGates("")) });
   simulated.send(PUT, PutRequest, { key: Buffer.from("k") });
   simulated.settle();
   member.counters.rangesRefused++;

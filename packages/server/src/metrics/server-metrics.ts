@@ -1,6 +1,6 @@
 /**
  * The metrics of a member, with etcd's names, types, labels and buckets, so that etcd's dashboards and alerts work.
- * Every series is really measured, except for those that are always zero in etcd's servers, too ({@link IDLE}): an
+ * Every series is really measured, except for those that are always zero in etcd's servers, too ({@link ALWAYS_ZERO}): an
  * alert on any other that stays zero would never fire.
  *
  *   calls ─▶ call-metrics      counted in the series of their method as they begin and end
@@ -13,7 +13,7 @@ import type { Clock, Log } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Feature } from "../config/feature-gates.ts";
-import type { Door } from "../http/connection-limiter.ts";
+import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import { type BackupsView, watchBackups } from "./backup-metrics.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
@@ -21,17 +21,17 @@ import { type DiagnosisSources, watchDiagnosis } from "./diagnosis-metrics.ts";
 import { MetricsRegistry } from "./exposition.ts";
 import { watchObservers } from "./observer-metrics.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
-import { RUNTIME, watchCollections, watchDoors, watchProcess, watchRuntime } from "./process-metrics.ts";
+import { RUNTIME, watchCollections, watchConnectionLimiters, watchProcess, watchRuntime } from "./process-metrics.ts";
 import { watchDatabase, watchStore } from "./store-metrics.ts";
 
 /** The parts of the server, beside its member, that have metrics. */
-export interface ServerParts {
+export interface ServerMetricsDeps {
   readonly rpc: RpcServer;
-  readonly doors: readonly Door[];
+  readonly limiters: readonly ConnectionLimiter[];
   readonly features: readonly Feature[];
 }
 
-const GREEDY_HELP = "Clients that ask too much of this member, five at most. `quorate top` names them.";
+const HEAVY_HITTERS_HELP = "Clients that ask too much of this member, five at most. `quorate top` names them.";
 
 export class ServerMetrics {
   readonly hooks: RpcHooks;
@@ -57,7 +57,7 @@ export class ServerMetrics {
   }
 
   /** Adds the metrics that are read from the member, its server and the process. Call it once. */
-  watch(member: MemberView, { rpc, doors, features }: ServerParts): void {
+  watch(member: MemberView, { rpc, limiters, features }: ServerMetricsDeps): void {
     const registry = this.#registry;
     watchConsensus(registry, member);
     watchDatabase(registry, member);
@@ -67,12 +67,12 @@ export class ServerMetrics {
     this.#showFeatures(features);
     registry.sampled("gauge", "quorate_rpc_connections", "Client connections.", () => rpc.connectionCount);
     registry.sampled("gauge", "quorate_rpc_streams", "Open streams of all clients.", () => rpc.streamCount);
-    registry.sampled("gauge", "quorate_greedy_clients", GREEDY_HELP, () => this.traffic.greedyClients.length);
+    registry.sampled("gauge", "quorate_greedy_clients", HEAVY_HITTERS_HELP, () => this.traffic.greedyClients.length);
     watchProcess(registry, this.#clock);
     watchRuntime(registry);
     watchCollections(registry);
-    watchDoors(registry, doors);
-    showIdle(registry);
+    watchConnectionLimiters(registry, limiters);
+    registerAlwaysZero(registry);
     this.#watchScrapes();
   }
 
@@ -225,7 +225,7 @@ class HealthMetrics {
   }
 }
 
-const IDLE = [
+const ALWAYS_ZERO = [
   ["gauge", "etcd_grpc_proxy_cache_hits_total", "Total number of cache hits"],
   ["gauge", "etcd_grpc_proxy_cache_keys_total", "Total number of keys/ranges cached"],
   ["gauge", "etcd_grpc_proxy_cache_misses_total", "Total number of cache misses"],
@@ -244,6 +244,6 @@ const IDLE = [
  * Series that are always zero, in etcd's servers as well as here: those of etcd's gRPC proxy, which is a process of its
  * own, and of the keys of API v2. They exist so that dashboards and alerts that use them find them.
  */
-function showIdle(registry: MetricsRegistry): void {
-  for (const [kind, name, help] of IDLE) registry.sampled(kind, name, help, () => 0);
+function registerAlwaysZero(registry: MetricsRegistry): void {
+  for (const [kind, name, help] of ALWAYS_ZERO) registry.sampled(kind, name, help, () => 0);
 }

@@ -240,7 +240,7 @@ type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "spa
 /** Metrics about the disk: the log, the database, and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
   const { counters } = member;
-  watchLog(registry, member);
+  watchWal(registry, member);
   watchSnapshots(registry, member);
   registry.kept(
     "etcd_disk_backend_commit_duration_seconds",
@@ -317,7 +317,7 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
 }
 
 /** Writing and syncing the log are one step here, so both of etcd's histograms show how long that step takes. */
-function watchLog(registry: MetricsRegistry, member: ServedMember): void {
+function watchWal(registry: MetricsRegistry, member: ServedMember): void {
   const { logWriteSeconds } = member.counters;
   registry.kept(
     "etcd_disk_wal_fsync_duration_seconds",

@@ -29,7 +29,7 @@ import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { discoveryWorldOf } from "../bootstrap/cluster-discovery.ts";
-import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import {
@@ -68,7 +68,7 @@ export class ObserverDuties {
   private constructor(config: Config, world: Platform & Waiting) {
     this.#config = config;
     this.#world = world;
-    this.#certificate = config.authority === null ? null : new ObserverCertificate(config.authority, world);
+    this.#certificate = config.builtInCa === null ? null : new ObserverCertificate(config.builtInCa, world);
     this.#note = readObserverNote(config.dataDirectory);
   }
 
@@ -81,7 +81,7 @@ export class ObserverDuties {
         { "data-dir": config.dataDirectory },
       );
     if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
-    if (config.authority !== null) await duties.#certify(config.authority, duties.#certificate!);
+    if (config.builtInCa !== null) await duties.#certify(config.builtInCa, duties.#certificate!);
     return duties;
   }
 
@@ -91,7 +91,7 @@ export class ObserverDuties {
   }
 
   async #certify(
-    { directory, invitation, gathering }: AuthorityConfig,
+    { directory, invitation, gathering }: BuiltInCaConfig,
     certificate: ObserverCertificate,
   ): Promise<void> {
     const { dataDirectory, walDirectory } = this.#config;
@@ -153,7 +153,7 @@ export class ObserverDuties {
     if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
     const config = this.#config;
     if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
-    const mayBeLearner = config.authority === null;
+    const mayBeLearner = config.builtInCa === null;
     const becomeLearner = async (list: MemberList): Promise<Bootstrap | string> => {
       if (!mayBeLearner) return "waiting for a member whose release has observers";
       const bound = await bindPeerPort().catch((error: unknown) => {
@@ -237,7 +237,7 @@ export class ObserverDuties {
       },
       isOtherCaFound: async () => {
         // With --join CODE it would come back with the certificate that it has.
-        if (this.#config.authority?.invitation !== null) return false;
+        if (this.#config.builtInCa?.invitation !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },

@@ -10,11 +10,11 @@ import type { Config } from "../config/config.ts";
 
 export type SeedConfig = Pick<
   Config,
-  "advertisePeerUrls" | "authority" | "discoverySrv" | "discoverySrvName" | "initialCluster" | "name"
+  "advertisePeerUrls" | "builtInCa" | "discoverySrv" | "discoverySrvName" | "initialCluster" | "name"
 >;
 
 /** Those that --join or --initial-cluster names. The latter may name the observer too, and names only it if it is not given. */
-export function givenSeeds({ authority, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
+export function givenSeeds({ builtInCa: authority, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
   if (authority === null) {
     const others = initialCluster.filter(
       (each) => each.name !== name || !isWrittenTheSame(each.peerUrls, advertisePeerUrls),

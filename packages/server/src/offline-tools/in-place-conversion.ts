@@ -40,7 +40,7 @@ const START_BYTES = 20e6;
 
 /** Call before {@link importInPlace}, and before any port is bound: a running etcd holds those too. Throws RefusedError. */
 export function checkImport(config: Config, log: Log): void {
-  if (config.observes || config.authority !== null) {
+  if (config.observes || config.builtInCa !== null) {
     throw new RefusedError(
       `${config.dataDirectory} is the data directory of an etcd member: it was not touched; convert it with the flags that etcd had, without --address, --join and --observer`,
     );

@@ -17,7 +17,7 @@ import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
-import { askPort, type PortRequest, peerHeaders } from "../testing/peer-requests.ts";
+import { type PortRequest, peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import { LeaderClient } from "./leader-client.ts";
 import { encodeFrame } from "./message-frames.ts";
 import { PeerClient } from "./peer-client.ts";
@@ -307,7 +307,7 @@ for (const [what, asked, status, body] of [
   ],
 ] as const) {
   test(`${what} is answered with ${status}`, async () => {
-    const answer = await askPort(port, asked);
+    const answer = await requestPeerPort(port, asked);
     assert.deepEqual([answer.status, answer.body], [status, body]);
     const isJson = body.startsWith("{");
     assert.equal(answer.headers["content-type"], isJson ? "application/json" : "text/plain; charset=utf-8");
@@ -317,23 +317,23 @@ for (const [what, asked, status, body] of [
 }
 
 test("a member's own paths name the method they want, lease paths do not", async () => {
-  assert.equal((await askPort(port, { path: "/raft" })).headers.allow, "POST");
-  assert.equal((await askPort(port, { method: "PUT", path: "/version" })).headers.allow, "GET");
-  assert.equal((await askPort(port, { path: "/leases" })).headers.allow, undefined);
+  assert.equal((await requestPeerPort(port, { path: "/raft" })).headers.allow, "POST");
+  assert.equal((await requestPeerPort(port, { method: "PUT", path: "/version" })).headers.allow, "GET");
+  assert.equal((await requestPeerPort(port, { path: "/leases" })).headers.allow, undefined);
 });
 
 test("what can be asked for can be asked for its head, but for streams", async () => {
   for (const path of ["/version", "/members"]) {
-    const { body, headers } = await askPort(port, { path });
-    const head = await askPort(port, { method: "HEAD", path });
+    const { body, headers } = await requestPeerPort(port, { path });
+    const head = await requestPeerPort(port, { method: "HEAD", path });
     assert.deepEqual([head.status, head.body, head.headers["content-length"]], [200, "", headers["content-length"]]);
     assert.equal(Number(headers["content-length"]), body.length);
   }
-  assert.equal((await askPort(port, { method: "HEAD", path: "/raft/stream/msgapp/a" })).status, 405);
+  assert.equal((await requestPeerPort(port, { method: "HEAD", path: "/raft/stream/msgapp/a" })).status, 405);
 });
 
 test("a message is stepped before it is answered", async () => {
-  const answer = await askPort(port, post("/raft", encodeMessage(message(MessageType.Heartbeat))));
+  const answer = await requestPeerPort(port, post("/raft", encodeMessage(message(MessageType.Heartbeat))));
   assert.equal(answer.status, 204);
   assert.equal(answer.headers["x-etcd-cluster-id"], CLUSTER_ID.toString(16));
   assert.equal(node.stepped.length, 1);
@@ -341,27 +341,27 @@ test("a message is stepped before it is answered", async () => {
 });
 
 test("ids beyond 2^53 are written exactly, and zeros left out", async () => {
-  const members = await askPort(port, { path: "/members" });
+  const members = await requestPeerPort(port, { path: "/members" });
   assert.equal(
     members.body,
     '[{"id":14096517801681184026,"peerURLs":["http://a:1"],"name":"q\\"{}"},' +
       '{"id":7,"peerURLs":["http://a:1"],"isLearner":true}]\n',
   );
   assert.equal(members.headers["x-etcd-cluster-id"], CLUSTER_ID.toString(16));
-  const hash = await askPort(port, { path: "/members/hashkv", body: "{}" });
+  const hash = await requestPeerPort(port, { path: "/members/hashkv", body: "{}" });
   assert.equal(hash.body, '{"header":{"revision":7},"hash":4084519789,"compact_revision":-1}');
-  const probe = await askPort(port, { method: "POST", path: "/raft/probing" });
+  const probe = await requestPeerPort(port, { method: "POST", path: "/raft/probing" });
   assert.match(probe.body, /^\{"OK":true,"Now":"20\d\d-[^"]*Z"\}\n$/);
 });
 
 test("the time of a lease comes with the keys that were asked for", async () => {
   const ask = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: -3n, keys: true } });
-  const answer = await askPort(port, post("/leases/internal", ask));
+  const answer = await requestPeerPort(port, post("/leases/internal", ask));
   assert.equal(answer.headers["content-type"], "application/protobuf");
   const { LeaseTimeToLiveResponse } = LeaseInternalResponse.decode(Buffer.from(answer.body, "latin1"));
   assert.equal(LeaseTimeToLiveResponse?.ID, -3n);
   assert.deepEqual(LeaseTimeToLiveResponse.keys.map(String), ["k1", "k2"]);
-  const kept = await askPort(port, post("/leases", LeaseKeepAliveRequest.encode({ ID: 8n })));
+  const kept = await requestPeerPort(port, post("/leases", LeaseKeepAliveRequest.encode({ ID: 8n })));
   assert.equal(LeaseKeepAliveResponse.decode(Buffer.from(kept.body, "latin1")).TTL, 60);
 });
 
@@ -404,14 +404,20 @@ test("a snapshot whose sender dies leaves no file, and the next one of that inde
   socket.destroy();
   await node.until("its end", () => node.logged("failed to save incoming database snapshot").length > failures);
   assert.deepEqual(readdirSync(join(node.directory, "snap")), []);
-  const answer = await askPort(port, post("/raft/snapshot", Buffer.concat([envelope, Buffer.from("database")])));
+  const answer = await requestPeerPort(
+    port,
+    post("/raft/snapshot", Buffer.concat([envelope, Buffer.from("database")])),
+  );
   assert.equal(answer.status, 204);
   assert.equal(readFileSync(node.snapshotsReceived[0]!.path, "utf8"), "database");
 });
 
 test("a stranger who introduces itself can be answered; nonsense is not kept", async () => {
   const introduce = (from: string, urls: string): Promise<unknown> =>
-    askPort(port, stream("/message/77", peerHeaders(CLUSTER_ID, { "x-peerurls": urls, "x-server-from": from })));
+    requestPeerPort(
+      port,
+      stream("/message/77", peerHeaders(CLUSTER_ID, { "x-peerurls": urls, "x-server-from": from })),
+    );
   await introduce("77", "not a url");
   assert.equal(node.logged("added new remote peer").length, 0);
   await introduce("77", "http://127.0.0.1:1,http://127.0.0.1:2");

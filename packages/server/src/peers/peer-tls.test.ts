@@ -59,14 +59,14 @@ async function rejectionAt(server: PeerNode): Promise<string> {
 
 describe("between members over TLS", { skip: without("openssl") }, () => {
   before(() => {
-    made.authority("ca");
-    made.authority("stranger-ca");
+    made.ca("ca");
+    made.ca("stranger-ca");
     made.certificate("one", { serial: 0x101, names: "IP:127.0.0.1" });
     made.certificate("two", { serial: 0x102, names: "IP:127.0.0.1,DNS:two.example" });
     made.certificate("elsewhere", { serial: 0x103, names: "IP:10.1.2.3" });
-    made.certificate("stranger", { serial: 0x104, names: "IP:127.0.0.1", authority: "stranger-ca" });
-    made.certificate("middle", { serial: 0x105, isAuthority: true });
-    made.certificate("below", { serial: 0x106, names: "IP:127.0.0.1", authority: "middle" });
+    made.certificate("stranger", { serial: 0x104, names: "IP:127.0.0.1", ca: "stranger-ca" });
+    made.certificate("middle", { serial: 0x105, isCa: true });
+    made.certificate("below", { serial: 0x106, names: "IP:127.0.0.1", ca: "middle" });
   });
 
   test("two members exchange messages, each with its own certificate", async () => {

@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { text } from "../http/responses.ts";
 import { MachineTimers } from "../system/clock.ts";
-import { askPort, peerHeaders } from "../testing/peer-requests.ts";
+import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import { anonymousRouter, type PeerCall, type PeerPort, peerRouter, type RouteHandlers } from "./router.ts";
 import { type Credential, ROUTES, type Route } from "./routes.ts";
 
@@ -35,7 +35,7 @@ async function callerOf(t: TestContext, listener: RequestListener) {
   await once(server, "listening");
   return async ({ methods, path }: Pick<Route, "methods" | "path">, headers: OutgoingHttpHeaders = OURS) => {
     const { port } = server.address() as AddressInfo;
-    const { status, body } = await askPort(port, { method: methods[0] ?? "GET", path, headers });
+    const { status, body } = await requestPeerPort(port, { method: methods[0] ?? "GET", path, headers });
     return status === 200 ? body : status;
   };
 }

@@ -8,7 +8,7 @@ import { after, test } from "node:test";
 import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
 import { passingCertificate } from "../bootstrap/pre-join-listeners.ts";
-import { makeEarlier } from "../testing/legacy-certificates.ts";
+import { rewriteAsLegacy } from "../testing/legacy-certificates.ts";
 import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 import { Authority } from "./built-in-ca.ts";
 
@@ -101,7 +101,7 @@ for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
   for (const release of ["this release", "an earlier release"]) {
     test(`a CA that ${release} made with the clock ${wrong} works once the clock is right, with the same key`, () => {
       const authority = begun(wrongMs);
-      if (release !== "this release") makeEarlier(authority);
+      if (release !== "this release") rewriteAsLegacy(authority);
       const [fingerprint, secret] = [authority.fingerprint, authority.invitationSecret];
       authority.renew(HOST, at(START_MS));
       assert.equal(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), "good");
@@ -121,7 +121,7 @@ for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
 test("a client file made with the clock ahead is valid at once, also before the member has reissued an earlier CA certificate", () => {
   const aheadMs = START_MS + 3 * DAY_MS;
   const authority = begun(aheadMs);
-  makeEarlier(authority);
+  rewriteAsLegacy(authority);
   assert.match(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), /not yet valid/);
   const [own, ca] = certificatesIn(authority.identify("app", DAY_MS, at(aheadMs)));
   const authorities = new Authorities([readCertificate(ca!)]);
@@ -131,7 +131,7 @@ test("a client file made with the clock ahead is valid at once, also before the 
 
 test("a CA that is adopted from another voter's copy keeps this member's certificate, though the two have reissued it apart", () => {
   const [first, second] = [begun(), begun()];
-  makeEarlier(first);
+  rewriteAsLegacy(first);
   second.adopt(first);
   for (const each of [first, second]) each.renew(HOST, at(START_MS));
   assert.notEqual(first.certificatePem, second.certificatePem);
@@ -143,7 +143,7 @@ test("a CA that is adopted from another voter's copy keeps this member's certifi
 test("every kind of certificate passes OpenSSL's strict checks", { skip: without("openssl") }, () => {
   const now = at(Date.now());
   const authority = begun(Date.now());
-  makeEarlier(authority);
+  rewriteAsLegacy(authority);
   const [earlierCa, earlierMember] = [authority.certificatePem, memberPem(authority)];
   const verified = (ca: string, pem: string, purpose: string): string => {
     const [caFile, file] = [join(authority.directory, "ca"), join(authority.directory, "checked")];

@@ -1,22 +1,22 @@
 /** Prepares the move of a member with the cluster's own CA to the address that it has now. lifecycle/src/address/move.ts decides. */
 import { Move, type MoveOptions } from "@quorate/lifecycle/address/move";
 import { decodeJoinToken, FOR_OBSERVERS } from "@quorate/lifecycle/join/join-token";
-import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { peerUrlOf } from "../config/join-flags.ts";
 import { Authority, isFor } from "../pki/built-in-ca.ts";
 
 /** Call after the member's certificate was renewed for its address, if it has the CA key. */
 export function moveOf(
-  { directory, gathering, host, invitation, newPeerUrls }: AuthorityConfig,
+  { directory, gathering: autoBootstrap, host, invitation: joinToken, newPeerUrls }: BuiltInCaConfig,
   options: Omit<MoveOptions, "hasCertificate" | "joinsAs" | "newUrls" | "seeds">,
 ): Move {
-  const tokenId = invitation === null ? FOR_OBSERVERS : decodeJoinToken(invitation).memberId;
+  const tokenId = joinToken === null ? FOR_OBSERVERS : decodeJoinToken(joinToken).memberId;
   const certificate = new Authority(directory).ownCertificate;
   return new Move({
     ...options,
     hasCertificate: certificate !== null && isFor(certificate, host),
     joinsAs: tokenId === FOR_OBSERVERS ? null : tokenId,
     newUrls: newPeerUrls,
-    seeds: gathering?.places.map(peerUrlOf) ?? [],
+    seeds: autoBootstrap?.places.map(peerUrlOf) ?? [],
   });
 }

@@ -15,9 +15,9 @@ import type { Member as ClusterMember } from "@quorate/membership";
 import { RpcServer } from "@quorate/rpc";
 import type { BackupDuty } from "../backups/backup-controller.ts";
 import type { Config } from "../config/config.ts";
-import { askCluster, sharedReports } from "../diagnosis/cluster-report.ts";
+import { collectClusterReport, sharedReports } from "../diagnosis/cluster-report.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
-import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -26,16 +26,16 @@ import { leaderLinkOf } from "../peers/leader-client.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { UnmergedFile } from "../recovery/unmerged-writes-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
-import { loadFaces } from "../web/front-ends.ts";
-import { Web } from "../web/http-router.ts";
-import { bothOf, type ServerHooks } from "./server-hooks.ts";
+import { loadFrontEnds } from "../web/front-ends.ts";
+import { HttpRouter } from "../web/http-router.ts";
+import { combineHooks, type ServerHooks } from "./server-hooks.ts";
 
 /** For the log, another member has as long to tell how it is as for `cluster status`. */
 const REPORT_LIMIT_MS = 2000;
 /** A message has room for a request of the greatest size and what is around it. */
 const MESSAGE_EXTRA_BYTES = 512 * 1024;
 
-export interface ServiceParts {
+export interface ServiceDeps {
   readonly config: Config;
   readonly log: ZapLog;
   readonly world: Platform;
@@ -53,20 +53,25 @@ export interface ServiceParts {
 export interface Services {
   readonly rpc: RpcServer;
   readonly endpoints: Endpoints;
-  readonly web: Web;
+  readonly web: HttpRouter;
   readonly findingLog: FindingLog;
 }
 
-export function servicesOf(parts: ServiceParts): Services {
-  const { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = parts;
-  const { clock } = world;
+export function servicesOf(deps: ServiceDeps): Services {
+  const { config, log, world: platform, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = deps;
+  const { clock } = platform;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
   const leaderLink = leaderLinkOf(client.http, member.requestTimeoutMs);
   const access = new Access(config);
   const rollout = guard && (() => guard.rolloutProblem());
-  const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world), rollout);
-  const callHooks = bothOf(bothOf(metrics.hooks, tracing?.calls), hooks.calls);
+  const endpoints = new Endpoints(
+    conditionOf(member, metrics),
+    access,
+    debugRoutesOf(member, config, platform),
+    rollout,
+  );
+  const callHooks = combineHooks(combineHooks(metrics.hooks, tracing?.calls), hooks.calls);
   const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
   const reports = {
     member,
@@ -77,30 +82,37 @@ export function servicesOf(parts: ServiceParts): Services {
   const methods = allMethods(member, {
     ...counting,
     leaderLink,
-    dismissUnmerged: parts.unmerged.dismiss,
+    dismissUnmerged: deps.unmerged.dismiss,
     listBackups: backups?.list,
     ofProcess,
     askCluster: (done) => void clusterReport().then(done),
   });
-  const look = async () => {
+  const collectReport = async () => {
     if (member.upstream !== null) return reports.selfReport();
-    const report = await askCluster(reports, REPORT_LIMIT_MS, clock);
-    if (!member.isStopping) parts.unmerged.copyFrom(report);
+    const report = await collectClusterReport(reports, REPORT_LIMIT_MS, clock);
+    if (!member.isStopping) deps.unmerged.copyFrom(report);
     return report;
   };
-  const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });
+  const findingLog = new FindingLog(collectReport, { ...platform, log: log.for("diagnosis") });
   metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
-  const web = new Web({
+  const web = new HttpRouter({
     endpoints,
     access,
-    names: new PageNames(config.pageHosts),
+    names: new BrowserHostCheck(config.pageHosts),
     origins: new Origins(config.keyOrigins),
     isAuthEnabled: () => member.state.auth.isEnabled,
     log: log.for("http"),
-    loadFaces: config.servesGateway
+    loadFrontEnds: config.servesGateway
       ? () => {
           const innerMethods = gatewayMethods(member, counting);
-          return loadFaces(config, { methods, innerMethods, hooks: callHooks, maxMessageBytes, reports, world });
+          return loadFrontEnds(config, {
+            methods,
+            innerMethods,
+            hooks: callHooks,
+            maxMessageBytes,
+            reports,
+            world: platform,
+          });
         }
       : null,
   });
@@ -114,7 +126,7 @@ export function servicesOf(parts: ServiceParts): Services {
       keepaliveTimeoutMs: orNever(config.keepaliveTimeoutMs),
     },
     clock,
-    timers: world.timers,
+    timers: platform.timers,
     log: log.for("rpc"),
     hooks: callHooks,
     plainHandler: (exchange) => web.handle(exchange),

@@ -4,12 +4,12 @@ import type { Platform } from "@quorate/member";
 /** An unchanged reason is logged again after this time. */
 const REPEAT_MS = 30_000;
 
-type WaitWorld = Pick<Platform, "clock" | "log" | "timers">;
+type ClusterWaitDeps = Pick<Platform, "clock" | "log" | "timers">;
 type AnsweringProbes = (work: () => Promise<void>) => Promise<void>;
 
-export class ClosedWait {
-  readonly #world: WaitWorld;
-  readonly #tell: (text: string) => void;
+export class ClusterWait {
+  readonly #platform: ClusterWaitDeps;
+  readonly #notify: (text: string) => void;
   readonly #answeringProbes: AnsweringProbes;
   /** Settles when the probes' listeners are closed; null outside of a wait. */
   #probes: Promise<void> | null = null;
@@ -17,10 +17,10 @@ export class ClosedWait {
   #wake: () => void = () => {};
   #logged = { why: "", atMs: 0 };
 
-  /** `tell` gets each line that is logged, for the service manager. */
-  constructor(world: WaitWorld, tell: (text: string) => void, answeringProbes: AnsweringProbes) {
-    this.#world = world;
-    this.#tell = tell;
+  /** `notify` gets each line that is logged, for the service manager. */
+  constructor(platform: ClusterWaitDeps, notify: (text: string) => void, answeringProbes: AnsweringProbes) {
+    this.#platform = platform;
+    this.#notify = notify;
     this.#answeringProbes = answeringProbes;
   }
 
@@ -41,14 +41,14 @@ export class ClosedWait {
 
   /** Resolves after the delay, or at {@link end}. Rejects as {@link begin} does. */
   async pause({ delayMs, why }: { readonly delayMs: number; readonly why: string }): Promise<void> {
-    const { clock, log, timers } = this.#world;
+    const { clock, log, timers } = this.#platform;
     await this.begin();
     if (this.#probes === null) return;
     const nowMs = clock.monotonicMs();
     if (why !== this.#logged.why || nowMs - this.#logged.atMs >= REPEAT_MS) {
       this.#logged = { why, atMs: nowMs };
       log.warn(why);
-      this.#tell(why);
+      this.#notify(why);
     }
     await new Promise<void>((resolve) => {
       const timer = timers.after(delayMs, resolve);

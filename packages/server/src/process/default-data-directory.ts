@@ -19,18 +19,18 @@ import { DirectoryLock } from "../system/directory-lock.ts";
  * with {@link ConfigError} if only the operator can choose.
  */
 export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
-  const { authority, dataDirectory } = config;
-  if (authority === null || config.observes || hasObserverNote(dataDirectory) || holdsMember(dataDirectory))
+  const { builtInCa, dataDirectory } = config;
+  if (builtInCa === null || config.observes || hasObserverNote(dataDirectory) || holdsMember(dataDirectory))
     return config;
   const siblings = await Promise.all(
     directoriesHere()
       .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverNote(path))
-      .map((path) => siblingAt(path, authority.host)),
+      .map((path) => siblingAt(path, builtInCa.host)),
   );
   if (siblings.length === 0) return config;
-  const { invitation, gathering, host } = authority;
-  const admission = invitation !== null ? "token" : gathering !== null ? "secret" : "flags";
-  const choice = chooseDirectory(siblings, admission, invitation === null ? null : memberIdIn(invitation));
+  const { invitation: joinToken, gathering: autoBootstrap, host } = builtInCa;
+  const admission = joinToken !== null ? "token" : autoBootstrap !== null ? "secret" : "flags";
+  const choice = chooseDirectory(siblings, admission, joinToken === null ? null : memberIdIn(joinToken));
   switch (choice.kind) {
     case "default":
       return withNotice(
@@ -86,10 +86,10 @@ function namesIn(directory: string): string[] | null {
 
 async function siblingAt(path: string, ownHost: string): Promise<Sibling> {
   if (namesIn(path) === null) return { path, memberId: null, isRunning: false, address: "other" };
-  const roster = readRoster(path);
-  const url = roster?.members.find(({ id }) => id === roster.memberId)?.peerUrls[0];
+  const memberList = readRoster(path);
+  const url = memberList?.members.find(({ id }) => id === memberList.memberId)?.peerUrls[0];
   const isRunning = await DirectoryLock.isHeld(`${path}/member`);
-  const known = { path, memberId: roster?.memberId ?? null, isRunning };
+  const known = { path, memberId: memberList?.memberId ?? null, isRunning };
   if (!existsSync(`${path}/authority`)) return { ...known, address: "none" };
   if (url === undefined) return { ...known, address: "other" };
   const { host } = parseUrl(url);

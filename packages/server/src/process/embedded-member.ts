@@ -11,23 +11,23 @@ import { parentPort, workerData } from "node:worker_threads";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Config, configOf } from "../config/config.ts";
 import { defaultHost, isLoopback } from "../config/listen-urls.ts";
-import { refusing, type Settings } from "../config/settings.ts";
+import { asConfigError, type Settings } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../system/clock.ts";
-import { type Failure, failureOf, type MemberOrder, type MemberReport } from "./member-thread.ts";
+import { type Failure, failureOf, type MemberReport, type MemberThreadOptions } from "./member-thread.ts";
 import type { SupervisedServer } from "./supervised-server.ts";
-import { endOnUncaught, withAdvice } from "./uncaught-errors.ts";
+import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 
 class EmbeddedMember {
-  readonly #order: MemberOrder;
+  readonly #options: MemberThreadOptions;
   readonly #report: (report: MemberReport) => void;
   /** null until the member is open. */
   #server: SupervisedServer | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
 
-  constructor(order: MemberOrder, report: (report: MemberReport) => void) {
-    this.#order = order;
+  constructor(options: MemberThreadOptions, report: (report: MemberReport) => void) {
+    this.#options = options;
     this.#report = report;
   }
 
@@ -35,17 +35,17 @@ class EmbeddedMember {
     let config: Config;
     let log: ZapLog;
     try {
-      config = await withChosenDirectory(this.#order.settings);
+      config = await withChosenDirectory(this.#options.settings);
       log = await this.#openLog(config);
     } catch (error) {
       return this.#fail(failureOf((error as Error).message, error));
     }
-    const goneWrong = (error: unknown): Failure =>
+    const fatalFailure = (error: unknown): Failure =>
       failureOf(`the member ${config.name} cannot go on: ${messageOf(error)}`, error);
-    endOnUncaught(log, (error) => this.#report(goneWrong(error)));
+    exitOnUncaught(log, (error) => this.#report(fatalFailure(error)));
     for (const notice of config.notices) log.warn(notice);
     try {
-      await this.#serve(this.#order.isTemporary ? { ...config, isSynced: false } : config, log);
+      await this.#serve(this.#options.isTemporary ? { ...config, isSynced: false } : config, log);
     } catch (error) {
       const { explain } = await import("./startup-errors.ts");
       const reason = explain(error, config);
@@ -97,7 +97,7 @@ class EmbeddedMember {
     const plain = listenClientUrls.find((url) => !isTls(url) && isLoopback(url));
     this.#report({
       kind: "serving",
-      place: { clientUrls, peerUrls: server.current.peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },
+      addresses: { clientUrls, peerUrls: server.current.peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },
     });
   }
 
@@ -122,9 +122,9 @@ class EmbeddedMember {
   }
 
   async #openLog({ log: { level, format, outputs, rotation } }: Config): Promise<ZapLog> {
-    const { isHeard, settings } = this.#order;
+    const { forwardsLog, settings } = this.#options;
     const clock = new MachineClock();
-    if (isHeard) {
+    if (forwardsLog) {
       return new ZapLog({ level, format: "json", clock, write: (line) => this.#report({ kind: "logged", line }) });
     }
     // The program's standard error is its own: nothing is written to it, or even made, unless the program asks for it.
@@ -136,7 +136,7 @@ class EmbeddedMember {
 /** Runs the member that this thread was started for. */
 export async function runMemberThread(): Promise<void> {
   const port = parentPort!;
-  const data = workerData as MemberOrder;
+  const data = workerData as MemberThreadOptions;
   const member = new EmbeddedMember(data, (report) => port.postMessage(report));
   // There is one message: STOP.
   port.on("message", () => member.stop());
@@ -150,7 +150,7 @@ function messageOf(error: unknown): string {
 /** As {@link embeddedConfig}, but a member without a directory or a name finds its data after a change of address, as `quorate serve` does. */
 async function withChosenDirectory(given: Settings): Promise<Config> {
   const config = embeddedConfig(given);
-  if (config.authority === null || given.has("data-dir") || given.has("name")) return config;
+  if (config.builtInCa === null || given.has("data-dir") || given.has("name")) return config;
   const choice = await import("./default-data-directory.ts");
   const found = { settings: given, file: null, fromVariables: new Set<string>() };
   const { dataDirectory, notices } = await choice.withChosenDirectory(configOf(given, false, defaultHost), found);
@@ -187,7 +187,7 @@ export function embeddedConfig(given: Settings): Config {
 function reachable(urls: string): string {
   const hostOf = ({ host }: ServiceUrl): string | null =>
     ["", "0.0.0.0", "::"].includes(host) ? (defaultHost() ?? "127.0.0.1") : null;
-  return refusing(() => parseUrls(urls))
+  return asConfigError(() => parseUrls(urls))
     .map((url) => {
       const host = url.path === "" ? hostOf(url) : null;
       return host === null ? url.text : `${url.scheme}://${host}:${url.port}`;

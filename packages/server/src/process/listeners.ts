@@ -10,7 +10,7 @@ import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
-import type { Door, Doors } from "../http/connection-limiter.ts";
+import type { ConnectionLimiter, ConnectionLimiters } from "../http/connection-limiter.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "../http/listener.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { text } from "../http/responses.ts";
@@ -19,14 +19,14 @@ import { ROUTES } from "../peers/routes.ts";
 import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
 import { commonNameOf, NOTHING_SHOWN } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
-import type { Web } from "../web/http-router.ts";
+import type { HttpRouter } from "../web/http-router.ts";
 
 /** What an address is for, by the flag that names it: --listen-client-urls, -client-http-, -metrics- and -peer-urls. */
 type Traffic = "client" | "http" | "metrics" | "peer";
 
 export type TrafficHandlers = Readonly<Record<Traffic, ListenerHandlers>>;
 
-interface ListenersWorld {
+interface ListenersDeps {
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -40,9 +40,9 @@ export class Listeners {
   readonly #all: readonly Bound[];
   readonly #listening = new Set<Bound>();
   readonly #early = new EarlyRequests();
-  #newcomers: ((socket: TLSSocket) => void) | null = null;
+  #acceptJoiner: ((socket: TLSSocket) => void) | null = null;
 
-  constructor(config: Config, tls: PortCredentials, doors: Doors, world: ListenersWorld, log: Log) {
+  constructor(config: Config, tls: PortCredentials, limiters: ConnectionLimiters, platform: ListenersDeps, log: Log) {
     const urls: Record<Traffic, readonly ServiceUrl[]> = {
       client: config.listenClientUrls,
       http: config.listenClientHttpUrls,
@@ -55,17 +55,17 @@ export class Listeners {
         endpoint,
         protocols: traffic === "client" || traffic === "http" ? ["h2", "http/1.1"] : ["http/1.1"],
         handshakeMs: DECIDE_MS,
-        clock: world.clock,
-        timers: world.timers,
+        clock: platform.clock,
+        timers: platform.timers,
         log,
-        ...this.#whoHearsRefused(traffic, config, world),
+        ...this.#rejectionOptions(traffic, config, platform),
       });
-      return byAddress(urls[traffic], config.authority !== null).map((group) => ({
+      return byAddress(urls[traffic], config.builtInCa !== null).map((group) => ({
         traffic,
         listener: new Listener(group, acceptor, log, {
-          door: doors[traffic === "http" ? "client" : traffic],
+          limiter: limiters[traffic === "http" ? "client" : traffic],
           reusePort: config.reusePort,
-          beside: Object.values(urls).flat(),
+          otherUrls: Object.values(urls).flat(),
         }),
       }));
     });
@@ -93,16 +93,16 @@ export class Listeners {
     this.#open("metrics", { raw: answerProbe });
   }
 
-  /** Tells `heard` who asks while this member looks for others. All requests wait for {@link openToPeers}. */
-  listenForPeers(heard: (headers: IncomingHttpHeaders) => void): void {
+  /** Tells `onRequest` who asks while this member looks for others. All requests wait for {@link openToPeers}. */
+  listenForPeers(onRequest: (headers: IncomingHttpHeaders) => void): void {
     this.#openEarly((request, response) => {
-      heard(request.headers);
+      onRequest(request.headers);
       this.#early.hold(request, response);
     });
   }
 
   /** Answers questions of identity, and no others, while the member waits to move. */
-  openToIdentityQuestions({ peer }: TrafficHandlers): void {
+  openToIdentityRequests({ peer }: TrafficHandlers): void {
     this.#openEarly((request, response) => {
       if (request.url === ROUTES.identity.path && "raw" in peer) peer.raw(request, response);
       else if (request.url === ROUTES.members.path) this.#early.handle(request, response);
@@ -116,22 +116,22 @@ export class Listeners {
   }
 
   /** From now on `accept` gets the connections to the peer port that show no certificate: machines that want to become members. */
-  openToNewcomers(accept: (socket: TLSSocket) => void): void {
-    this.#newcomers = accept;
+  openToJoiners(accept: (socket: TLSSocket) => void): void {
+    this.#acceptJoiner = accept;
   }
 
   /** Other members take an answer for one of the member's, and 403 for the news that they were removed. So they get none. */
-  #whoHearsRefused(
+  #rejectionOptions(
     traffic: Traffic,
-    { authority }: Config,
-    world: ListenersWorld,
+    { builtInCa }: Config,
+    platform: ListenersDeps,
   ): Pick<TlsAcceptorOptions, "tellRefused" | "expectsNewcomers"> {
-    if (traffic !== "peer") return { tellRefused: (secure, error) => tellRefused(secure, error, world) };
-    if (authority === null) return {};
+    if (traffic !== "peer") return { tellRefused: (secure, error) => tellRefused(secure, error, platform) };
+    if (builtInCa === null) return {};
     return {
       expectsNewcomers: true,
       tellRefused: (secure, error) => {
-        if (error === NOTHING_SHOWN && this.#newcomers !== null) this.#newcomers(secure);
+        if (error === NOTHING_SHOWN && this.#acceptJoiner !== null) this.#acceptJoiner(secure);
         else secure.destroy();
       },
     };
@@ -198,14 +198,14 @@ function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): Servic
   return [...groups.values()];
 }
 
-interface Answerers {
+interface RequestHandlers {
   readonly rpc: RpcServer;
   readonly endpoints: Endpoints;
-  readonly web: Web;
+  readonly web: HttpRouter;
   /** Answers a request of another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
   /** Observers' lines take their places here. */
-  readonly observersDoor: Door;
+  readonly observersLimiter: ConnectionLimiter;
 }
 
 /**
@@ -215,7 +215,7 @@ interface Answerers {
  */
 export function trafficHandlers(
   { tls, listenClientHttpUrls }: Pick<Config, "tls" | "listenClientHttpUrls">,
-  { rpc, endpoints, web, peers, observersDoor }: Answerers,
+  { rpc, endpoints, web, peers, observersLimiter }: RequestHandlers,
   clusterId: string,
 ): TrafficHandlers {
   const accepted = (socket: Socket): AcceptedSocket => {
@@ -237,22 +237,22 @@ export function trafficHandlers(
   const http: HttpHandler = (exchange) => web.handle(exchange);
   const metrics: HttpHandler = (exchange) =>
     endpoints.handle(exchange.request, true, ({ status, headers, body }) => exchange.respond(status, headers, body));
-  const refuseHttp: HttpHandler = (exchange) => {
+  const rejectHttp: HttpHandler = (exchange) => {
     const { status, headers, body } = text(404, "404 page not found\n");
     exchange.respond(status, headers, body);
   };
   const hasOwnHttp = listenClientHttpUrls.length > 0;
   return {
     client: hasOwnHttp
-      ? { grpc: http2("grpc"), http: http1(refuseHttp) }
+      ? { grpc: http2("grpc"), http: http1(rejectHttp) }
       : { grpc: http2("grpc+http"), http: http1(http) },
     http: { grpc: http2("http"), http: http1(http) },
     metrics: { http: http1(metrics) },
     peer: {
       raw: peers,
       isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId,
-      otherDoor: ({ method, url }) =>
-        method === "POST" && url?.startsWith(ROUTES.observe.path) ? observersDoor : null,
+      otherLimiter: ({ method, url }) =>
+        method === "POST" && url?.startsWith(ROUTES.observe.path) ? observersLimiter : null,
     },
   };
 }

@@ -8,18 +8,18 @@ import { Worker } from "node:worker_threads";
 import type { Settings } from "../config/settings.ts";
 
 /** Where a member that serves is found. */
-interface MemberPlace {
+interface MemberAddresses {
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   readonly localUrl: string;
   readonly dataDir: string;
 }
 
-interface MemberThreadOwner {
+interface MemberThreadListener {
   /** A line of the log, in etcd's JSON. */
   logged(line: string): void;
   /** Clients may come. */
-  serving(place: MemberPlace): void;
+  serving(place: MemberAddresses): void;
   /** The thread is gone, with everything that it had open. null: the member has stopped because it was told to. */
   ended(failure: Failure | null): void;
 }
@@ -29,21 +29,21 @@ const MEBIBYTE = 1024 * 1024;
 export class MemberThread {
   /** Those of this process, with one handler of its end for all, because Node warns of more than ten. */
   static readonly #running = new Set<MemberThread>();
-  static readonly #processEnds = (): void => {
-    for (const thread of MemberThread.#running) thread.#endWithProcess();
+  static readonly #onProcessExit = (): void => {
+    for (const thread of MemberThread.#running) thread.#cleanUpAtExit();
   };
-  readonly #order: MemberOrder;
+  readonly #options: MemberThreadOptions;
   readonly #worker: Worker;
-  #isTold = false;
+  #isStopRequested = false;
   #failure: Failure | null = null;
 
-  constructor(order: MemberOrder, owner: MemberThreadOwner) {
-    this.#order = order;
+  constructor(options: MemberThreadOptions, listener: MemberThreadListener) {
+    this.#options = options;
     // Compiled code has a compiled worker beside it.
     const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
     this.#worker = new Worker(new URL(`./member-worker.${extension}`, import.meta.url), {
       name: "quorate-member",
-      workerData: order,
+      workerData: options,
       // The program's hooks for loading modules, and what else it was started with, are not for our code.
       execArgv: [],
       // A thread would get less than the process, whatever the machine has.
@@ -51,37 +51,37 @@ export class MemberThread {
     });
     this.#worker.on("message", (report: MemberReport) => {
       if (report.kind === "failed") this.#failure = report;
-      else if (report.kind === "logged") owner.logged(report.line);
-      else owner.serving(report.place);
+      else if (report.kind === "logged") listener.logged(report.line);
+      else listener.serving(report.addresses);
     });
     // What the thread itself could not report: it has no memory left, or its code cannot be loaded.
     this.#worker.on("error", (error) => {
       this.#failure ??= failureOf(`the member's thread failed: ${error.message.split("\n")[0]}`, error);
     });
-    if (MemberThread.#running.size === 0) process.on("exit", MemberThread.#processEnds);
+    if (MemberThread.#running.size === 0) process.on("exit", MemberThread.#onProcessExit);
     MemberThread.#running.add(this);
     this.#worker.on("exit", (code) => {
       MemberThread.#running.delete(this);
-      if (MemberThread.#running.size === 0) process.off("exit", MemberThread.#processEnds);
-      if (this.#failure === null && !this.#isTold) {
+      if (MemberThread.#running.size === 0) process.off("exit", MemberThread.#onProcessExit);
+      if (this.#failure === null && !this.#isStopRequested) {
         const reason = `the member's thread ended with code ${code}`;
         this.#failure = failureOf(reason, new Error(reason));
       }
-      owner.ended(this.#failure);
+      listener.ended(this.#failure);
     });
   }
 
   /** Tells the member to stop in order, even if it has yet to start. Further calls change nothing. */
   stop(): void {
-    if (!this.#isTold) this.#worker.postMessage(STOP);
-    this.#isTold = true;
+    if (!this.#isStopRequested) this.#worker.postMessage(STOP);
+    this.#isStopRequested = true;
   }
 
   /** The program ends and has not closed its member. */
-  #endWithProcess(): void {
-    if (!this.#order.isTemporary) return;
+  #cleanUpAtExit(): void {
+    if (!this.#options.isTemporary) return;
     try {
-      rmSync(this.#order.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
+      rmSync(this.#options.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
     } catch {
       // The member may be writing into it at this moment.
     }
@@ -93,12 +93,12 @@ export class MemberThread {
  *
  * What the thread is started with.
  */
-export interface MemberOrder {
+export interface MemberThreadOptions {
   readonly settings: Settings;
   /** The data is removed after the member's end, so nothing needs to be forced to the disk. */
   readonly isTemporary: boolean;
   /** Lines of the log are reported. */
-  readonly isHeard: boolean;
+  readonly forwardsLog: boolean;
 }
 
 /** The only message to the thread: the member is to stop. */
@@ -108,7 +108,7 @@ export type MemberReport =
   /** A line of the log, in etcd's JSON. */
   | { readonly kind: "logged"; readonly line: string }
   /** Clients may come. */
-  | { readonly kind: "serving"; readonly place: MemberPlace }
+  | { readonly kind: "serving"; readonly addresses: MemberAddresses }
   | Failure;
 
 /** The start is refused, or the member has ended by itself. */

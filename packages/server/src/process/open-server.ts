@@ -70,15 +70,15 @@ import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { servicesOf } from "./client-services.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
-import { letGo, machineOf, openTls, probeListenersOf } from "./process-resources.ts";
+import { openTls, probeListenersOf, processResourcesOf, releaseResources } from "./process-resources.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 import { logStart } from "./startup-log.ts";
 
 /** Everything that has been opened, and that is started and stopped. */
-export interface Opened {
+export interface OpenedServer {
   readonly config: Config;
   readonly log: ZapLog;
-  readonly world: Platform;
+  readonly platform: Platform;
   readonly locks: readonly DirectoryLock[];
   readonly listeners: Listeners;
   /** Makes listeners for --listen-metrics-urls alone. */
@@ -110,7 +110,7 @@ export interface Opened {
 }
 
 /** Hears from the member, which says nothing before it is started. */
-export interface OpenedOwner {
+export interface OpenedServerListener {
   ready(): void;
   failed(error: Error): void;
   /** An observer's database is damaged. */
@@ -123,25 +123,30 @@ export interface OpenedOwner {
 }
 
 /** Rejects with the reason if the start is refused; ports and directories are free then. */
-export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks, owner: OpenedOwner): Promise<Opened> {
-  const { world, doors } = machineOf(wanted, log);
-  const { clock } = world;
+export async function openServer(
+  wanted: Config,
+  log: ZapLog,
+  hooks: ServerHooks,
+  listener: OpenedServerListener,
+): Promise<OpenedServer> {
+  const { world: platform, doors: limiters } = processResourcesOf(wanted, log);
+  const { clock } = platform;
   logStart(wanted, log);
   const observes = wanted.observes || hasObserverNote(wanted.dataDirectory);
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
-  refuseForeign(wanted, world.disk);
+  refuseForeign(wanted, platform.disk);
 
   // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
   // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
-  const observing = observes ? await observerDutiesOf(wanted, world, log.for("observing"), hooks) : null;
-  const duties = observes ? null : await dutiesOf(wanted, world, log.for("authority"));
-  const tls = openTls(wanted, world, log.for("tls"));
-  const listeners = new Listeners(wanted, tls, doors, world, log.for("http/listener"));
+  const observing = observes ? await observerControllerOf(wanted, platform, log.for("observing"), hooks) : null;
+  const caController = observes ? null : await caControllerOf(wanted, platform, log.for("authority"));
+  const tls = openTls(wanted, platform, log.for("tls"));
+  const listeners = new Listeners(wanted, tls, limiters, platform, log.for("http/listener"));
   const followed = new FollowedRequests(clock, log.for("rafthttp"), hooks.peers ?? null);
   const client = new PeerClient({
     tls: tls.peer,
     electionTimeoutMs: electionMsOf(wanted),
-    timers: world.timers,
+    timers: platform.timers,
     followed,
     localAddress: wanted.peerLocalAddress,
     isObserver: observes,
@@ -154,40 +159,40 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     };
     // Nobody dials an observer, unless it turns out that it has to be a learner.
     let config = await bind(!observes);
-    const tokens = await tokensOf(config, { ...world, log: log.for("auth/tokens") });
+    const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
 
     const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
       listeners.openToEarlyPeers();
-      if (duties !== null || observes) listeners.openToEarlyProbes();
+      if (caController !== null || observes) listeners.openToEarlyProbes();
       if (observing !== null) return observing.enter(stored, client, () => bind(true));
-      const entered = (await duties?.enter(stored, config.name)) ?? null;
+      const entered = (await caController?.enter(stored, config.name)) ?? null;
       if (entered !== null) return entered;
       const { discover } = await import("../bootstrap/cluster-discovery.ts");
-      return discover(stored, config, world, client);
+      return discover(stored, config, platform, client);
     };
     const askSurvivors: FindSurvivors = async (others, membership) => {
       const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/survivors");
       const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
       const callers = new Callers(membership);
       listeners.listenForPeers((headers) => callers.heard(headers));
-      const { timers } = world;
-      const around = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
-      return findSurvivors(others, membership.clusterId, around);
+      const { timers } = platform;
+      const deps = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
+      return findSurvivors(others, membership.clusterId, deps);
     };
-    const directory = await openDataDirectory(config, world, discoverOthers, askSurvivors, (text) => {
+    const directory = await openDataDirectory(config, platform, discoverOthers, askSurvivors, (text) => {
       listeners.openToEarlyProbes();
       hooks.converting?.(text);
     });
     locks = directory.locks;
     observing?.adopt(directory.parts);
     if (!directory.parts.isObserver) config = await bind(true);
-    const tracing = await tracingOf(config, world, log);
+    const tracing = await tracingOf(config, platform, log);
 
     // No function below may use `directory`: its state would stay in memory when a snapshot has taken its place.
     const { id: memberId, isInitialized, isObserver } = directory.parts;
     const { clusterId } = directory.parts.state.membership;
     const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
-    const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
+    const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
     const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
@@ -195,11 +200,11 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       disk: new NodeDisk(),
       log: log.for("recovery"),
     });
-    const splits = splitDetectorOf(() => member, client, config, { ...world, log: log.for("recovery") });
+    const splits = splitDetectorOf(() => member, client, config, { ...platform, log: log.for("recovery") });
     const ofProcess = (): ProcessReport => ({
       ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
       ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
-      ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
+      ...processReportOf({ config, tls, clientLimiter: limiters.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
       ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
@@ -207,11 +212,11 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
         : { backups: backups.report() }),
     });
-    const canMove = duties !== null;
+    const canMove = caController !== null;
     const listedMembers = canMove ? membersAtLogEnd(directory.parts, config.maxLearners) : [];
     const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
-    const identityWorld = { ...world, log: log.for("identity") };
-    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityWorld, canMove);
+    const identityPlatform = { ...platform, log: log.for("identity") };
+    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityPlatform, canMove);
     const identityMonitor = new IdentityMonitor({
       identity,
       member: () => member,
@@ -219,7 +224,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       firstPeers: directory.parts.firstPeers,
       canMove,
       unmerged: unmerged.add,
-      interrupt: owner.fenced,
+      interrupt: listener.fenced,
     });
     const local: LocalIdentity = {
       memberId,
@@ -234,7 +239,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const seeds = (): readonly string[] => observing?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
-      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
+      { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
         askVersions: askVersionsOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
@@ -243,7 +248,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             ...local,
             owner: networkOwner,
             requests: peerRequestsOf(view, ofProcess),
-            timers: world.timers,
+            timers: platform.timers,
             clock,
             log: log.for("rafthttp/transport"),
             metrics: metrics.peers(memberId),
@@ -255,7 +260,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             gate: identityMonitor.gate,
             position: () => positionText(view),
             followerAhead: (id) => diverged.add(id),
-            streamRejected: owner.streamRejected,
+            streamRejected: listener.streamRejected,
             followed,
             localAddress: config.peerLocalAddress,
           });
@@ -263,12 +268,12 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
         },
       },
       {
-        ready: () => owner.ready(),
-        failed: (error) => owner.failed(error),
+        ready: () => listener.ready(),
+        failed: (error) => listener.failed(error),
         damaged: (error) =>
-          isObserver ? owner.damaged(damageText(error)) : noteDamage(damageText(error), config, log.for("recovery")),
+          isObserver ? listener.damaged(damageText(error)) : noteDamage(damageText(error), config, log.for("recovery")),
         damageGone: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
-        removed: () => owner.removed(),
+        removed: () => listener.removed(),
         flush: () => rpc.flush(),
         resting: hooks.resting ?? (() => {}),
       },
@@ -278,24 +283,36 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     // It is never an observer's turn, and it must not remove backups by what it knows.
     const backups: BackupDuty | null = isObserver
       ? null
-      : await backupDutyOf(config, member, client, log.for("backups"));
+      : await backupSchedulerOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
 
-    const guard = isObserver ? null : await guardOf(config, member, client, { ...world, log: log.for("gathering") });
+    const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
 
     const askHash = askHashOf(client, member.requestTimeoutMs);
     const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
-    const serviceParts = { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess };
-    const { rpc, endpoints, web, findingLog } = servicesOf({ ...serviceParts, unmerged });
-    metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
+    const serviceDeps = {
+      config,
+      log,
+      world: platform,
+      member,
+      client,
+      metrics,
+      backups,
+      guard,
+      tracing,
+      hooks,
+      ofProcess,
+    };
+    const { rpc, endpoints, web, findingLog } = servicesOf({ ...serviceDeps, unmerged });
+    metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
     const answerRecoveryLock = recoveryLockRoute(member, clock);
     const routerOf = (port: PeerPort): RequestListener =>
       peerRouter({
         ...port,
         handlers: {
           ...port.handlers,
-          ...duties?.handlers(),
+          ...caController?.handlers(),
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),
@@ -305,7 +322,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
         fence: (call) => supersededResponse(member, unmerged, call),
-        ...(duties && { roleOf: (request) => duties.roleOf(member, request) }),
+        ...(caController && { roleOf: (request) => caController.roleOf(member, request) }),
       });
     let router: RequestListener | null = null;
     const peers: RequestListener = (request, response) => {
@@ -316,17 +333,17 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     };
     const handlers = trafficHandlers(
       config,
-      { rpc, endpoints, web, peers, observersDoor: doors.client },
+      { rpc, endpoints, web, peers, observersLimiter: limiters.client },
       idText(clusterId),
     );
 
     return {
       config,
       log,
-      world,
+      platform,
       locks,
       listeners,
-      probeListeners: () => probeListenersOf(config, tls, doors, world, log),
+      probeListeners: () => probeListenersOf(config, tls, limiters, platform, log),
       handlers,
       tracing,
       member,
@@ -338,7 +355,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       findingLog,
       backups,
       guard,
-      duties,
+      duties: caController,
       observing,
       client,
       splits,
@@ -347,7 +364,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       listedMembers,
     };
   } catch (error) {
-    letGo(listeners, locks);
+    releaseResources(listeners, locks);
     throw error;
   }
 }
@@ -370,28 +387,28 @@ function splitDetectorOf(
 }
 
 /** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
-async function dutiesOf(config: Config, world: Platform, log: Log): Promise<AuthorityDuties | null> {
-  const { authority } = config;
-  if (authority === null) return null;
+async function caControllerOf(config: Config, platform: Platform, log: Log): Promise<AuthorityDuties | null> {
+  const { builtInCa } = config;
+  if (builtInCa === null) return null;
   const { AuthorityDuties } = await import("../join/join-controller.ts");
-  return AuthorityDuties.begin({ ...config, authority }, (directory) => makePrivate(directory, world), {
-    ...world,
+  return AuthorityDuties.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), {
+    ...platform,
     log,
   });
 }
 
-async function observerDutiesOf(
+async function observerControllerOf(
   config: Config,
-  world: Platform,
+  platform: Platform,
   log: Log,
   hooks: ServerHooks,
 ): Promise<ObserverDuties> {
   const { ObserverDuties } = await import("../observer/observer-controller.ts");
-  return ObserverDuties.begin(config, { ...world, log }, (text) => hooks.waiting?.(text));
+  return ObserverDuties.begin(config, { ...platform, log }, (text) => hooks.waiting?.(text));
 }
 
 /** Null, and nothing loaded, without --backup-to. */
-async function backupDutyOf(
+async function backupSchedulerOf(
   { backups, dataDirectory, forceNewCluster }: Config,
   member: Member,
   client: PeerClient,
@@ -407,7 +424,7 @@ async function guardOf(
   config: Config,
   member: Member,
   client: PeerClient,
-  world: Platform,
+  platform: Platform,
 ): Promise<QuorumGuard | null> {
   const { guardedPod: pod } = config;
   if (pod === null) return null;
@@ -417,15 +434,15 @@ async function guardOf(
     member,
     client,
     pod,
-    set: new StatefulSet(pod.set, world),
+    set: new StatefulSet(pod.set, platform),
     electionTimeoutMs: electionMsOf(config),
-    world,
+    world: platform,
   });
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */
-async function tracingOf({ tracing }: Config, world: Platform, log: ZapLog): Promise<Tracing | null> {
+async function tracingOf({ tracing }: Config, platform: Platform, log: ZapLog): Promise<Tracing | null> {
   if (tracing === null) return null;
   const { startTracing } = await import("../tracing/tracing.ts");
-  return startTracing(tracing, { ...world, log: log.for("tracing") });
+  return startTracing(tracing, { ...platform, log: log.for("tracing") });
 }

@@ -4,7 +4,7 @@ import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { makePrivate } from "../data-directory/open-data-directory.ts";
-import { type Doors, makeDoors } from "../http/connection-limiter.ts";
+import { type ConnectionLimiters, createLimiters } from "../http/connection-limiter.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
@@ -22,13 +22,16 @@ import { Listeners } from "./listeners.ts";
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /** The machine as the member sees it, and the doors that divide its file descriptors. A disk that finds none free takes one from a client. */
-export function machineOf(config: Config, log: ZapLog): { readonly world: Platform; readonly doors: Doors } {
+export function processResourcesOf(
+  config: Config,
+  log: ZapLog,
+): { readonly world: Platform; readonly doors: ConnectionLimiters } {
   const { isSynced } = config;
   const clock = new MachineClock();
-  const doors = makeDoors(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
-  const world: Platform = {
+  const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
+  const platform: Platform = {
     disk: new NodeDisk({
-      openFile: openingWith(() => doors.client.giveUpOne()),
+      openFile: openingWith(() => limiters.client.giveUpOne()),
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),
@@ -38,14 +41,14 @@ export function machineOf(config: Config, log: ZapLog): { readonly world: Platfo
     log: log.for("member"),
     raftLog: log.for("raft/raft.ts", "raft"),
   };
-  return { world, doors };
+  return { world: platform, doors: limiters };
 }
 
 /** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */
-export function openTls(config: Config, world: Platform, log: Log): PortCredentials {
-  const { clock } = world;
+export function openTls(config: Config, platform: Platform, log: Log): PortCredentials {
+  const { clock } = platform;
   const open = (tls: TlsConfig): Credentials => {
-    ensureSelfSigned(tls, { makePrivate: (directory) => makePrivate(directory, world), clock, log });
+    ensureSelfSigned(tls, { makePrivate: (directory) => makePrivate(directory, platform), clock, log });
     return new Credentials(tls, clock, log);
   };
   return { client: open(config.tls), peer: open(config.peerTls) };
@@ -54,12 +57,12 @@ export function openTls(config: Config, world: Platform, log: Log): PortCredenti
 export function probeListenersOf(
   config: Config,
   tls: PortCredentials,
-  doors: Doors,
-  world: Platform,
+  limiters: ConnectionLimiters,
+  platform: Platform,
   log: ZapLog,
 ): Listeners {
   const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
-  return new Listeners(onlyMetrics, tls, doors, world, log.for("http/listener"));
+  return new Listeners(onlyMetrics, tls, limiters, platform, log.for("http/listener"));
 }
 
 export async function answerProbesDuring<T>(listeners: Listeners, work: () => Promise<T>): Promise<T> {
@@ -73,7 +76,7 @@ export async function answerProbesDuring<T>(listeners: Listeners, work: () => Pr
 }
 
 /** Frees ports and directories after a start that was refused. */
-export function letGo(listeners: Listeners, locks: readonly DirectoryLock[]): void {
+export function releaseResources(listeners: Listeners, locks: readonly DirectoryLock[]): void {
   listeners.abandon();
   for (const lock of locks) lock.release();
 }

@@ -18,11 +18,17 @@ import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { RecoveryWatch } from "../recovery/recovery-monitor.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
-import { type Opened, openServer } from "./open-server.ts";
-import { answerProbesDuring, letGo, machineOf, openTls, probeListenersOf } from "./process-resources.ts";
-import { nowServing, type ServerHooks } from "./server-hooks.ts";
+import { type OpenedServer, openServer } from "./open-server.ts";
+import {
+  answerProbesDuring,
+  openTls,
+  probeListenersOf,
+  processResourcesOf,
+  releaseResources,
+} from "./process-resources.ts";
+import { publishServing, type ServerHooks } from "./server-hooks.ts";
 import { logReady } from "./startup-log.ts";
-import { StartWait } from "./startup-progress.ts";
+import { StartupProgress } from "./startup-progress.ts";
 
 /** When the server stops, calls under way get this long to end; watches and keep-alives do not end by themselves. */
 const DRAIN_MS = 1000;
@@ -31,8 +37,8 @@ const WARM_UP_MS = 300;
 /** The warm-up begins after this time, in which the member connects: its leader can prepare what it has missed meanwhile. */
 const CONNECT_MS = 30;
 /** A leader that stops waits no longer than this for another member to lead. */
-const HAND_OVER_MS = 1000;
-const VOTE_LOOK_MS = 50;
+const LEADER_TRANSFER_MS = 1000;
+const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
 
 export class RunningServer {
@@ -42,11 +48,11 @@ export class RunningServer {
   onInterrupted: (interruption: Interruption) => void = () => {};
   /** Called every now and then while the start waits, with a line for people that says for what. */
   onWaiting: (text: string) => void = () => {};
-  readonly #opened: Opened;
+  readonly #opened: OpenedServer;
   readonly #intervals: Intervals;
-  readonly #watch: RecoveryWatch;
+  readonly #recovery: RecoveryWatch;
   /** The member was removed or replaced, or is being stopped: a start under way ends, and no client is served. */
-  #isEnding = false;
+  #isStopping = false;
   #hasStarted = false;
   /** Settles when the member is ready, is ending, or has failed. */
   readonly #ready: Promise<void>;
@@ -62,16 +68,16 @@ export class RunningServer {
       damaged: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
       fenced: (interruption) => server.#fenced(interruption),
-      streamRejected: (by, supersession) => server.#watch.streamRejected(by, supersession),
+      streamRejected: (by, supersession) => server.#recovery.streamRejected(by, supersession),
     });
     const server: RunningServer = new RunningServer(opened);
     return server;
   }
 
-  private constructor(opened: Opened) {
+  private constructor(opened: OpenedServer) {
     this.#opened = opened;
-    this.#intervals = new Intervals(opened.world.timers);
-    this.#watch = new RecoveryWatch({
+    this.#intervals = new Intervals(opened.platform.timers);
+    this.#recovery = new RecoveryWatch({
       member: opened.member,
       client: opened.client,
       dataDirectory: opened.config.dataDirectory,
@@ -92,7 +98,7 @@ export class RunningServer {
 
   /** Keeps the member from being stopped for a repair during this time. */
   delayRepair(delayMs: number): void {
-    this.#watch.repairs.backOff(delayMs);
+    this.#recovery.repairs.backOff(delayMs);
   }
 
   /** Where the other members reach this one. Empty for an observer that is no learner. */
@@ -122,74 +128,95 @@ export class RunningServer {
       return await this.#serve();
     } catch (error) {
       // Then {@link stop} is under way, which needs the locks until the files are in order, and releases them itself.
-      if (this.#isEnding) return false;
-      letGo(this.#opened.listeners, this.#opened.locks);
+      if (this.#isStopping) return false;
+      releaseResources(this.#opened.listeners, this.#opened.locks);
       throw error;
     }
   }
 
   async #serve(): Promise<boolean> {
-    const { config, log, world, member, corruption, listeners, handlers, duties, observing, client } = this.#opened;
+    const {
+      config,
+      log,
+      platform,
+      member,
+      corruption,
+      listeners,
+      handlers,
+      duties: caController,
+      observing,
+      client,
+    } = this.#opened;
     const isMember = member.upstream === null;
     const { identityMonitor } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
     const move = await this.#fenceOldAddress();
-    if (this.#isEnding) return false;
+    if (this.#isStopping) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
-    if (this.#isEnding) return false;
+    if (this.#isStopping) return false;
     // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
     member.start();
     this.#hasStarted = true;
-    if (this.#isEnding) return false;
+    if (this.#isStopping) return false;
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
-    duties?.start(member, client, this.#intervals, () => void this.#removed());
-    if (config.authority?.gathering) this.#openToNewcomers();
+    caController?.start(member, client, this.#intervals, () => void this.#removed());
+    if (config.builtInCa?.gathering) this.#openToJoiners();
     corruption.start();
     this.#intervals.every(IDENTITY_TICK_MS, () => identityMonitor.tick());
-    if (isMember) this.#watch.start(this.#intervals);
+    if (isMember) this.#recovery.start(this.#intervals);
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
-    const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
+    const waiting = new StartupProgress(member, platform.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
-    if (!this.#isEnding) await Promise.all([isMember && this.#watch.askOthers(), identityMonitor.ready()]);
-    if (this.#isEnding) return false;
-    if (isMember) this.#watch.keepRoster();
+    if (!this.#isStopping) await Promise.all([isMember && this.#recovery.askOthers(), identityMonitor.ready()]);
+    if (this.#isStopping) return false;
+    if (isMember) this.#recovery.keepRoster();
     listeners.openToClients(handlers);
-    if (!config.authority?.gathering) this.#openToNewcomers();
-    duties?.serve(member, client, this.#intervals);
+    if (!config.builtInCa?.gathering) this.#openToJoiners();
+    caController?.serve(member, client, this.#intervals);
     this.#opened.backups?.start();
     this.#opened.findingLog.start(isMember && !this.#opened.isInitialized && this.otherMembers.length > 0);
     logReady(config, log);
-    nowServing();
+    publishServing();
     return true;
   }
 
   /** Resolves when the member may take part in Raft at the address that it has now, or is ending. Null: it cannot move. */
   async #fenceOldAddress(): Promise<Move | null> {
-    const { config, duties, member, identity, identityMonitor, listedMembers, listeners, handlers, log } = this.#opened;
+    const {
+      config,
+      duties: caController,
+      member,
+      identity,
+      identityMonitor,
+      listedMembers,
+      listeners,
+      handlers,
+      log,
+    } = this.#opened;
     const { incarnation } = identity.record;
-    const isAtHome = incarnation?.peerUrl === identity.peerUrl && incarnation.stage === "listed";
-    if (duties === null || isAtHome) return null;
+    const isAtListedAddress = incarnation?.peerUrl === identity.peerUrl && incarnation.stage === "listed";
+    if (caController === null || isAtListedAddress) return null;
     const { moveOf } = await import("./address-change.ts");
-    let told: string | null = null;
-    const move = moveOf(config.authority!, {
+    let lastLogged: string | null = null;
+    const move = moveOf(config.builtInCa!, {
       member,
       identity,
       monitor: identityMonitor,
       members: listedMembers,
-      isEnding: () => this.#isEnding,
+      isEnding: () => this.#isStopping,
       begins: () => {
-        listeners.openToIdentityQuestions(handlers);
+        listeners.openToIdentityRequests(handlers);
         listeners.openToEarlyProbes();
       },
       waiting: (text) => {
         // A rescue may have replaced the cluster, here or on another machine.
-        this.#watch.lookForSuccessor();
-        void this.#watch.askOthers();
-        if (text === told) return;
-        told = text;
+        this.#recovery.lookForSuccessor();
+        void this.#recovery.askOthers();
+        if (text === lastLogged) return;
+        lastLogged = text;
         log.warn(text);
         this.onWaiting(text);
       },
@@ -199,18 +226,18 @@ export class RunningServer {
     return move;
   }
 
-  #openToNewcomers(): void {
-    const { member, listeners, duties, client, splits } = this.#opened;
-    const reception = duties?.reception(member, client, splits);
-    if (reception !== undefined) listeners.openToNewcomers((socket) => reception.accept(socket));
+  #openToJoiners(): void {
+    const { member, listeners, duties: caController, client, splits } = this.#opened;
+    const joinService = caController?.reception(member, client, splits);
+    if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
   /** Resolves when a member that has come by an invitation has its vote, and so takes writes, or is ending. */
   async untilVoter(): Promise<void> {
-    const { member, duties, world } = this.#opened;
+    const { member, duties: caController, platform } = this.#opened;
     const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
-    while (duties !== null && !this.#isEnding && !isVoter()) {
-      await sleep(world.timers, VOTE_LOOK_MS);
+    while (caController !== null && !this.#isStopping && !isVoter()) {
+      await sleep(platform.timers, VOTER_POLL_MS);
     }
   }
 
@@ -222,14 +249,14 @@ export class RunningServer {
     const { guard } = this.#opened;
     // The StatefulSet may shrink during the wait.
     do await this.#leave();
-    while (guard !== null && this.#hasStarted && !this.#isEnding && !isUrgent() && !(await guard.tryToStop()));
+    while (guard !== null && this.#hasStarted && !this.#isStopping && !isUrgent() && !(await guard.tryToStop()));
   }
 
   async #leave(): Promise<void> {
-    const { duties, log } = this.#opened;
-    if (this.#isEnding || duties === null || !(await duties.leave())) return;
+    const { duties: caController, log } = this.#opened;
+    if (this.#isStopping || caController === null || !(await caController.leave())) return;
     log.info("this member has left the cluster");
-    duties.removed();
+    caController.removed();
     this.#interrupt({ kind: "removed" });
   }
 
@@ -250,11 +277,11 @@ export class RunningServer {
    * later. So would one that does not sync: it is there for a test, which wants it soon and asks little of it.
    */
   async #warmUp(): Promise<void> {
-    const { config, log, world, rpc, member } = this.#opened;
+    const { config, log, platform, rpc, member } = this.#opened;
     if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
     // Test suites that start many members save half of each start's CPU time with this.
     if (process.env.QUORATE_WARM_UP === "0") return;
-    const { clock, timers } = world;
+    const { clock, timers } = platform;
     await sleep(timers, CONNECT_MS);
     const { warmUp } = await import("../warm-up/warm-up.ts");
     const isIdle = (): boolean => rpc.connectionCount === 0;
@@ -267,7 +294,7 @@ export class RunningServer {
     if (interruption !== null) {
       // Its state may hold a part of an entry, or another history, which no client must read.
       this.#opened.listeners.abandon();
-      if (interruption.kind === "diverged") this.#watch.keepRoster();
+      if (interruption.kind === "diverged") this.#recovery.keepRoster();
       if (interruption.kind === "rolledBack") {
         this.#opened.log.warn(
           "the leader counts on entries that this member has acknowledged and no longer has, as after a revert of its VM or disk; it stops taking part",
@@ -287,21 +314,21 @@ export class RunningServer {
 
   /** No client gets another answer, because the cluster goes on elsewhere. */
   #fenced(interruption: Interruption): void {
-    if (this.#isEnding) return;
+    if (this.#isStopping) return;
     this.#opened.listeners.abandon();
     this.#interrupt(interruption);
   }
 
   async #removed(): Promise<void> {
     // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
-    if (!this.isRemoved) await Promise.all([this.#watch.askOthers(), this.#opened.identityMonitor.settled()]);
-    if (!this.#isEnding && this.isRemoved) this.#opened.duties?.removed();
+    if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
+    if (!this.#isStopping && this.isRemoved) this.#opened.duties?.removed();
     this.#interrupt({ kind: "removed" });
   }
 
   #interrupt(interruption: Interruption): void {
-    if (this.#isEnding) return;
-    this.#isEnding = true;
+    if (this.#isStopping) return;
+    this.#isStopping = true;
     this.#becameReady();
     this.onInterrupted(interruption);
   }
@@ -313,15 +340,15 @@ export class RunningServer {
 
   /** The same after {@link open} has failed at the data directory. */
   static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
-    const { world, doors } = machineOf(config, log);
-    const tls = openTls(config, world, log.for("tls"));
-    return answerProbesDuring(probeListenersOf(config, tls, doors, world, log), work);
+    const { world: platform, doors: limiters } = processResourcesOf(config, log);
+    const tls = openTls(config, platform, log.for("tls"));
+    return answerProbesDuring(probeListenersOf(config, tls, limiters, platform, log), work);
   }
 
   /** Resolves when everything acknowledged is where the next start finds it. A start under way ends. */
   async stop(): Promise<void> {
     const { config, log, locks, listeners, tracing, member, corruption, passwords, rpc } = this.#opened;
-    this.#isEnding = true;
+    this.#isStopping = true;
     this.#becameReady();
     this.#intervals.stop();
     corruption.stop();
@@ -330,9 +357,9 @@ export class RunningServer {
     await Promise.all([
       this.#opened.backups?.stop(),
       this.#opened.identityMonitor.reported(),
-      this.#watch.reported(),
+      this.#recovery.reported(),
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
-      new Promise<void>((resolve) => member.prepareStop(HAND_OVER_MS, resolve)),
+      new Promise<void>((resolve) => member.prepareStop(LEADER_TRANSFER_MS, resolve)),
     ]);
     listeners.abandon();
     passwords.stop();

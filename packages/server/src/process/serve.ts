@@ -12,19 +12,19 @@ import { BrokenInvariant } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
 import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";
-import { shownArguments } from "../config/secret-redaction.ts";
+import { redactedArguments } from "../config/secret-redaction.ts";
 import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
-import { collectForServing, releaseMemory } from "../system/garbage-collection.ts";
-import { limitExposure } from "../system/process-hardening.ts";
+import { releaseMemory, tuneGarbageCollector } from "../system/garbage-collection.ts";
+import { hardenProcess } from "../system/process-hardening.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
-import { workAlone } from "../system/v8-thread-flags.ts";
+import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { removeUnpackedScripts } from "../system/worker-scripts.ts";
 import type { ServerHooks } from "./server-hooks.ts";
-import type { ServerExit, ServerOwner, SupervisedServer } from "./supervised-server.ts";
-import { endOnUncaught, withAdvice } from "./uncaught-errors.ts";
+import type { ServerExit, ServerListener, SupervisedServer } from "./supervised-server.ts";
+import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
@@ -39,7 +39,7 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
   try {
     settings = parseArguments(args);
   } catch (error) {
-    return refusedArguments(error, log);
+    return rejectedArguments(error, log);
   }
   if (isTrue(settings.get("version") ?? "false")) {
     process.stdout.write(versionText());
@@ -57,7 +57,7 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
       found.settings.get("import-etcd") ?? settings.get("import-etcd") ?? (isNamedEtcd ? "true" : null);
     if (importsEtcd !== null) found.settings.set("import-etcd", importsEtcd);
     config = configFrom(found);
-    if (config.authority !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
+    if (config.builtInCa !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
       config = await (await import("./default-data-directory.ts")).withChosenDirectory(config, found);
     if (isPrinting) {
       const { printedConfig } = await import("../config/print-config.ts");
@@ -79,9 +79,9 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
 }
 
 async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
-  workAlone();
-  collectForServing();
-  log.for("main").info("Running: ", { args: ["quorate", "serve", ...shownArguments(args)] });
+  disableV8HelperThreads();
+  tuneGarbageCollector();
+  log.for("main").info("Running: ", { args: ["quorate", "serve", ...redactedArguments(args)] });
   if (config.name === "default") {
     log.warn(
       "it isn't recommended to use default name, please set a value for --name. " +
@@ -89,8 +89,8 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
     );
   }
   for (const notice of config.notices) log.warn(notice);
-  endOnUncaught(log);
-  limitExposure(log.for("main"));
+  exitOnUncaught(log);
+  hardenProcess(log.for("main"));
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
   // Loaded here, so that --help and a refused configuration do not wait for it.
   const { SupervisedServer } = await import("./supervised-server.ts");
@@ -100,10 +100,14 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
     waiting: (text) => manager.status(text),
     ...hooks,
   };
-  return new Lifetime((owner) => new SupervisedServer(config, log, allHooks, owner), { config, log, manager }).ended;
+  return new ProcessLifecycle((listener) => new SupervisedServer(config, log, allHooks, listener), {
+    config,
+    log,
+    manager,
+  }).ended;
 }
 
-function refusedArguments(error: unknown, log: ZapLog): number {
+function rejectedArguments(error: unknown, log: ZapLog): number {
   if (error instanceof HelpRequested) {
     process.stderr.write(USAGE);
     process.stdout.write(flagList());
@@ -122,7 +126,7 @@ function refusedArguments(error: unknown, log: ZapLog): number {
 
 type StopSignal = "SIGINT" | "SIGTERM";
 
-interface LifetimeOptions {
+interface ProcessLifecycleOptions {
   readonly config: Config;
   readonly log: ZapLog;
   readonly manager: ServiceManager;
@@ -138,25 +142,25 @@ interface LifetimeOptions {
  * signal ends the process at once, however busy it is (cli/src/main.ts sees to that for process 1). Further signals while it
  * stops change nothing, as with etcd, except that SIGINT ends the wait of --keep-quorum.
  */
-class Lifetime implements ServerOwner {
+class ProcessLifecycle implements ServerListener {
   /** Resolves with the exit code; never resolves if a signal ends the process. */
   readonly ended: Promise<number>;
   readonly #server: SupervisedServer;
-  readonly #options: LifetimeOptions;
-  #end: (code: number) => void = () => {};
+  readonly #options: ProcessLifecycleOptions;
+  #exit: (code: number) => void = () => {};
   #phase: "opening" | "starting" | "serving" | "stopping" = "opening";
   #isInterrupted = false;
 
   /** Starts the member. */
-  constructor(serverFor: (owner: ServerOwner) => SupervisedServer, options: LifetimeOptions) {
+  constructor(serverFor: (listener: ServerListener) => SupervisedServer, options: ProcessLifecycleOptions) {
     this.#server = serverFor(this);
     this.#options = options;
     this.ended = new Promise((resolve) => {
-      this.#end = resolve;
+      this.#exit = resolve;
     });
     void this.#server.run().then(
       (exit) => this.#exited(exit),
-      (error: unknown) => this.#refused(error),
+      (error: unknown) => this.#startFailed(error),
     );
   }
 
@@ -170,7 +174,7 @@ class Lifetime implements ServerOwner {
     if (this.#phase !== "starting") return;
     this.#phase = "serving";
     this.#options.manager.ready();
-    keepCompiledCode();
+    flushCompileCache();
   }
 
   failed(error: Error): never {
@@ -178,19 +182,19 @@ class Lifetime implements ServerOwner {
     process.exit(1);
   }
 
-  async #refused(error: unknown): Promise<void> {
+  async #startFailed(error: unknown): Promise<void> {
     if (error instanceof BrokenInvariant) throw error;
     if (this.#phase === "serving") this.failed(withAdvice(error as Error));
-    const { logRefusal } = await import("./startup-errors.ts");
-    logRefusal(error, this.#options.config, this.#options.log);
-    this.#end(1);
+    const { logStartupError } = await import("./startup-errors.ts");
+    logStartupError(error, this.#options.config, this.#options.log);
+    this.#exit(1);
   }
 
   #exited(exit: ServerExit): void {
     if (this.#phase === "stopping" || exit.kind === "stopped") return;
     if (exit.kind === "removed") this.#logRemoval();
     else this.#options.log.warn(`this member ends: ${exit.text}`);
-    this.#stop(() => this.#end(0));
+    this.#stop(() => this.#exit(0));
   }
 
   #signalled(signal: StopSignal): void {
@@ -200,7 +204,7 @@ class Lifetime implements ServerOwner {
     this.#options.log.info("received signal; shutting down", {
       signal: signal === "SIGINT" ? "interrupt" : "terminated",
     });
-    this.#stop(() => this.#endBySignal(signal));
+    this.#stop(() => this.#exitBySignal(signal));
   }
 
   #logRemoval(): void {
@@ -208,7 +212,7 @@ class Lifetime implements ServerOwner {
     log.warn("server error", { error: "the member has been permanently removed from the cluster" });
     const { otherMembers, isRemoved, config: bound } = this.#server.current;
     if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
-    const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.authority !== null };
+    const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.builtInCa !== null };
     log.warn(returnAdvice(own, otherMembers, isRemoved ? "its log" : "others"));
   }
 
@@ -219,14 +223,14 @@ class Lifetime implements ServerOwner {
       .stop(() => this.#isInterrupted)
       .then(stopped, (error: unknown) => {
         this.#options.log.fatal("failed to stop cleanly", { error });
-        this.#end(1);
+        this.#exit(1);
       });
   }
 
   /** The parent process learns which signal ended us, as with etcd. Process 1 of a container has no parent, and exits with 0. */
-  #endBySignal(signal: StopSignal): void {
+  #exitBySignal(signal: StopSignal): void {
     if (process.pid === 1) {
-      this.#end(0);
+      this.#exit(0);
       return;
     }
     removeUnpackedScripts();
@@ -239,6 +243,6 @@ class Lifetime implements ServerOwner {
  * Node writes its compile cache when a process ends by itself, which a member does not: a signal ends it. Of no effect where
  * nothing new was compiled, where the cache is off, and with Node 20, which has none.
  */
-function keepCompiledCode(): void {
+function flushCompileCache(): void {
   process.getBuiltinModule("node:module").flushCompileCache?.();
 }

@@ -25,7 +25,7 @@ export interface ServerHooks {
 }
 
 /** Hooks that call both: `first`, which must not use the slot, and then `second`. */
-export function bothOf(first: RpcHooks, second: RpcHooks | undefined): RpcHooks {
+export function combineHooks(first: RpcHooks, second: RpcHooks | undefined): RpcHooks {
   if (second === undefined) return first;
   return {
     callStarted(call: ObservedCall) {
@@ -55,6 +55,6 @@ export function bothOf(first: RpcHooks, second: RpcHooks | undefined): RpcHooks 
 export const SERVING = "quorate.serving";
 
 /** Tells whoever has loaded the server when a member in this thread begins to serve clients. */
-export function nowServing(): void {
+export function publishServing(): void {
   channel(SERVING).publish(null);
 }

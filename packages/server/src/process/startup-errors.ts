@@ -10,9 +10,9 @@ import type { Config } from "../config/config.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { holderOf } from "../system/port-owner.ts";
+import { portOwnerOf } from "../system/port-owner.ts";
 
-export function logRefusal(error: unknown, config: Config, log: ZapLog): void {
+export function logStartupError(error: unknown, config: Config, log: ZapLog): void {
   if ((error as { kind?: string }).kind === "Discovery") {
     log.warn("failed to bootstrap; discovery token was already used", { error });
     log.warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
@@ -27,7 +27,7 @@ export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
   if (advice !== undefined) return advice;
-  if (config.authority !== null && message.startsWith(UNREACHABLE_NEWCOMER))
+  if (config.builtInCa !== null && message.startsWith(UNREACHABLE_NEWCOMER))
     return `${message}. ${reachAdvice(config)}`;
   const ifCorrupt = formatAdvice(error, config);
   if (ifCorrupt !== null) return `${message}; ${ifCorrupt}`;
@@ -39,16 +39,18 @@ export function explain(error: unknown, config: Config): string {
 }
 
 function spaceAdvice({ dataDirectory, walDirectory }: Config): string {
-  const places = walDirectory.startsWith(`${dataDirectory}/`) ? dataDirectory : `${dataDirectory} and ${walDirectory}`;
+  const directories = walDirectory.startsWith(`${dataDirectory}/`)
+    ? dataDirectory
+    : `${dataDirectory} and ${walDirectory}`;
   return (
-    `Nothing that was acknowledged is lost. Free 20 MB and 16 inodes for ${places} (see df, df -i and quota): enlarge the volume, ` +
+    `Nothing that was acknowledged is lost. Free 20 MB and 16 inodes for ${directories} (see df, df -i and quota): enlarge the volume, ` +
     "delete files of other programs, or move the directory to a larger volume; delete nothing inside it. Then start again, and run " +
     '"quorate cluster status"'
   );
 }
 
-function isImplied(flag: string, { authority }: Config): boolean {
-  return authority?.impliedFlags.includes(flag) === true;
+function isImplied(flag: string, { builtInCa }: Config): boolean {
+  return builtInCa?.impliedFlags.includes(flag) === true;
 }
 
 /** The flags with which a member listens on all of its addresses, and still advertises the one of --address. */
@@ -57,7 +59,7 @@ function natFlags(config: Config): string {
     "listen-peer-urls": config.listenPeerUrls,
     "listen-client-urls": config.listenClientUrls,
   };
-  const { host } = config.authority!;
+  const { host } = config.builtInCa!;
   const everywhere = (url: ServiceUrl): string =>
     url.host === host ? `${url.scheme}://${host.includes(":") ? "[::]" : "0.0.0.0"}:${url.port}` : url.text;
   return Object.entries(flags)
@@ -68,7 +70,7 @@ function natFlags(config: Config): string {
 
 /** For a new member that reaches the cluster, but which the cluster does not reach. */
 function reachAdvice(config: Config): string {
-  const { host } = config.authority!;
+  const { host } = config.builtInCa!;
   const chosen = isImplied("address", config) ? `The address ${host} was detected` : `--address is ${host}`;
   const listen = natFlags(config);
   return (
@@ -85,10 +87,10 @@ function explainListen({ url, code, message }: ListenError, config: Config): str
     case "EADDRINUSE": {
       const advertise = flag === "listen-peer-urls" ? "initial-advertise-peer-urls" : "advertise-client-urls";
       const how = isGiven ? "" : ` (--${flag} and --${advertise} choose other ports)`;
-      return `${where} is taken by ${takerOf(url, config)}${how}`;
+      return `${where} is taken by ${describePortOwner(url, config)}${how}`;
     }
     case "EADDRNOTAVAIL":
-      if (!isGiven && url.host === config.authority?.host) {
+      if (!isGiven && url.host === config.builtInCa?.host) {
         return (
           `this machine does not have the address of --address=${url.host}; it has ${ownAddresses()}. Give --address the one at which the ` +
           `others reach this machine. If NAT forwards ${url.host} to this machine, keep it and add ${natFlags(config)}`
@@ -104,21 +106,21 @@ function explainListen({ url, code, message }: ListenError, config: Config): str
   }
 }
 
-function takerOf(url: ServiceUrl, config: Config): string {
-  const holder = holderOf(url.path === "" ? { port: url.port } : { path: url.path });
+function describePortOwner(url: ServiceUrl, config: Config): string {
+  const holder = portOwnerOf(url.path === "" ? { port: url.port } : { path: url.path });
   if (holder?.pid === process.pid) return "another server in this process: listen elsewhere";
   if (holder !== null) return `process ${holder.pid} (${holder.program}): stop that, or listen elsewhere`;
-  const other = listenUrls(config).find(([, each]) => each !== url && isSamePlace(each, url));
+  const other = listenUrls(config).find(([, each]) => each !== url && isSameAddress(each, url));
   if (other !== undefined)
     return `this member itself, for --${other[0]}=${other[1].text}: choose another port for one of them`;
   return "another process, which this user may not look at: listen elsewhere, or find it as root with ss -ltnp";
 }
 
-function isSamePlace(a: ServiceUrl, b: ServiceUrl): boolean {
-  return a.path === b.path && a.port === b.port && (a.host === b.host || isEverywhere(a) || isEverywhere(b));
+function isSameAddress(a: ServiceUrl, b: ServiceUrl): boolean {
+  return a.path === b.path && a.port === b.port && (a.host === b.host || isWildcard(a) || isWildcard(b));
 }
 
-function isEverywhere({ host }: ServiceUrl): boolean {
+function isWildcard({ host }: ServiceUrl): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";
 }
 

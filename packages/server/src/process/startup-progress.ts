@@ -10,9 +10,9 @@ import { Intervals } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 
 /** The first look, and the time between two. A faster start says nothing. */
-const LOOK_MS = 3000;
+const CHECK_INTERVAL_MS = 3000;
 /** An unchanged text is repeated after this many looks. */
-const REPEAT_LOOKS = 10;
+const REPEAT_CHECKS = 10;
 
 /** The parts of a member, which is not ready yet, that say what it waits for. */
 export interface StartedMember {
@@ -24,23 +24,23 @@ export interface StartedMember {
   readonly upstream?: { readonly lines: readonly UpstreamLine[]; readonly isFetching: boolean } | null;
 }
 
-export class StartWait {
+export class StartupProgress {
   readonly #intervals: Intervals;
   #text = "";
-  #looks = 0;
+  #checks = 0;
 
-  /** Logs what `member` waits for, and passes it to `tell`, whenever it changes, until {@link end}. */
-  constructor(member: StartedMember, timers: Timers, log: Log, tell: (text: string) => void) {
+  /** Logs what `member` waits for, and passes it to `notify`, whenever it changes, until {@link end}. */
+  constructor(member: StartedMember, timers: Timers, log: Log, notify: (text: string) => void) {
     this.#intervals = new Intervals(timers);
-    this.#intervals.every(LOOK_MS, () => {
+    this.#intervals.every(CHECK_INTERVAL_MS, () => {
       const { text, isStuck, fields } = waitOf(member);
-      if (text === this.#text && ++this.#looks % REPEAT_LOOKS !== 0) return;
-      if (text !== this.#text) this.#looks = 0;
+      if (text === this.#text && ++this.#checks % REPEAT_CHECKS !== 0) return;
+      if (text !== this.#text) this.#checks = 0;
       this.#text = text;
       // Only a wait that needs the operator is a warning; the others end by themselves, later on a busy machine.
       if (isStuck) log.warn(text, fields);
       else log.info(text, fields);
-      tell(text);
+      notify(text);
     });
   }
 
@@ -64,16 +64,16 @@ export function waitOf(member: StartedMember): Wait {
     return { text: "waiting for the cluster's leader to send its log", isStuck: false, fields: {} };
   const isReached = ({ id }: ClusterMember): boolean => id === member.id || member.network.activeSinceMs(id) !== null;
   const running = voters.filter(isReached);
-  const away = voters.filter((each) => !isReached(each));
+  const unreachable = voters.filter((each) => !isReached(each));
   const neededCount = Math.floor(voters.length / 2) + 1;
   const missingCount = neededCount - running.length;
-  const fields = { running: running.map(nameOf), "not-reached": away.map(addressOf) };
+  const fields = { running: running.map(nameOf), "not-reached": unreachable.map(addressOf) };
   if (missingCount > 0) {
     const others = missingCount === 1 ? "one more member" : `${missingCount} more members`;
-    const whom = away.length === missingCount ? "" : "any of ";
+    const whom = unreachable.length === missingCount ? "" : "any of ";
     return {
       text:
-        `waiting for ${others}, ${whom}${away.map(addressOf).join(", ")}: ` +
+        `waiting for ${others}, ${whom}${unreachable.map(addressOf).join(", ")}: ` +
         `${neededCount} of ${voters.length} have to run before clients are served`,
       isStuck: true,
       fields,
@@ -89,9 +89,9 @@ export function waitOf(member: StartedMember): Wait {
   };
 }
 
-function observersWaitOf({ lines, isFetching }: NonNullable<StartedMember["upstream"]>, isLed: boolean): Wait {
+function observersWaitOf({ lines, isFetching }: NonNullable<StartedMember["upstream"]>, hasLeader: boolean): Wait {
   if (isFetching) return { text: "waiting for a member's database to arrive", isStuck: false, fields: {} };
-  if (isLed) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
+  if (hasLeader) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
   const problems = lines
     .filter(({ standing }) => standing === null)
     .map(({ urls, problem }) => `${urls.join(" or ")}: ${problem || "no answer yet"}`);

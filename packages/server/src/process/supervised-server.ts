@@ -12,12 +12,12 @@ import type { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
-import { ClosedWait } from "./cluster-wait.ts";
+import { ClusterWait } from "./cluster-wait.ts";
 import { RunningServer } from "./running-server.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 
 /** Hears how the member is doing. `opened` and `serving` are called again whenever another member has replaced it. */
-export interface ServerOwner {
+export interface ServerListener {
   /** From here on the member has files to put in order, so the process should exit by {@link SupervisedServer.stop}. */
   opened(): void;
   /** Clients may come. */
@@ -38,10 +38,10 @@ export class SupervisedServer implements Host {
   readonly disk: Disk = new NodeDisk();
   readonly #log: ZapLog;
   readonly #hooks: ServerHooks;
-  readonly #owner: ServerOwner;
-  readonly #world: Platform;
+  readonly #listener: ServerListener;
+  readonly #platform: Platform;
   readonly #supervisor: Supervisor;
-  readonly #wait: ClosedWait;
+  readonly #wait: ClusterWait;
   /** With the ports that the system has chosen, once a member has been opened. */
   #config: Config;
   /** The member that was opened last; null before the first. */
@@ -49,15 +49,15 @@ export class SupervisedServer implements Host {
   /** Null until that member is told to stop. */
   #closed: Promise<void> | null = null;
 
-  constructor(config: Config, log: ZapLog, hooks: ServerHooks, owner: ServerOwner) {
+  constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
     this.#config = config;
     this.#log = log;
     this.#hooks = hooks;
-    this.#owner = owner;
+    this.#listener = listener;
     const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
-    this.#world = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
-    this.#wait = new ClosedWait(
-      this.#world,
+    this.#platform = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
+    this.#wait = new ClusterWait(
+      this.#platform,
       (text) => hooks.waiting?.(text),
       (work) => this.#answeringProbes(work),
     );
@@ -107,7 +107,7 @@ export class SupervisedServer implements Host {
 
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const config = this.#config;
-    const world = this.#world;
+    const platform = this.#platform;
     if (!["wait", "rejoin", "announce"].includes(action.kind)) await this.#wait.end();
     switch (action.kind) {
       case "serve":
@@ -121,7 +121,7 @@ export class SupervisedServer implements Host {
       case "announce": {
         const { announceDivergence } = await import("../recovery/member-rejoin.ts");
         await this.#wait.begin();
-        return (await announceDivergence(config, action.isMerged, world)) ? DONE : DECLINED;
+        return (await announceDivergence(config, action.isMerged, platform)) ? DONE : DECLINED;
       }
       case "wait":
         await this.#wait.pause(action);
@@ -143,13 +143,13 @@ export class SupervisedServer implements Host {
         await this.#convert(action);
         break;
       case "finishRepair":
-        await (await import("../recovery/database-repair.ts")).finishMending(config, world);
+        await (await import("../recovery/database-repair.ts")).finishMending(config, platform);
         break;
       case "follow":
-        stage(buildFollower(config.dataDirectory, action, world), config.dataDirectory, "following", world);
+        stage(buildFollower(config.dataDirectory, action, platform), config.dataDirectory, "following", platform);
         break;
       case "mark":
-        writeMarker(config.dataDirectory, action.marker, action.text, world.log);
+        writeMarker(config.dataDirectory, action.marker, action.text, platform.log);
         break;
       case "discard":
         rmSync(config.dataDirectory, { recursive: true, force: true });
@@ -164,7 +164,7 @@ export class SupervisedServer implements Host {
     this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks);
     this.#config = this.#server.config;
     this.#closed = null;
-    this.#owner.opened();
+    this.#listener.opened();
   }
 
   #serve({ repairDelayMs }: ActionOf<"serve">): Promise<Outcome> {
@@ -172,13 +172,13 @@ export class SupervisedServer implements Host {
     let hasServed = false;
     return new Promise((resolve, reject) => {
       // During the start, serve() rejects with the same error.
-      server.onFailure = (error) => (hasServed ? this.#owner.failed(error) : reject(error));
+      server.onFailure = (error) => (hasServed ? this.#listener.failed(error) : reject(error));
       server.onWaiting = (text) => this.#hooks.waiting?.(text);
       server.onInterrupted = (interruption) => resolve({ kind: "interrupted", interruption, hasServed });
       server.delayRepair(repairDelayMs);
       server.serve().then((isServing) => {
         hasServed = isServing;
-        if (isServing) this.#owner.serving();
+        if (isServing) this.#listener.serving();
       }, reject);
     });
   }
@@ -194,11 +194,11 @@ export class SupervisedServer implements Host {
     if (this.#server !== null) {
       this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
       // The new cluster may have another CA than the join token by which this machine once came.
-      this.#config = { ...config, authority: config.authority && { ...config.authority, invitation: null } };
+      this.#config = { ...config, builtInCa: config.builtInCa && { ...config.builtInCa, invitation: null } };
     }
     if (staged === "rescued")
-      await (await import("../recovery/obsolete-rescue-check.ts")).callOffIfObsolete(config, this.#world);
-    await adoptStaged(config, this.#world);
+      await (await import("../recovery/obsolete-rescue-check.ts")).callOffIfObsolete(config, this.#platform);
+    await adoptStaged(config, this.#platform);
   }
 
   async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
@@ -206,7 +206,7 @@ export class SupervisedServer implements Host {
     const log = this.#log.for("conversion");
     const { checkImport, finishInPlace, importInPlace } = await import("../offline-tools/in-place-conversion.ts");
     if (kind === "convert") checkImport(config, log);
-    else if (config.authority !== null) return this.#answeringProbes(() => finishInPlace(config, log));
+    else if (config.builtInCa !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
     // Manifests that were written for etcd also probe its client port.
     const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
@@ -219,9 +219,9 @@ export class SupervisedServer implements Host {
     const log = this.#log;
     if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
     else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
-    else this.#world.log.error("the database is damaged", { error });
+    else this.#platform.log.error("the database is damaged", { error });
     const { mend } = await import("../recovery/database-repair.ts");
-    const repair = (): Promise<boolean> => mend(this.#config, this.#world, { canRun: error === null });
+    const repair = (): Promise<boolean> => mend(this.#config, this.#platform, { canRun: error === null });
     const isRepaired = await this.#answeringProbes(repair);
     return isRepaired ? DONE : DECLINED;
   }
@@ -231,16 +231,16 @@ export class SupervisedServer implements Host {
   }
 
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
-    const { log } = this.#world;
+    const { log } = this.#platform;
     const { comeBack } = await import("../recovery/member-rejoin.ts");
     // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
-    if (error !== null && this.#config.authority?.gathering) {
+    if (error !== null && this.#config.builtInCa?.gathering) {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
     // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
-    await (error === null || this.#config.authority?.gathering ? this.#wait.end() : this.#wait.begin());
-    const admitted = await comeBack(this.#config, cause, this.#world, () => this.#close());
+    await (error === null || this.#config.builtInCa?.gathering ? this.#wait.end() : this.#wait.begin());
+    const admitted = await comeBack(this.#config, cause, this.#platform, () => this.#close());
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };
     if (error !== null) log.warn("this member gets its data from the others", { error });
@@ -251,8 +251,8 @@ export class SupervisedServer implements Host {
   async #switchCluster({ error }: ActionOf<"switchCluster">): Promise<Outcome> {
     const { switchAsRequested, switchAtStart } = await import("../recovery/cluster-switch.ts");
     const admitted = await (error === null
-      ? this.#answeringProbes(() => switchAsRequested(this.#config, this.#world))
-      : switchAtStart(this.#config, error, this.#world));
+      ? this.#answeringProbes(() => switchAsRequested(this.#config, this.#platform))
+      : switchAtStart(this.#config, error, this.#platform));
     if (admitted === null) return DECLINED;
     this.#config = admitted;
     return DONE;
@@ -260,12 +260,12 @@ export class SupervisedServer implements Host {
 
   async #resync(action: ActionOf<"resync">): Promise<void> {
     const { beginAnew } = await import("../observer/resync.ts");
-    const resync = (): Promise<void> => beginAnew(this.#config, action, this.#world);
+    const resync = (): Promise<void> => beginAnew(this.#config, action, this.#platform);
     await (this.#server?.answeringProbes(resync) ?? resync());
   }
 }
 
-function admissionOf({ authority }: Config): Admission {
-  if (authority?.gathering) return "secret";
-  return authority?.invitation ? "token" : "flags";
+function admissionOf({ builtInCa }: Config): Admission {
+  if (builtInCa?.gathering) return "secret";
+  return builtInCa?.invitation ? "token" : "flags";
 }

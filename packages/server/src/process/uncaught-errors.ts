@@ -3,15 +3,15 @@ import { BrokenInvariant } from "@quorate/platform";
 import type { ZapLog } from "../log/zap-log.ts";
 
 /**
- * Ends the process, or the thread if this is not the main one, with the code 2. `tell` is called before that, and must not throw.
+ * Ends the process, or the thread if this is not the main one, with the code 2. `notify` is called before that, and must not throw.
  */
-export function endOnUncaught(log: ZapLog, tell: (error: unknown) => void = () => {}): void {
+export function exitOnUncaught(log: ZapLog, notify: (error: unknown) => void = () => {}): void {
   const end = (error: unknown): void => {
     log.log("panic", error instanceof BrokenInvariant ? error.message : "unexpected error", {
       error,
       stacktrace: error instanceof Error ? error.stack : undefined,
     });
-    tell(error);
+    notify(error);
     process.exit(2);
   };
   process.on("uncaughtException", end);

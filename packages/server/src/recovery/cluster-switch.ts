@@ -111,7 +111,7 @@ export async function switchAsRequested(config: Config, world: Platform): Promis
 
 /** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
 export async function switchAtStart(config: Config, failure: Error, world: Platform): Promise<Config> {
-  const leave = await admission(config, { token: config.authority!.invitation! }, false, world).catch(
+  const leave = await admission(config, { token: config.builtInCa!.invitation! }, false, world).catch(
     (error: Error) => {
       if (!(error instanceof BootstrapError)) throw error;
       const text = `${failure.message}. This member does not move to that cluster, because ${error.message}`;
@@ -124,9 +124,9 @@ export async function switchAtStart(config: Config, failure: Error, world: Platf
 /** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
 async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: Platform): Promise<Leave> {
   const roster = readRoster(config.dataDirectory);
-  const secret = config.authority?.gathering?.secret;
+  const secret = config.builtInCa?.gathering?.secret;
   const problem =
-    switchProblem(roster, request, config.authority !== null, secret !== undefined) ?? layoutProblem(config, world);
+    switchProblem(roster, request, config.builtInCa !== null, secret !== undefined) ?? layoutProblem(config, world);
   if (problem !== null) throw new BootstrapError(problem);
   if (await isRunningIn(config.dataDirectory)) {
     throw new BootstrapError('it runs in another process: "quorate cluster rejoin TOKEN" moves a running member');
@@ -143,7 +143,7 @@ async function admission(config: Config, request: SwitchRequest, isExplicit: boo
 }
 
 async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: Platform): Promise<Leave> {
-  const authority = new Authority(config.authority!.directory);
+  const authority = new Authority(config.builtInCa!.directory);
   if (decodeJoinToken(token).authority.equals(authority.fingerprint)) {
     throw new BootstrapError("the join token is one of its own cluster");
   }
@@ -157,7 +157,7 @@ async function admissionByToken(config: Config, token: string, isExplicit: boole
     cpSync(authority.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
     await setAside(config, "split", world);
     authority.accept(answer.certificate, answer.authority, codeIn(token));
-    return { ...config, authority: { ...config.authority!, invitation: token } };
+    return { ...config, builtInCa: { ...config.builtInCa!, invitation: token } };
   };
 }
 
@@ -205,7 +205,7 @@ async function leaveCluster(
   const path = resolve(aside, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
   const directory = shellWord(path);
-  const target = config.authority === null ? ` --endpoints=${shellWord(config.advertiseClientUrls[0]!)}` : "";
+  const target = config.builtInCa === null ? ` --endpoints=${shellWord(config.advertiseClientUrls[0]!)}` : "";
   // Both clusters have started empty, at revision 1, and share nothing else.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +

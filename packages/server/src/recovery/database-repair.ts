@@ -26,7 +26,7 @@ export async function mend(
   if (others.length === 0) return false;
   try {
     return await withLog(config, world, async (log) => {
-      const hasSecret = Boolean(config.authority?.gathering);
+      const hasSecret = Boolean(config.builtInCa?.gathering);
       const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
       const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
       const mending = mendingOf(config, world, log);

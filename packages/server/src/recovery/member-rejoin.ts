@@ -32,7 +32,7 @@ export async function comeBack(
 ): Promise<Config | "leaderless" | null> {
   const roster = readRoster(config.dataDirectory);
   const outcome = await readmit(trouble, {
-    mode: config.authority === null ? "flags" : config.authority.gathering === null ? "ca" : "secret",
+    mode: config.builtInCa === null ? "flags" : config.builtInCa.gathering === null ? "ca" : "secret",
     isAwaited: () => isAwaited(config, roster, world),
     issueToken: () => inviteItself(config, roster, world),
     hasUnusedToken: () => hasUnusedToken(config, roster),
@@ -43,9 +43,13 @@ export async function comeBack(
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   // Without any, a machine with a secret would look for the others once more.
-  const invitation = config.authority?.gathering ? new Authority(config.authority.directory).invitation : null;
-  const authority = config.authority === null ? null : { ...config.authority, invitation };
-  return { ...config, authority, initialClusterState: authority === null ? "existing" : config.initialClusterState };
+  const invitation = config.builtInCa?.gathering ? new Authority(config.builtInCa.directory).invitation : null;
+  const authority = config.builtInCa === null ? null : { ...config.builtInCa, invitation };
+  return {
+    ...config,
+    builtInCa: authority,
+    initialClusterState: authority === null ? "existing" : config.initialClusterState,
+  };
 }
 
 /** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
@@ -67,7 +71,7 @@ export async function announceDivergence(config: Config, isMerged: boolean, worl
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
 export function comebackAdvice(config: Config, trouble: RejoinCause): string {
-  const { name, authority, dataDirectory } = config;
+  const { name, builtInCa: authority, dataDirectory } = config;
   const wayIn =
     authority === null
       ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
@@ -96,7 +100,7 @@ async function isAwaited(config: Config, roster: Roster | null, world: Platform)
 }
 
 /** False for the token by which this member came, which a unit file keeps. */
-function hasUnusedToken({ authority }: Config, roster: Roster | null): boolean {
+function hasUnusedToken({ builtInCa: authority }: Config, roster: Roster | null): boolean {
   const code = authority?.invitation ?? null;
   return code !== null && decodeJoinToken(code).memberId !== roster?.memberId;
 }
@@ -107,7 +111,7 @@ async function inviteItself(
   roster: Roster | null,
   world: Platform,
 ): Promise<ReturnType<typeof whenToRejoin>> {
-  const authority = new Authority(config.authority!.directory);
+  const authority = new Authority(config.builtInCa!.directory);
   if (roster === null || !authority.hasKey) return "never";
   const others = roster.members.filter(({ id }) => id !== roster.memberId);
   const client = clientOf(config, world);
@@ -130,7 +134,7 @@ async function inviteItself(
 }
 
 async function isInvited(config: Config, world: Platform): Promise<boolean> {
-  const { directory, invitation, gathering } = config.authority!;
+  const { directory, invitation, gathering } = config.builtInCa!;
   const introduce = (code: string): Promise<void> =>
     new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
   if (gathering !== null) {

@@ -352,7 +352,7 @@ export class Site {
   /** Null if the member here has no authority, or has its key. */
   #keylessAuthority(): Authority | null {
     const authority = new Authority(`${this.config.dataDirectory}/authority`);
-    return (this.config.authority !== null || authority.exists) && !authority.hasKey ? authority : null;
+    return (this.config.builtInCa !== null || authority.exists) && !authority.hasKey ? authority : null;
   }
 
   /** A new machine, or a learner's, takes the authority that came with a copy, so that clients' certificates stay good, or makes one. */

@@ -18,7 +18,7 @@ import {
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
-import { descriptorLimit, moreDatabaseFiles } from "../system/process-stats.ts";
+import { descriptorLimit, extraDatabaseFiles } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { Fetches } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
@@ -32,7 +32,7 @@ export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
   const fetches = new Fetches();
   return {
-    openFilesMax: OPEN_FILES_MIN + moreDatabaseFiles(descriptorLimit()),
+    openFilesMax: OPEN_FILES_MIN + extraDatabaseFiles(descriptorLimit()),
     clock: new MachineClock(),
     fetch: (path, offset, sizeBytes, done) => fetches.add(path, offset, sizeBytes, done),
     disk: disk ?? own.disk,

@@ -2,7 +2,7 @@
  * Keeps two processes from sharing a data directory. A process takes this lock before it touches anything in the directory.
  *
  *   lock       an empty file that is never removed; the process that has locked it (file-lock.ts) holds the directory
- *   lock.*     exist while the directory is held, to keep out earlier releases, which use another lock (see {@link barSockets})
+ *   lock.*     exist while the directory is held, to keep out earlier releases, which use another lock (see {@link excludeSocketLock})
  *
  * Both are plain files, which every file system takes, and every tool that copies the directory.
  */
@@ -44,7 +44,10 @@ export class DirectoryLock {
     try {
       file = await FileLock.tryAcquire(path);
       // The system does not list processes of other containers; those have written their id into a file.
-      const holder = file === null ? (writerOf(path) ?? whoBars(directory) ?? "unknown") : await barSockets(directory);
+      const holder =
+        file === null
+          ? (writerOf(path) ?? holderInMarkerFile(directory) ?? "unknown")
+          : await excludeSocketLock(directory);
       if (file !== null && holder === null) return new DirectoryLock(directory, file);
       throw new DirectoryLockError(directory, `it is in use by process ${holder}`);
     } catch (error) {
@@ -80,7 +83,7 @@ export class DirectoryLock {
   release(): void {
     try {
       // If the directory was removed and made anew, the files in it belong to another process.
-      if (this.#file.isInPlace()) admitSockets(this.#directory);
+      if (this.#file.isInPlace()) removeMarkerFiles(this.#directory);
     } finally {
       this.#file.release();
     }
@@ -94,10 +97,10 @@ const GENERATION_NAME = /^lock\.[0-9]{1,16}$/;
 const OWN_NAME = /^lock\.own\./;
 /** The longest path of a socket that every system takes. */
 const SOCKET_PATH_BYTES_MAX = 103;
-const ANSWER_MS = 1000;
+const RESPONSE_TIMEOUT_MS = 1000;
 const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
 /** If other users may write to the directory, they could have left a link or a pipe under our file's name. */
-const NOTE_FLAGS = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK;
+const MARKER_FLAGS = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK;
 
 /** True for names of files and sockets that this lock has in a directory, in this or an earlier release. */
 function isSocketLockName(name: string): boolean {
@@ -124,38 +127,38 @@ async function findListener(directory: string): Promise<string | null> {
  *   lock.999999999999999     does not answer, so an earlier release tries the next number,
  *   lock.1000000000000000    which exists, and whose name is too long for it to count: it gives up
  *
- * Each side first leaves its file and then looks for the other's, so at most one of them goes on. {@link barSockets} and
- * {@link admitSockets} are for the process that holds the directory's file lock, so only one process at a time uses the files.
+ * Each side first leaves its file and then looks for the other's, so at most one of them goes on. {@link excludeSocketLock} and
+ * {@link removeMarkerFiles} are for the process that holds the directory's file lock, so only one process at a time uses the files.
  *
  * A killed process leaves the files behind. This release ignores them, but an earlier one starts only after they are deleted;
  * their text says so.
  *
  * Keeps earlier releases out, and returns null; or returns the process that holds the directory, as {@link findListener}.
  */
-async function barSockets(directory: string): Promise<string | null> {
+async function excludeSocketLock(directory: string): Promise<string | null> {
   let holder = await findListener(directory);
   if (holder !== null) return holder;
-  leaveNote(`${directory}/${HIGHEST}`);
+  writeMarkerFile(`${directory}/${HIGHEST}`);
   holder = await findListener(directory);
   if (holder !== null) {
-    admitSockets(directory);
+    removeMarkerFiles(directory);
     return holder;
   }
   // The remaining sockets are dead, or their process gives up as soon as it sees the highest number.
   for (const name of fs.readdirSync(directory)) {
     if (isSocketLockName(name) && name !== HIGHEST) fs.rmSync(`${directory}/${name}`, { force: true });
   }
-  leaveNote(`${directory}/${BEYOND}`);
+  writeMarkerFile(`${directory}/${BEYOND}`);
   return null;
 }
 
 /** Lets earlier releases in again. */
-function admitSockets(directory: string): void {
+function removeMarkerFiles(directory: string): void {
   for (const name of [HIGHEST, BEYOND]) fs.rmSync(`${directory}/${name}`, { force: true });
 }
 
 /** The process that has left the files, as "5", or "5 on host-a" if it ran on another host; null if there are none. */
-function whoBars(directory: string): string | null {
+function holderInMarkerFile(directory: string): string | null {
   try {
     const [, id, host] = /^process ([0-9]+) on (\S+)/.exec(fs.readFileSync(`${directory}/${HIGHEST}`, "utf8")) ?? [];
     if (id === undefined) return null;
@@ -166,7 +169,7 @@ function whoBars(directory: string): string | null {
 }
 
 /** Only the file's name matters. Its text may be missing, if the disk is full or another user owns the file. */
-function leaveNote(file: string): void {
+function writeMarkerFile(file: string): void {
   const note = `process ${process.pid} on ${hostname()} uses this directory.
 
 This file keeps earlier releases of Quorate out of it, which do not see the lock, and goes when the process stops.
@@ -174,7 +177,7 @@ If the process was killed, this release starts all the same. To go back to an ea
 then delete ${HIGHEST} and ${BEYOND}.
 `;
   try {
-    const descriptor = fs.openSync(file, NOTE_FLAGS, 0o600);
+    const descriptor = fs.openSync(file, MARKER_FLAGS, 0o600);
     try {
       fs.writeFileSync(descriptor, note);
     } finally {
@@ -198,7 +201,7 @@ function ask(directory: string, name: string): Promise<string | null> {
       isConnected = true;
       // Not before: connecting ends at once, but on a busy machine the time could be up before this process hears how. The socket
       // would be destroyed without an error, and nobody would be told.
-      socket.setTimeout(ANSWER_MS, () => socket.destroy());
+      socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy());
     });
     socket.on("data", (part: string) => {
       answer += part;

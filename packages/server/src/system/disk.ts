@@ -237,16 +237,16 @@ export type OpenFile = (path: string, flags: number, mode?: number) => number;
  * next log file must end. http/connection-limiter.ts keeps descriptors back, but the limit may be lowered while the member runs, and the whole
  * machine may run out.
  *
- * `makeRoom` closes one descriptor that the member can do without, at once; false: there is none left.
+ * `freeDescriptor` closes one descriptor that the member can do without, at once; false: there is none left.
  */
-export function openingWith(makeRoom: () => boolean): OpenFile {
+export function openingWith(freeDescriptor: () => boolean): OpenFile {
   return (path, flags, mode) => {
     for (;;) {
       try {
         return openSync(path, flags, mode);
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
-        if ((code !== "EMFILE" && code !== "ENFILE") || !makeRoom()) throw error;
+        if ((code !== "EMFILE" && code !== "ENFILE") || !freeDescriptor()) throw error;
       }
     }
   };

@@ -33,7 +33,7 @@ export class FileLock {
     if (Buffer.byteLength(path) > PATH_BYTES_MAX) throw new Error(`its path is longer than ${PATH_BYTES_MAX} bytes`);
     const lockFile = await locker();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      makeFile(path);
+      createFile(path);
       const identity = identityOf(path);
       const unlock = lockFile(path);
       if (unlock === null) return null;
@@ -80,7 +80,7 @@ function identityOf(path: string): string | null {
 }
 
 /** Makes the file for all who may write to the directory: on a shared volume the next process may run as another user. */
-function makeFile(path: string): void {
+function createFile(path: string): void {
   let descriptor: number;
   try {
     descriptor = openSync(path, "wx", 0o600);

@@ -35,7 +35,7 @@ export function releaseMemory(): void {
  * - V8 collects everything after each 64 MB of buffers, which at 200 MB a second takes a quarter of the processor time. With the second
  *   flag buffers count as a part of the heap, whose limit follows its size. Only Node 24 is known to have it.
  */
-export function collectForServing(): void {
+export function tuneGarbageCollector(): void {
   setFlagsFromString("--minor-gc-task-trigger=25");
   if (process.version.startsWith("v24.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
 }

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "node:test";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { holderOf } from "./port-owner.ts";
+import { portOwnerOf } from "./port-owner.ts";
 
 test("the process that listens on a port or a socket file is found until it ends", {
   skip: process.platform !== "linux",
@@ -13,7 +13,7 @@ test("the process that listens on a port or a socket file is found until it ends
   const directory = mkdtempSync(join(tmpdir(), "quorate-holder-"));
   const port = await freePort();
   const path = join(directory, "a socket");
-  const places: readonly (readonly [Parameters<typeof holderOf>[0], ListenOptions])[] = [
+  const places: readonly (readonly [Parameters<typeof portOwnerOf>[0], ListenOptions])[] = [
     [{ port }, { port, host: "127.0.0.1" }],
     [{ port }, { port, host: "0.0.0.0" }],
     [{ path }, { path }],
@@ -21,9 +21,9 @@ test("the process that listens on a port or a socket file is found until it ends
   for (const [at, options] of places) {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(options, resolve));
-    assert.equal(holderOf(at)?.pid, process.pid);
+    assert.equal(portOwnerOf(at)?.pid, process.pid);
     await new Promise((resolve) => server.close(resolve));
-    assert.equal(holderOf(at), null);
+    assert.equal(portOwnerOf(at), null);
   }
   rmSync(directory, { recursive: true });
 });

@@ -7,7 +7,7 @@
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { basename } from "node:path";
 
-export interface PortHolder {
+export interface PortOwner {
   readonly pid: number;
   /** The program's file name, without arguments, which may hold secrets. */
   readonly program: string;
@@ -16,7 +16,7 @@ export interface PortHolder {
 const LISTENING = "0A";
 
 /** `at`: a TCP port on any address, or the path of a Unix socket. null: no process was found. */
-export function holderOf(at: { readonly port: number } | { readonly path: string }): PortHolder | null {
+export function portOwnerOf(at: { readonly port: number } | { readonly path: string }): PortOwner | null {
   try {
     const inodes = "port" in at ? [...tcpInodes("tcp", at.port), ...tcpInodes("tcp6", at.port)] : unixInodes(at.path);
     return inodes.length === 0 ? null : ownerOf(new Set(inodes.map((inode) => `socket:[${inode}]`)));
@@ -51,7 +51,7 @@ function rowsOf(table: string): string[][] {
   return text.split("\n").map((line) => line.trim().split(/\s+/));
 }
 
-function ownerOf(sockets: ReadonlySet<string>): PortHolder | null {
+function ownerOf(sockets: ReadonlySet<string>): PortOwner | null {
   const ownUser = process.getuid!();
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     try {

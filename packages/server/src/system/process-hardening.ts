@@ -15,7 +15,7 @@ const COREDUMP_DEFAULT = 0x33;
 const COREDUMP_WITHOUT_MEMORY = 0x10;
 
 /** Has its effect until the process ends. */
-export function limitExposure(log: Log): void {
+export function hardenProcess(log: Log): void {
   if (process.listenerCount("SIGUSR1") === 0) process.on("SIGUSR1", () => {});
   limitDebugger(log);
   leaveMemoryOutOfCoreDumps();
@@ -26,7 +26,7 @@ export function limitExposure(log: Log): void {
 export function limitDebugger(log: Log): void {
   const options = `${process.execArgv.join(" ")} ${process.env.NODE_OPTIONS ?? ""}`;
   if (!/--inspect(?!-port)/.test(options)) {
-    closeDebuggerForGood();
+    keepDebuggerClosed();
     return;
   }
   const inspector = process.getBuiltinModule("node:inspector");
@@ -50,7 +50,7 @@ export function limitDebugger(log: Log): void {
  * later. Each time Node emits an "internalMessage", which is meant for its module for clusters of processes. The documented way to
  * close the debugger would load 3 MB of it first.
  */
-function closeDebuggerForGood(): void {
+function keepDebuggerClosed(): void {
   const { _debugEnd: close } = process as { _debugEnd?(): void };
   if (close === undefined) return;
   const events: NodeJS.EventEmitter = process;

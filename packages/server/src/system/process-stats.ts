@@ -130,6 +130,6 @@ function textOf(path: string): string {
  * How many files a database may keep open under this limit of descriptors, beyond the few that it always may. Each spares reads in
  * up to 128 MiB of records the opening of their file.
  */
-export function moreDatabaseFiles(limit: number): number {
+export function extraDatabaseFiles(limit: number): number {
   return limit < 2048 ? 0 : Math.min(Math.floor(limit / 16), 1024);
 }

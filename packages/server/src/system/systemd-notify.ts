@@ -15,10 +15,10 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 export class ServiceManager {
   /** null: there is no manager, or it cannot be reached. */
-  readonly #tell: ((text: string) => void) | null;
+  readonly #transport: ((text: string) => void) | null;
   readonly #log: Log;
   /** The manager did not take the last message, and the log has said so. */
-  #isDeaf = false;
+  #isFailing = false;
 
   /** Connects to the manager that the environment names. If that fails, one warning says what to do, and calls have no effect. */
   static async find(environment: Environment, timers: Timers, log: Log): Promise<ServiceManager> {
@@ -45,14 +45,14 @@ export class ServiceManager {
     return manager;
   }
 
-  private constructor(tell: ((text: string) => void) | null, log: Log) {
-    this.#tell = tell;
+  private constructor(transport: ((text: string) => void) | null, log: Log) {
+    this.#transport = transport;
     this.#log = log;
   }
 
   /** Clients may come. */
   ready(): void {
-    if (this.#tell === null) return;
+    if (this.#transport === null) return;
     this.#log.info("notifying init daemon");
     if (this.#send("READY=1\nSTATUS=ready to serve client requests"))
       this.#log.info("successfully notified init daemon");
@@ -77,12 +77,12 @@ export class ServiceManager {
   /** A manager that does not listen costs the member nothing but a warning. Returns whether it took the message. */
   #send(text: string): boolean {
     try {
-      this.#tell?.(text);
-      this.#isDeaf = false;
+      this.#transport?.(text);
+      this.#isFailing = false;
       return true;
     } catch (error) {
-      if (!this.#isDeaf) this.#log.warn("failed to notify systemd", { message: text.split("\n")[0], error });
-      this.#isDeaf = true;
+      if (!this.#isFailing) this.#log.warn("failed to notify systemd", { message: text.split("\n")[0], error });
+      this.#isFailing = true;
       return false;
     }
   }

@@ -11,11 +11,11 @@
 const { setFlagsFromString } = process.getBuiltinModule("node:v8");
 
 /** To be called before the program is loaded, if possible. */
-export function workAlone(): void {
+export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-parallel-scavenge");
   setFlagsFromString("--no-concurrent-sparkplug");
   const major = Number.parseInt(process.versions.node, 10);
-  if (major >= 24) stopBuildingOnHelpers();
+  if (major >= 24) stopBackgroundCodeBuilds();
   // Node 20 has no such compiler, and 22.9 and later ones of its kind do not use theirs. They would take the flag above for a reason to
   // compile their own modules anew, which takes as long as starting Node.
   else if (major > 20) setFlagsFromString("--no-maglev");
@@ -25,7 +25,7 @@ export function workAlone(): void {
  * V8 looks at this flag twice for each function: on the helper, and when the main thread takes the result. If it has changed in between,
  * V8 ends the process ("Check failed: !deopt_data.is_null()"). So what the helpers have begun is finished first, by V8's own function.
  */
-function stopBuildingOnHelpers(): void {
+function stopBackgroundCodeBuilds(): void {
   const { Script } = process.getBuiltinModule("node:vm");
   setFlagsFromString("--allow-natives-syntax");
   try {

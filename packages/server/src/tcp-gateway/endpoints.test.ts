@@ -46,9 +46,9 @@ test("with a CA, a discovered endpoint needs its certificate for the domain or f
 }, async (t) => {
   const maker = new CertificateMaker(mkdtempSync(join(tmpdir(), "quorate-gateway-")));
   t.after(() => rmSync(maker.directory, { recursive: true }));
-  for (const name of ["ca", "other"]) maker.authority(name);
+  for (const name of ["ca", "other"]) maker.ca(name);
   const serverOf = (name: string, names: string, authority = "ca"): Server => {
-    maker.certificate(name, { names, authority });
+    maker.certificate(name, { names, ca: authority });
     const pair = { cert: readFileSync(maker.path(name)), key: readFileSync(maker.path(name, "key")) };
     return createServer(pair, (socket) => socket.on("error", () => {}));
   };

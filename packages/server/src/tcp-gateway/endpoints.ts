@@ -51,14 +51,14 @@ export async function discoverEndpoints(discovery: Discovery): Promise<GatewayEn
   const all = [...secure, ...plain];
   log.info("discovered cluster from SRV", { "srv-server": domain, endpoints: all.map(addressText) });
   if (isInsecure) return all;
-  const refusals = [
+  const rejections = [
     ...(await Promise.all(secure.map((endpoint) => certificateProblemOf(endpoint, discovery)))),
     ...plain.map(() => "it has no TLS, which needs --insecure-discovery"),
   ];
-  for (const [i, error] of refusals.entries()) {
+  for (const [i, error] of rejections.entries()) {
     if (error !== null) log.warn("ignored a discovered endpoint", { address: addressText(all[i]!), error });
   }
-  return all.filter((_, i) => refusals[i] === null);
+  return all.filter((_, i) => rejections[i] === null);
 }
 
 /** Null if the endpoint has a trusted certificate for the domain or for its own name. */

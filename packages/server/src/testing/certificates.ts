@@ -20,13 +20,13 @@ export interface CertificateOptions {
   /** The common name. Default: the certificate's name. */
   readonly commonName?: string;
   /** Name of the certificate that signs this one. Default: "ca". */
-  readonly authority?: string;
+  readonly ca?: string;
   /** "serverAuth", "clientAuth" or both. Default: any use. */
   readonly usage?: string;
   /** Default: false. */
   readonly isExpired?: boolean;
   /** The certificate is an intermediate authority. */
-  readonly isAuthority?: boolean;
+  readonly isCa?: boolean;
 }
 
 const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-sha256"];
@@ -43,19 +43,19 @@ export class CertificateMaker {
     return join(this.directory, `${name}.${suffix}`);
   }
 
-  authority(name: string): void {
+  ca(name: string): void {
     const output = ["-keyout", `${name}.key`, "-out", `${name}.crt`];
     this.#openssl("req", "-x509", ...NEW_KEY, ...output, "-subj", `/CN=${name}`, "-days", "2");
   }
 
   certificate(name: string, options: CertificateOptions = {}): void {
-    const { serial = 1, names, commonName = name, authority = "ca", usage, isExpired = false } = options;
+    const { serial = 1, names, commonName = name, ca = "ca", usage, isExpired = false } = options;
     const output = ["-keyout", `${name}.key`, "-out", `${name}.csr`];
     this.#openssl("req", ...NEW_KEY, ...output, "-subj", `/O=tests/CN=${commonName}`);
     const extensions = [
       names === undefined ? "" : `subjectAltName=${names}\n`,
       usage === undefined ? "" : `extendedKeyUsage=${usage}\n`,
-      options.isAuthority ? "basicConstraints=critical,CA:TRUE\n" : "",
+      options.isCa ? "basicConstraints=critical,CA:TRUE\n" : "",
     ];
     writeFileSync(this.path(name, "ext"), extensions.join(""));
     writeFileSync(this.path(name, "index"), "");
@@ -68,7 +68,7 @@ export class CertificateMaker {
     const validity = isExpired
       ? ["-startdate", "20200101000000Z", "-enddate", "20200102000000Z"]
       : ["-startdate", "20200101000000Z", "-enddate", "20491231000000Z"];
-    const by = ["-keyfile", `${authority}.key`, "-cert", `${authority}.crt`];
+    const by = ["-keyfile", `${ca}.key`, "-cert", `${ca}.crt`];
     this.#openssl(
       ...["ca", "-batch", "-notext", "-config", `${name}.conf`, ...by, ...validity],
       ...["-in", `${name}.csr`, "-out", `${name}.crt`, "-extfile", `${name}.ext`],

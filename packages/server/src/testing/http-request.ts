@@ -1,12 +1,12 @@
 /** A request over HTTP as those who answer it see it, for tests without sockets. */
 import type { HttpRequest } from "@quorate/rpc";
 
-export type AskedRequest = Partial<Pick<HttpRequest, "method" | "target" | "host" | "isTls">> & {
+export type RequestOverrides = Partial<Pick<HttpRequest, "method" | "target" | "host" | "isTls">> & {
   readonly headers?: Readonly<Record<string, string>>;
 };
 
 /** A GET over plain HTTP/1.1, except for what `asked` says. */
-export function requestOf({ headers = {}, ...asked }: AskedRequest): HttpRequest {
+export function requestOf({ headers = {}, ...asked }: RequestOverrides): HttpRequest {
   return {
     method: "GET",
     target: "/",

@@ -8,16 +8,16 @@ import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 const DAY_MS = 86_400_000;
 const AUTHORITY_KEY_ID = objectId("2.5.29.35");
 
-/** Rewrites the CA certificate and the member's certificate in the directory of `authority`, which has the CA key. */
-export function makeEarlier(authority: Authority): void {
+/** Rewrites the CA certificate and the member's certificate in the directory of `ca`, which has the CA key. */
+export function rewriteAsLegacy(ca: Authority): void {
   for (const name of ["authority.pem", "member.pem"]) {
-    const path = `${authority.directory}/${name}`;
-    writeFileSync(path, asEarlier(readFileSync(path, "latin1"), authority));
+    const path = `${ca.directory}/${name}`;
+    writeFileSync(path, asLegacy(readFileSync(path, "latin1"), ca));
   }
 }
 
 /** The same text, in which each certificate starts a day before its issue, has a random serial number, and no authority key identifier. */
-export function asEarlier(text: string, { keyPem }: Authority): string {
+export function asLegacy(text: string, { keyPem }: Authority): string {
   return text.replace(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----\n/g, (pem) => {
     const certificate = new X509Certificate(pem);
     const issuedAtMs = issuedAtMsOf(certificate);

@@ -112,7 +112,7 @@ export class PeerNode {
         },
       },
       requests: { ...NO_REQUESTS, ...options.requests },
-      ...hastened(options.speed ?? 1),
+      ...accelerated(options.speed ?? 1),
       log,
       metrics: new PeerMetrics(this.metrics, id),
       electionTimeoutMs: 1000,
@@ -206,7 +206,7 @@ export class PeerNode {
   }
 }
 
-function hastened(speed: number): { readonly clock: Clock; readonly timers: Timers } {
+function accelerated(speed: number): { readonly clock: Clock; readonly timers: Timers } {
   const clock = new MachineClock();
   const timers = new MachineTimers();
   return {

@@ -1,7 +1,7 @@
 /** Single HTTP requests to a peer port, for tests. No agent changes the request or the answer. */
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from "node:http";
 
-export interface PortAnswer {
+export interface PortResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -15,7 +15,10 @@ export interface PortRequest {
 }
 
 /** Rejects if the connection ends without an answer. An answer whose body is cut off counts, because etcd sends such ones. */
-export function askPort(port: number, { method = "GET", path, headers = {}, body }: PortRequest): Promise<PortAnswer> {
+export function requestPeerPort(
+  port: number,
+  { method = "GET", path, headers = {}, body }: PortRequest,
+): Promise<PortResponse> {
   return new Promise((resolve, reject) => {
     const length = body === undefined ? {} : { "content-length": Buffer.byteLength(body) };
     const asked = request({ host: "127.0.0.1", port, method, path, headers: { ...headers, ...length }, agent: false });

@@ -3,7 +3,7 @@ import { connect } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
 
 /** The beginning of the server's answer to an HTTP request; null: it ended the connection. */
-export function askAsClient(port: number, shown: readonly BuiltCertificate[]): Promise<string | null> {
+export function requestWithCertificate(port: number, shown: readonly BuiltCertificate[]): Promise<string | null> {
   return new Promise((resolve) => {
     const [cert, key] = [shown.map((each) => each.pem).join(""), shown[0]!.keyPem];
     // At its default security level OpenSSL refuses to show some of them.

@@ -26,12 +26,12 @@ describe("TLS connections", { skip: without("openssl") }, () => {
   };
 
   before(() => {
-    made.authority("ca");
-    made.authority("other-ca");
+    made.ca("ca");
+    made.ca("other-ca");
     made.certificate("server", { names: "IP:127.0.0.1,DNS:localhost", usage: "serverAuth" });
     made.certificate("client", { serial: 0x21, names: "DNS:client.example", usage: "clientAuth" });
     made.certificate("expired", { serial: 0x22, isExpired: true });
-    made.certificate("stranger", { serial: 0x23, names: "DNS:stranger.example", authority: "other-ca" });
+    made.certificate("stranger", { serial: 0x23, names: "DNS:stranger.example", ca: "other-ca" });
     // Authorities are valid from the moment they are made.
     wallMs = Date.now();
   });
@@ -261,8 +261,8 @@ describe("TLS connections", { skip: without("openssl") }, () => {
       });
 
       test("of clients with an intermediate authority go on, and those of refused clients do not", async () => {
-        made.certificate("middle", { serial: 0x31, isAuthority: true });
-        made.certificate("below", { serial: 0x32, authority: "middle" });
+        made.certificate("middle", { serial: 0x31, isCa: true });
+        made.certificate("below", { serial: 0x32, ca: "middle" });
         const cert = Buffer.concat([readFileSync(made.path("below")), readFileSync(made.path("middle"))]);
         const below = { ...shown("below"), cert, ...speaks };
         const port = await Port.open(credentialsOf(trusting("ca")));

@@ -33,8 +33,8 @@ describe("TLS files", { skip: without("openssl") }, () => {
   };
 
   before(() => {
-    made.authority("ca");
-    made.authority("other-ca");
+    made.ca("ca");
+    made.ca("other-ca");
     made.certificate("one");
     made.certificate("two", { serial: 2 });
   });

@@ -245,7 +245,7 @@ export function logTls(config: Config, log: Log): void {
   logPort("peer", config.peerTls, config.listenPeerUrls, log);
   const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
   // With --address this machine's own clients need no TLS, and nobody has to be told.
-  logPort("client", config.tls, config.authority === null ? urls : urls.filter(isTls), log);
+  logPort("client", config.tls, config.builtInCa === null ? urls : urls.filter(isTls), log);
 }
 
 const SCHEMES = { peer: "HTTP", client: "http or unix" } as const;

@@ -10,7 +10,7 @@ import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/test
 import { silentLog } from "@quorate/platform";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
-import { askAsClient } from "../testing/tls-test-client.ts";
+import { requestWithCertificate } from "../testing/tls-test-client.ts";
 import { TlsAcceptor } from "./acceptor.ts";
 import { Credentials } from "./credentials.ts";
 import { dialMember } from "./dial.ts";
@@ -46,7 +46,7 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
       });
       const port = await portOf(server);
       const good: string[] = [];
-      for (const [what, , shown] of rows) if ((await askAsClient(port, shown)) !== null) good.push(what);
+      for (const [what, , shown] of rows) if ((await requestWithCertificate(port, shown)) !== null) good.push(what);
       server.close();
       // Members have to come from where their certificate says.
       const expected = isGoodAs("client").filter((what) => endpoint === "client" || what !== "another address");

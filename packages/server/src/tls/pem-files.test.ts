@@ -71,7 +71,7 @@ describe("a revocation list", { skip: without("openssl") }, () => {
   after(() => rmSync(made.directory, { recursive: true, force: true }));
 
   test("is read as DER and as PEM, and what is none is refused by name", () => {
-    made.authority("ca");
+    made.ca("ca");
     made.revocationList(["0102", "00FFEEDDCCBBAA99887766554433221100"]);
     const expected = new Set([0x102n, 0xffeeddccbbaa99887766554433221100n]);
     assert.deepEqual(revokedSerials(readFileSync(made.path("crl", "pem"))), expected);

@@ -25,45 +25,45 @@ export interface Operation {
   readonly isProposed: boolean;
 }
 
-type Reading = (buffer: Uint8Array, start: number, end: number) => Operation;
+type OperationDecoder = (buffer: Uint8Array, start: number, end: number) => Operation;
 
 /** The most bytes of a text in a span, so that a batch of spans fits into a message. */
 const TEXT_BYTES_MAX = 1024;
 
-const READINGS: ReadonlyMap<string, Reading> = new Map([
-  reading("KV/Range", RangeRequest, (request) => ({
+const DECODERS: ReadonlyMap<string, OperationDecoder> = new Map([
+  decoderOf("KV/Range", RangeRequest, (request) => ({
     name: "range",
     attributes: { ...rangeAttributes(request), keys_only: request.keysOnly },
     isProposed: false,
   })),
-  reading("KV/RangeStream", RangeRequest, (request) => ({
+  decoderOf("KV/RangeStream", RangeRequest, (request) => ({
     name: "range_streaming",
     attributes: rangeAttributes(request),
     isProposed: false,
   })),
-  reading("KV/Put", PutRequest, ({ key }) => ({ name: "put", attributes: { key: textOf(key) }, isProposed: true })),
-  reading("KV/DeleteRange", DeleteRangeRequest, ({ key, rangeEnd }) => ({
+  decoderOf("KV/Put", PutRequest, ({ key }) => ({ name: "put", attributes: { key: textOf(key) }, isProposed: true })),
+  decoderOf("KV/DeleteRange", DeleteRangeRequest, ({ key, rangeEnd }) => ({
     name: "delete_range",
     attributes: { range_begin: textOf(key), range_end: textOf(rangeEnd) },
     isProposed: true,
   })),
-  reading("KV/Txn", TxnRequest, txnOperation),
-  reading("KV/Compact", CompactionRequest, ({ physical, revision }) => ({
+  decoderOf("KV/Txn", TxnRequest, txnOperation),
+  decoderOf("KV/Compact", CompactionRequest, ({ physical, revision }) => ({
     name: "compact",
     attributes: { is_physical: physical, rev: revision },
     isProposed: true,
   })),
-  reading("Lease/LeaseGrant", LeaseGrantRequest, ({ ID, TTL }) => ({
+  decoderOf("Lease/LeaseGrant", LeaseGrantRequest, ({ ID, TTL }) => ({
     name: "lease_grant",
     attributes: { id: ID, ttl: TTL },
     isProposed: true,
   })),
-  reading("Lease/LeaseRevoke", LeaseRevokeRequest, ({ ID }) => ({
+  decoderOf("Lease/LeaseRevoke", LeaseRevokeRequest, ({ ID }) => ({
     name: "lease_revoke",
     attributes: { id: ID },
     isProposed: true,
   })),
-  reading("Lease/LeaseKeepAlive", LeaseKeepAliveRequest, ({ ID }) => ({
+  decoderOf("Lease/LeaseKeepAlive", LeaseKeepAliveRequest, ({ ID }) => ({
     name: "lease_renew",
     attributes: { id: ID },
     isProposed: false,
@@ -72,7 +72,7 @@ const READINGS: ReadonlyMap<string, Reading> = new Map([
 
 /** The operation of a request; null if the method has no span for it, or the request cannot be decoded. */
 export function operationOf(path: string, buffer: Uint8Array, start: number, end: number): Operation | null {
-  const read = READINGS.get(path);
+  const read = DECODERS.get(path);
   return read === undefined ? null : readable(() => read(buffer, start, end));
 }
 
@@ -98,11 +98,11 @@ export function readable<T>(read: () => T): T | null {
   }
 }
 
-function reading<Request extends object>(
+function decoderOf<Request extends object>(
   method: string,
   type: MessageType<Request>,
   operation: (request: Request) => Operation,
-): [string, Reading] {
+): [string, OperationDecoder] {
   return [`/etcdserverpb.${method}`, (buffer, start, end) => operation(type.decode(buffer, start, end))];
 }
 

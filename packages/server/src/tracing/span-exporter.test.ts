@@ -11,7 +11,7 @@ class Scene {
   readonly exporter: SpanExporter;
   readonly collector: Collector;
   readonly logged: string[] = [];
-  readonly #world = new ManualPlatform();
+  readonly #deps = new ManualPlatform();
 
   private constructor(collector: Collector) {
     this.collector = collector;
@@ -20,7 +20,7 @@ class Scene {
     };
     const log = { isEnabled: () => true, debug: say, info: say, warn: say, error: say };
     const address = { host: "127.0.0.1", port: collector.port };
-    this.exporter = new SpanExporter(address, {}, { clock: this.#world, timers: this.#world, log });
+    this.exporter = new SpanExporter(address, {}, { clock: this.#deps, timers: this.#deps, log });
   }
 
   static async start(context: TestContext): Promise<Scene> {
@@ -39,12 +39,12 @@ class Scene {
 
   /** Returns how long it took, in seconds. */
   async until(isSo: () => boolean): Promise<number> {
-    const startMs = this.#world.nowMs;
+    const startMs = this.#deps.nowMs;
     while (!isSo()) {
-      this.#world.pass(10);
+      this.#deps.pass(10);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    return Math.floor((this.#world.nowMs - startMs) / 1000);
+    return Math.floor((this.#deps.nowMs - startMs) / 1000);
   }
 }
 

@@ -17,9 +17,9 @@ const PAUSE_MS = 5000;
 const TIMEOUT_MS = 10_000;
 
 /** How long a batch is sent again and again, if it may be, and the longest pause that a collector can ask for. */
-const PATIENCE_MS = 60_000;
+const RETRY_WINDOW_MS = 60_000;
 
-export interface ExporterWorld {
+export interface ExporterDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -28,7 +28,7 @@ export interface ExporterWorld {
 export class SpanExporter {
   readonly #collector: TracingConfig["collector"];
   readonly #resource: Attributes;
-  readonly #world: ExporterWorld;
+  readonly #deps: ExporterDeps;
   #client: RpcClient;
   /** The spans to send, oldest first. They stay here until the collector has accepted them. */
   readonly #queue: EncodedSpan[] = [];
@@ -37,7 +37,7 @@ export class SpanExporter {
   /** The last batch could not be sent. */
   #isFailing = false;
   /** Since when a collector has refused the oldest spans, which it may yet take (ms); null if it has not. */
-  #refusedSinceMs: number | null = null;
+  #rejectedSinceMs: number | null = null;
   /** The collector had something to say against the last batch that it took. */
   #isPartial = false;
   #isStopped = false;
@@ -45,10 +45,10 @@ export class SpanExporter {
   /** Set while we stop. Called when all spans have been sent, or when sending fails. */
   #drained: (() => void) | null = null;
 
-  constructor(collector: TracingConfig["collector"], resource: Attributes, world: ExporterWorld) {
+  constructor(collector: TracingConfig["collector"], resource: Attributes, deps: ExporterDeps) {
     this.#collector = collector;
     this.#resource = resource;
-    this.#world = world;
+    this.#deps = deps;
     this.#client = this.#newClient();
   }
 
@@ -63,13 +63,13 @@ export class SpanExporter {
     else this.#sendLater();
   }
 
-  /** Sends the remaining spans, which may take `patienceMs` at most, and closes the connection. */
-  async stop(patienceMs: number): Promise<void> {
+  /** Sends the remaining spans, which may take `timeoutMs` at most, and closes the connection. */
+  async stop(timeoutMs: number): Promise<void> {
     if (this.#queue.length > 0) {
       await new Promise<void>((resolve) => {
-        const patience = this.#world.timers.after(patienceMs, resolve);
+        const timeout = this.#deps.timers.after(timeoutMs, resolve);
         this.#drained = () => {
-          patience.cancel();
+          timeout.cancel();
           resolve();
         };
         this.#send();
@@ -85,14 +85,14 @@ export class SpanExporter {
     return new RpcClient({
       connect: () => connect(collector),
       authority: "path" in collector ? "localhost" : `${collector.host}:${collector.port}`,
-      clock: this.#world.clock,
-      timers: this.#world.timers,
+      clock: this.#deps.clock,
+      timers: this.#deps.timers,
     });
   }
 
   #sendLater(pauseMs = PAUSE_MS): void {
     if (this.#isSending) return;
-    this.#timer ??= this.#world.timers.after(pauseMs, () => this.#send());
+    this.#timer ??= this.#deps.timers.after(pauseMs, () => this.#send());
   }
 
   #send(): void {
@@ -101,13 +101,13 @@ export class SpanExporter {
     this.#timer?.cancel();
     this.#timer = null;
     const batch = this.#queue.slice(0, BATCH_SPANS);
-    const deadlineMs = this.#world.clock.monotonicMs() + TIMEOUT_MS;
+    const deadlineMs = this.#deps.clock.monotonicMs() + TIMEOUT_MS;
     this.#client.unary(EXPORT_PATH, encodeExport(this.#resource, batch), { deadlineMs }, (error, response) => {
       this.#isSending = false;
-      const pauseMs = error === null ? null : this.#pauseBeforeRepeating(error);
+      const pauseMs = error === null ? null : this.#retryDelayMs(error);
       if (pauseMs === null) {
         this.#queue.splice(0, batch.length);
-        this.#refusedSinceMs = null;
+        this.#rejectedSinceMs = null;
         if (error !== null) this.#droppedCount += batch.length;
       }
       this.#report(error);
@@ -127,19 +127,19 @@ export class SpanExporter {
   }
 
   /** How long to wait before the refused spans are sent again; null if they are not to be. */
-  #pauseBeforeRepeating(error: RpcError): number | null {
+  #retryDelayMs(error: RpcError): number | null {
     // Nobody has refused them: the collector is away.
     if (error.isUnseen) return 0;
     const pauseMs = retryAfterMs(error);
     if (pauseMs === null) return null;
-    const nowMs = this.#world.clock.monotonicMs();
-    this.#refusedSinceMs ??= nowMs;
-    return nowMs - this.#refusedSinceMs < PATIENCE_MS ? Math.min(pauseMs, PATIENCE_MS) : null;
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#rejectedSinceMs ??= nowMs;
+    return nowMs - this.#rejectedSinceMs < RETRY_WINDOW_MS ? Math.min(pauseMs, RETRY_WINDOW_MS) : null;
   }
 
   /** Logs when sending begins to fail, and when it works again. */
   #report(error: RpcError | null): void {
-    const { log } = this.#world;
+    const { log } = this.#deps;
     if (error !== null && !this.#isFailing) log.warn("failed to export traces", { error });
     if (error === null && this.#isFailing) log.info("exporting traces again", { "dropped-spans": this.#droppedCount });
     this.#isFailing = error !== null;
@@ -150,7 +150,7 @@ export class SpanExporter {
   #reportPartial(partial: PartialSuccess | null): void {
     if (partial !== null && !this.#isPartial) {
       const fields = { "rejected-spans": partial.rejectedCount, error: partial.message };
-      this.#world.log.warn("the collector took traces in part", fields);
+      this.#deps.log.warn("the collector took traces in part", fields);
     }
     this.#isPartial = partial !== null;
   }
@@ -267,7 +267,7 @@ function fixed32(value: number): void {
 }
 
 /** After these errors the same batch may be sent again. */
-const PASSING: ReadonlySet<number> = new Set([
+const RETRYABLE_CODES: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.DeadlineExceeded,
   StatusCode.Aborted,
@@ -284,10 +284,10 @@ const RETRY_INFO = "type.googleapis.com/google.rpc.RetryInfo";
  * How long the collector wants to be left alone before the batch is sent again, 0 if it does not say; null if it is never to be.
  */
 function retryAfterMs({ code, trailers }: RpcError): number | null {
-  const askedMs = readable(() => askedPauseMs(trailers.get("grpc-status-details-bin") ?? ""));
+  const askedMs = readable(() => requestedDelayMs(trailers.get("grpc-status-details-bin") ?? ""));
   // Without a time, what is exhausted may be the size of a message, and the batch will never be smaller.
   if (code === StatusCode.ResourceExhausted) return askedMs;
-  return PASSING.has(code) ? (askedMs ?? 0) : null;
+  return RETRYABLE_CODES.has(code) ? (askedMs ?? 0) : null;
 }
 
 interface PartialSuccess {
@@ -307,7 +307,7 @@ function partialSuccess(response: Uint8Array): PartialSuccess | null {
 }
 
 /** Reads google.rpc.Status, whose details may include a RetryInfo. */
-function askedPauseMs(base64: string): number | null {
+function requestedDelayMs(base64: string): number | null {
   for (const detail of messagesAt(Buffer.from(base64, "base64"), 0x1a)) {
     if (textAt(detail, 0x0a) !== RETRY_INFO) continue;
     const delay = messagesAt(messagesAt(detail, 0x12).at(-1) ?? Buffer.alloc(0), 0x0a).at(-1);

@@ -7,7 +7,7 @@ import { type ObservedCall, type RpcHooks, StatusCode } from "@quorate/rpc";
 import type { TracingConfig } from "../config/tracing.ts";
 import { operationOf, readable, watchAttributes } from "./operation-spans.ts";
 import { type Attributes, Span, SpanKind, type TraceContext, traceContextOf } from "./span.ts";
-import { type ExporterWorld, encodeSpan, SpanExporter } from "./span-exporter.ts";
+import { type ExporterDeps, encodeSpan, SpanExporter } from "./span-exporter.ts";
 
 /** How long a stopping member waits for its last spans to be sent. */
 const LAST_SPANS_MS = 1000;
@@ -18,16 +18,16 @@ export interface Tracing {
   stop(): Promise<void>;
 }
 
-export function startTracing(config: TracingConfig, world: ExporterWorld & { readonly random: Random }): Tracing {
+export function startTracing(config: TracingConfig, deps: ExporterDeps & { readonly random: Random }): Tracing {
   const { serviceName, instanceId, samplesPerMillion } = config;
   const resource = { ...(instanceId === "" ? {} : { "service.instance.id": instanceId }), "service.name": serviceName };
-  const exporter = new SpanExporter(config.collector, resource, world);
-  world.log.info("distributed tracing setup enabled");
+  const exporter = new SpanExporter(config.collector, resource, deps);
+  deps.log.info("distributed tracing setup enabled");
   return {
     calls: new CallTracer({
       samplesPerMillion,
-      clock: world.clock,
-      random: world.random,
+      clock: deps.clock,
+      random: deps.random,
       finished: (span) => exporter.add(encodeSpan(span)),
     }),
     stop: () => exporter.stop(LAST_SPANS_MS),
@@ -62,7 +62,7 @@ const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.DataLoss,
 ]);
 /** The codes of requests that were refused before the store was asked. */
-const UNASKED: ReadonlySet<number> = new Set([StatusCode.InvalidArgument, StatusCode.ResourceExhausted]);
+const REJECTED_EARLY: ReadonlySet<number> = new Set([StatusCode.InvalidArgument, StatusCode.ResourceExhausted]);
 /** The codes of calls for which no entry was applied, or for which that is not known. */
 const UNAPPLIED: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
@@ -169,11 +169,11 @@ class CallTracer implements RpcHooks {
     this.#traced.delete(call);
     const { span, operation, proposing, parts } = traced;
     if (proposing !== null) {
-      if (UNASKED.has(code)) proposing.events.length = 0;
+      if (REJECTED_EARLY.has(code)) proposing.events.length = 0;
       else if (!UNAPPLIED.has(code)) proposing.event(RECEIVED, this.#nowMs());
     }
     for (const part of parts.keys()) this.#endPart(traced, part);
-    if (operation !== null && !UNASKED.has(code)) this.#end(operation);
+    if (operation !== null && !REJECTED_EARLY.has(code)) this.#end(operation);
     span.attributes = { ...span.attributes, "rpc.response.status_code": CODE_NAMES[code] ?? `CODE(${code})` };
     if (FAILURES.has(code)) span.failure = message.slice(0, STATUS_TEXT_MAX);
     this.#end(span);

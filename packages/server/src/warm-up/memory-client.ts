@@ -53,7 +53,7 @@ export class MemoryClient {
   }
 
   /** The bytes of all answers so far. */
-  get answeredBytes(): number {
+  get responseBytes(): number {
     return this.#socket.writtenBytes;
   }
 

@@ -21,16 +21,16 @@ function begin(
   log: Log = silentLog,
   isCatchingUp = () => false,
 ): Run {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const clock = {
     monotonicMs: () => {
-      world.nowMs += readingMs;
-      return world.nowMs;
+      platform.nowMs += readingMs;
+      return platform.nowMs;
     },
-    wallMs: () => world.wallMs(),
+    wallMs: () => platform.wallMs(),
   };
-  const ended = warmUp({ clock, timers: world, waitMs: WAIT_MS, isIdle, isCatchingUp, calls, log });
-  const run: Run = { world, ended, isEnded: false };
+  const ended = warmUp({ clock, timers: platform, waitMs: WAIT_MS, isIdle, isCatchingUp, calls, log });
+  const run: Run = { world: platform, ended, isEnded: false };
   ended.then(() => {
     run.isEnded = true;
   });

@@ -1,5 +1,5 @@
 /**
- * Runs a member's hot paths before clients come ({@link Rehearsal}), because code that has not run yet is interpreted at
+ * Runs a member's hot paths before clients come ({@link WarmUpCluster}), because code that has not run yet is interpreted at
  * first, and compiled while clients wait. After a warm-up the first writes at a new leader take two thirds of the
  * processor time. It takes 25 MB of memory, which the compiler would need anyway as soon as clients come.
  *
@@ -68,22 +68,22 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
       log.warn("the warm-up failed; the first requests will take longer", { error });
       resolve();
     };
-    const whenFree = (goOn: () => void): void => {
+    const whenFree = (resume: () => void): void => {
       if (clock.monotonicMs() >= waitUntilMs) resolve();
-      if (isCatchingUp()) timers.after(PAUSE_MS, () => whenFree(goOn));
-      else goOn();
+      if (isCatchingUp()) timers.after(PAUSE_MS, () => whenFree(resume));
+      else resume();
     };
-    const run = (rehearsal: Rehearsal): void => {
+    const run = (cluster: WarmUpCluster): void => {
       const slice = (): void => {
         const startedMs = clock.monotonicMs();
         try {
-          if (rehearsal.calls >= calls || (startedMs >= waitUntilMs && !isIdle())) {
-            rehearsal.end();
+          if (cluster.calls >= calls || (startedMs >= waitUntilMs && !isIdle())) {
+            cluster.end();
             resolve();
             return;
           }
-          do rehearsal.round();
-          while (clock.monotonicMs() - startedMs < SLICE_MS && rehearsal.calls < calls);
+          do cluster.round();
+          while (clock.monotonicMs() - startedMs < SLICE_MS && cluster.calls < calls);
         } catch (error) {
           failed(error);
           return;
@@ -92,7 +92,7 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
       };
       slice();
     };
-    whenFree(() => void Rehearsal.begin().then(run, failed));
+    whenFree(() => void WarmUpCluster.begin().then(run, failed));
   });
 }
 
@@ -127,33 +127,33 @@ const Path = {
  *
  * It has its own clock, random numbers, metrics and log, and shares nothing but code with the member that is starting.
  */
-class Rehearsal {
+class WarmUpCluster {
   /** The number of calls made so far. */
   calls = 0;
-  readonly #world: MemoryWorld;
+  readonly #platform: MemoryPlatform;
   readonly #client: MemoryClient;
   readonly #rpc: RpcServer;
   #rounds = 0;
 
-  static async begin(): Promise<Rehearsal> {
-    const world = new MemoryWorld();
-    const network = new MemoryNetwork(world);
-    const actors: Actor[] = [];
-    for (let i = 0; i < MEMBERS; i++) actors.push(new Actor(await openParts(i, world), world, network));
+  static async begin(): Promise<WarmUpCluster> {
+    const platform = new MemoryPlatform();
+    const network = new MemoryNetwork(platform);
+    const actors: MemoryMember[] = [];
+    for (let i = 0; i < MEMBERS; i++) actors.push(new MemoryMember(await openParts(i, platform), platform, network));
     for (const { member } of actors) member.start();
-    world.turn();
-    const leader = (): Actor | undefined => actors.find(({ member }) => member.consensus.isLeader);
-    for (let i = 0; i < ELECTION_HEARTBEATS_MAX && leader() === undefined; i++) world.pass(HEARTBEAT_MS);
+    platform.turn();
+    const leader = (): MemoryMember | undefined => actors.find(({ member }) => member.consensus.isLeader);
+    for (let i = 0; i < ELECTION_HEARTBEATS_MAX && leader() === undefined; i++) platform.pass(HEARTBEAT_MS);
     const { rpc } = leader()!;
-    return new Rehearsal(world, rpc, await MemoryClient.connect(rpc));
+    return new WarmUpCluster(platform, rpc, await MemoryClient.connect(rpc));
   }
 
-  private constructor(world: MemoryWorld, rpc: RpcServer, client: MemoryClient) {
-    this.#world = world;
+  private constructor(platform: MemoryPlatform, rpc: RpcServer, client: MemoryClient) {
+    this.#platform = platform;
     this.#rpc = rpc;
     this.#client = client;
     client.open(Path.watch, WatchRequest.encode({ createRequest: { key: key(0), rangeEnd: key(KEYS) } }));
-    world.turn();
+    platform.turn();
   }
 
   /** Makes a put, a read and two transactions, one after the other, as a single client does. */
@@ -164,7 +164,7 @@ class Rehearsal {
     this.#call(Path.range, RangeRequest.encode({ key: name }));
     this.#call(Path.txn, createOf(name));
     this.#call(Path.txn, createOf(Buffer.from(`new/${n}`)));
-    if (n % ROUNDS_PER_HEARTBEAT === 0) this.#world.pass(HEARTBEAT_MS);
+    if (n % ROUNDS_PER_HEARTBEAT === 0) this.#platform.pass(HEARTBEAT_MS);
   }
 
   end(): void {
@@ -173,25 +173,25 @@ class Rehearsal {
   }
 
   #call(path: string, message: Uint8Array): void {
-    const before = this.#client.answeredBytes;
+    const before = this.#client.responseBytes;
     this.#client.call(path, message);
-    this.#world.turn();
-    assert(this.#client.answeredBytes > before, "a call in memory is answered at once");
+    this.#platform.turn();
+    assert(this.#client.responseBytes > before, "a call in memory is answered at once");
     this.calls++;
   }
 }
 
 /** A member and its RPC server. */
-class Actor {
+class MemoryMember {
   readonly member: Member;
   readonly rpc: RpcServer;
 
-  constructor(parts: MemberParts, world: MemoryWorld, network: MemoryNetwork) {
-    const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, world, silentLog);
+  constructor(parts: MemberParts, platform: MemoryPlatform, network: MemoryNetwork) {
+    const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, platform, silentLog);
     const credentials = { tokens: new NoTokens(), passwords: NO_PASSWORDS };
-    const outward = { network: (owner: PeerNetworkOwner) => network.join(parts.id, owner), askVersions: () => {} };
-    const options = { ...memberOptionsOf(CONFIG, worldOf(world), credentials), traffic: metrics.traffic };
-    this.member = new Member(parts, options, outward, {
+    const deps = { network: (owner: PeerNetworkOwner) => network.join(parts.id, owner), askVersions: () => {} };
+    const options = { ...memberOptionsOf(CONFIG, platformOf(platform), credentials), traffic: metrics.traffic };
+    this.member = new Member(parts, options, deps, {
       flush: () => this.rpc.flush(),
       failed: (error) => {
         throw error;
@@ -207,8 +207,8 @@ class Actor {
           clientRequests: (type, version) => metrics.clientRequests(type, version),
         }),
       ),
-      clock: world,
-      timers: world,
+      clock: platform,
+      timers: platform,
       hooks: metrics.hooks,
     });
   }
@@ -216,17 +216,17 @@ class Actor {
 
 /** Delivers each message to its member in the next turn. */
 class MemoryNetwork {
-  readonly #world: MemoryWorld;
+  readonly #platform: MemoryPlatform;
   readonly #owners = new Map<bigint, PeerNetworkOwner>();
 
-  constructor(world: MemoryWorld) {
-    this.#world = world;
+  constructor(platform: MemoryPlatform) {
+    this.#platform = platform;
   }
 
   join(id: bigint, owner: PeerNetworkOwner): PeerNetwork {
     this.#owners.set(id, owner);
     return {
-      send: (message) => this.#world.nextTurn(() => this.#owners.get(message.to)?.step(message)),
+      send: (message) => this.#platform.nextTurn(() => this.#owners.get(message.to)?.step(message)),
       flush: () => {},
       addPeer: () => {},
       addRemote: () => {},
@@ -237,21 +237,21 @@ class MemoryNetwork {
   }
 }
 
-async function openParts(at: number, world: MemoryWorld): Promise<MemberParts> {
-  const surroundings = worldOf(world);
+async function openParts(at: number, platform: MemoryPlatform): Promise<MemberParts> {
+  const memberPlatform = platformOf(platform);
   const members = Array.from({ length: MEMBERS }, (_, i) => {
     const peerUrls = [`http://member-${i}:2380`];
     return { id: BigInt(i + 1), peerUrls, isLearner: false, name: `member-${i}`, clientUrls: [] };
   });
   const identity: Bootstrap = { kind: "new", memberId: members[at]!.id, clusterId: 1n, members, token: "rehearsal" };
-  createLog(identity, CONFIG.walDirectory, surroundings);
+  createLog(identity, CONFIG.walDirectory, memberPlatform);
   let isOpen = false;
   const opened = openMember({
     settings: CONFIG,
-    storages: [new MemoryStorage({ schedule: (complete) => world.nextTurn(complete) })],
+    storages: [new MemoryStorage({ schedule: (complete) => platform.nextTurn(complete) })],
     databases: NO_DATABASES,
     memberDirectory: DIRECTORY,
-    world: surroundings,
+    world: memberPlatform,
     created: identity,
     identify: () => Promise.resolve(identity),
     findSurvivors: () => Promise.resolve([]),
@@ -260,7 +260,7 @@ async function openParts(at: number, world: MemoryWorld): Promise<MemberParts> {
   });
   // Opening waits for the log, whose disk answers in the next turn of this world.
   for (let i = 0; i < OPENING_STEPS_MAX && !isOpen; i++) {
-    world.turn();
+    platform.turn();
     await Promise.resolve();
   }
   assert(isOpen, "a member in memory opens at once");
@@ -268,7 +268,7 @@ async function openParts(at: number, world: MemoryWorld): Promise<MemberParts> {
 }
 
 /** Time passes and turns run only when the rehearsal says so. Its random numbers use up none of the system's. */
-class MemoryWorld extends ManualPlatform implements Random {
+class MemoryPlatform extends ManualPlatform implements Random {
   readonly #random = new SeededRandom(1);
 
   below(bound: number): number {
@@ -277,12 +277,12 @@ class MemoryWorld extends ManualPlatform implements Random {
 }
 
 /** The surroundings of one member. Clock and random numbers are shared by both members, and each has its own disk. */
-function worldOf(world: MemoryWorld): Platform {
+function platformOf(platform: MemoryPlatform): Platform {
   return {
-    disk: new MemoryDisk(world),
-    clock: world,
-    timers: world,
-    random: world,
+    disk: new MemoryDisk(platform),
+    clock: platform,
+    timers: platform,
+    random: platform,
     log: silentLog,
     raftLog: silentLog,
     segmentBytes: SEGMENT_BYTES,

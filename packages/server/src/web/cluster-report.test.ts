@@ -20,7 +20,7 @@ class Console {
   readonly #reports: ClusterReports;
 
   constructor(cluster: SimulatedCluster) {
-    const { leader, machines, world } = cluster;
+    const { leader, machines, world: platform } = cluster;
     this.cluster = cluster;
     this.#reports = new ClusterReports(
       {
@@ -32,8 +32,8 @@ class Console {
           return this.outcome ?? { kind: "reported", report: selfReportOf(member) };
         },
       },
-      new LocalMethods([...leader.methods], world),
-      world,
+      new LocalMethods([...leader.methods], platform),
+      platform,
     );
   }
 

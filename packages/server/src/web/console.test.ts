@@ -14,11 +14,11 @@ import type { Condition } from "../../../member/src/services/maintenance/member-
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { Users } from "../../../member/src/testing/auth-client.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
-import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import { ConsoleFiles } from "./console.ts";
-import { loadFaces } from "./front-ends.ts";
-import { type Face, type Faces, Web } from "./http-router.ts";
+import { loadFrontEnds } from "./front-ends.ts";
+import { type FrontEnd, type FrontEnds, HttpRouter } from "./http-router.ts";
 
 const PAGE = "<!doctype html>";
 const directory: string = mkdtempSync(join(tmpdir(), "quorate-console-"));
@@ -55,14 +55,14 @@ test("the page comes as the browser can read it best, under a policy that forbid
 });
 
 test("a browser that has the page is told so, until an upgrade changes it", async () => {
-  const world = new ManualPlatform();
-  const files = new ConsoleFiles(world, directory);
+  const platform = new ManualPlatform();
+  const files = new ConsoleFiles(platform, directory);
   const { headers: first } = await ask(files, "/ui/");
   const known = { "if-none-match": first.etag! };
   assert.equal(first["cache-control"], "no-cache");
-  assert.deepEqual([(await ask(files, "/ui/", known)).status, world.timerCount], [304, 1]);
+  assert.deepEqual([(await ask(files, "/ui/", known)).status, platform.timerCount], [304, 1]);
   build("<!doctype html>new");
-  const upgraded = await ask(new ConsoleFiles(world, directory), "/ui/", known);
+  const upgraded = await ask(new ConsoleFiles(platform, directory), "/ui/", known);
   assert.deepEqual([upgraded.status, upgraded.text], [200, "<!doctype html>new"]);
   build(PAGE);
 });
@@ -83,14 +83,14 @@ test("the member's address leads to the page; other files, methods and a missing
 /** The log-in of the console, asked of simulated members. */
 test("at a learner users log in to the console, and to read keys as it has them; the API refuses them as etcd's does", async () => {
   const cluster = await SimulatedCluster.serving(1);
-  const { leader, world } = cluster;
+  const { leader, world: platform } = cluster;
   leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("m2")], isLearner: true });
   cluster.settle();
   const learner = await cluster.join("m2");
   cluster.advance(2000);
   new Users({ send: leader.send.bind(leader), settle: () => cluster.settle() }).enable();
   const { member } = learner;
-  const faces = await loadFaces(
+  const frontEnds = await loadFrontEnds(
     { servesConsole: true, maxRequestBytes: 1000 },
     {
       methods: [...learner.methods],
@@ -102,25 +102,31 @@ test("at a learner users log in to the console, and to read keys as it has them;
         selfReport: () => selfReportOf(member),
         askReport: async () => ({ kind: "unreachable", message: "" }),
       },
-      world: { clock: world, timers: world, random: { below: () => 7 } },
+      world: { clock: platform, timers: platform, random: { below: () => 7 } },
     },
   );
-  const ask = async (face: Face, method: string, path: string, headers = {}, body = ""): Promise<FakeExchange> => {
+  const ask = async (
+    frontEnd: FrontEnd,
+    method: string,
+    path: string,
+    headers = {},
+    body = "",
+  ): Promise<FakeExchange> => {
     const exchange = new FakeExchange(method, path, { headers });
-    face(exchange, path);
+    frontEnd(exchange, path);
     if (body !== "") exchange.upload(body).uploaded();
     cluster.advance(2000);
     await new Promise((resolve) => setImmediate(resolve));
     return exchange;
   };
   const authorization = `Basic ${btoa("root:root")}`;
-  assert.equal((await ask(faces.keys, "GET", "/kv/a?serializable", { authorization })).status, 404);
-  assert.equal((await ask(faces.keys, "GET", "/kv/a", { authorization })).status, 503);
-  assert.equal((await ask(faces.keys, "GET", "/kv/?list&serializable", { authorization })).status, 200);
+  assert.equal((await ask(frontEnds.keys, "GET", "/kv/a?serializable", { authorization })).status, 404);
+  assert.equal((await ask(frontEnds.keys, "GET", "/kv/a", { authorization })).status, 503);
+  assert.equal((await ask(frontEnds.keys, "GET", "/kv/?list&serializable", { authorization })).status, 200);
   const rootAs = (password: string): string => JSON.stringify({ name: "root", password });
-  const refused = await ask(faces.json, "POST", "/v3/auth/authenticate", {}, rootAs("root"));
+  const refused = await ask(frontEnds.json, "POST", "/v3/auth/authenticate", {}, rootAs("root"));
   assert.match(refused.text, /not supported for learner/);
-  const console = faces.console!;
+  const console = frontEnds.console!;
   assert.match((await ask(console, "POST", "/ui/log-in", {}, rootAs("wrong"))).text, /authentication failed/);
   const { token } = JSON.parse((await ask(console, "POST", "/ui/log-in", {}, rootAs("root"))).text) as {
     token: string;
@@ -134,31 +140,31 @@ test("at a learner users log in to the console, and to read keys as it has them;
 const HTML = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" } as const;
 
 /** Answers by its name. */
-const face =
-  (name: string): Face =>
+const frontEnd =
+  (name: string): FrontEnd =>
   (exchange, path) =>
     exchange.respond(200, {}, `${name} ${path}`);
 
 class Site {
   loadCount = 0;
-  readonly #web: Web;
+  readonly #web: HttpRouter;
 
   constructor({ hasConsole }: { readonly hasConsole: boolean }) {
     const access = new Access({ cors: ["*"], hostWhitelist: ["*"] });
-    const loadFaces = async (): Promise<Faces> => {
+    const loadFrontEnds = async (): Promise<FrontEnds> => {
       this.loadCount++;
-      return { json: face("json"), keys: face("keys"), console: hasConsole ? face("console") : null };
+      return { json: frontEnd("json"), keys: frontEnd("keys"), console: hasConsole ? frontEnd("console") : null };
     };
     const endpoints = new Endpoints({} as Condition, access);
     const parts = {
       endpoints,
       access,
-      names: new PageNames(null),
+      names: new BrowserHostCheck(null),
       origins: new Origins([]),
       isAuthEnabled: () => false,
       log: silentLog,
     };
-    this.#web = new Web({ ...parts, loadFaces });
+    this.#web = new HttpRouter({ ...parts, loadFrontEnds });
   }
 
   async get(path: string, headers: Readonly<Record<string, string>> = {}): Promise<string> {

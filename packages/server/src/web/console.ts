@@ -11,24 +11,24 @@ import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
 import { acceptsGzip } from "../http/responses.ts";
 import { ClusterReports } from "./cluster-report.ts";
-import type { Face } from "./http-router.ts";
+import type { FrontEnd } from "./http-router.ts";
 
 const REPORT_PATH = "/ui/cluster.json";
-const LOG_IN_PATH = "/ui/log-in";
+const LOGIN_PATH = "/ui/log-in";
 
-/** `logIn` takes what /v3/auth/authenticate takes. */
-export function consoleFace(
+/** `login` takes what /v3/auth/authenticate takes. */
+export function consoleFrontEnd(
   sources: ClusterReportSources,
   services: Services,
-  logIn: Face,
+  login: FrontEnd,
   { clock, timers }: { readonly clock: Clock; readonly timers: Timers },
-): Face {
+): FrontEnd {
   const files = new ConsoleFiles(timers);
   const reports = new ClusterReports(sources, services, clock);
   return (exchange, path) => {
     const { method } = exchange.request;
     if (path === REPORT_PATH && (method === "GET" || method === "HEAD")) reports.handle(exchange);
-    else if (path === LOG_IN_PATH) logIn(exchange, path);
+    else if (path === LOGIN_PATH) login(exchange, path);
     else files.handle(exchange, path);
   };
 }
@@ -74,7 +74,7 @@ export class ConsoleFiles {
   readonly #directory: string;
   /** By name. null: they are not in memory. */
   #files: Promise<ReadonlyMap<string, Buffer>> | null = null;
-  #forgetting: Timer | null = null;
+  #evictionTimer: Timer | null = null;
 
   constructor(timers: Timers, directory: string = DIRECTORY) {
     this.#timers = timers;
@@ -115,8 +115,8 @@ export class ConsoleFiles {
   /** Empty if they were never built. */
   #read(): Promise<ReadonlyMap<string, Buffer>> {
     this.#files ??= readAll(this.#directory);
-    this.#forgetting?.cancel();
-    this.#forgetting = this.#timers.after(KEPT_MS, () => {
+    this.#evictionTimer?.cancel();
+    this.#evictionTimer = this.#timers.after(KEPT_MS, () => {
       this.#files = null;
     });
     return this.#files;

@@ -5,9 +5,9 @@ import { LocalMethods } from "@quorate/member";
 import type { Method, RpcHooks } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
 import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
-import type { Face, Faces } from "./http-router.ts";
+import type { FrontEnd, FrontEnds } from "./http-router.ts";
 
-export interface FaceSources {
+export interface FrontEndDeps {
   /** With the checks around them. */
   readonly methods: readonly [string, Method][];
   /** Those that are not served to clients. One with the path of another takes its place. */
@@ -18,16 +18,16 @@ export interface FaceSources {
   readonly world: Pick<Platform, "clock" | "timers" | "random">;
 }
 
-export async function loadFaces(
+export async function loadFrontEnds(
   {
     anonymousReader,
     servesConsole,
     maxRequestBytes,
   }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
-  { methods, innerMethods, hooks, maxMessageBytes, reports, world }: FaceSources,
-): Promise<Faces> {
+  { methods, innerMethods, hooks, maxMessageBytes, reports, world: platform }: FrontEndDeps,
+): Promise<FrontEnds> {
   const { JsonApi, KeyUrls } = await import("@quorate/gateway");
-  const { clock, timers, random } = world;
+  const { clock, timers, random } = platform;
   const all = [...methods, ...innerMethods];
   const services = new LocalMethods(all, timers);
   // A request below /kv/ counts as the calls that it takes.
@@ -36,11 +36,11 @@ export async function loadFaces(
   const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };
   const json = new JsonApi(context);
   const keys = new KeyUrls({ ...context, services: counted, anonymousReader });
-  const logIns = new JsonApi({ ...context, methods: new Map(innerMethods) });
-  const logIn: Face = (exchange) => logIns.handle(exchange, "/v3/auth/authenticate");
+  const logins = new JsonApi({ ...context, methods: new Map(innerMethods) });
+  const login: FrontEnd = (exchange) => logins.handle(exchange, "/v3/auth/authenticate");
   return {
     json: (exchange, path) => json.handle(exchange, path),
     keys: (exchange) => keys.handle(exchange),
-    console: servesConsole ? (await import("./console.ts")).consoleFace(reports, services, logIn, world) : null,
+    console: servesConsole ? (await import("./console.ts")).consoleFrontEnd(reports, services, login, platform) : null,
   };
 }

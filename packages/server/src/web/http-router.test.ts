@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import type { Log } from "@quorate/platform";
-import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
-import { type Faces, Web } from "./http-router.ts";
+import { type FrontEnds, HttpRouter } from "./http-router.ts";
 
 /** A member's web whose faces answer with their name. They are loaded when a test says so. */
 class Scene {
-  readonly web: Web;
+  readonly web: HttpRouter;
   readonly logged: string[] = [];
   loads = 0;
   isAuthEnabled = false;
@@ -20,23 +20,23 @@ class Scene {
       handle: (_request, _metricsOnly, respond) => respond({ status: 200, headers: {}, body: "endpoint" }),
     };
     const log: Pick<Log, "error"> = { error: (message) => void this.logged.push(message) };
-    this.web = new Web({
+    this.web = new HttpRouter({
       endpoints: endpoints as Endpoints,
       access: new Access({ cors: [], hostWhitelist }),
-      names: new PageNames(["db.org"]),
+      names: new BrowserHostCheck(["db.org"]),
       origins: new Origins(cors),
       isAuthEnabled: () => this.isAuthEnabled,
       log: log as Log,
-      loadFaces: () => {
+      loadFrontEnds: () => {
         this.loads++;
         return new Promise((resolve, reject) => {
-          const faces: Faces = {
+          const frontEnds: FrontEnds = {
             json: (exchange) => exchange.respond(200, {}, "json"),
             keys: (exchange) =>
               exchange.readBody({ received: () => {}, ended: () => exchange.respond(200, {}, "keys") }),
             console: null,
           };
-          this.#loaded = () => resolve(faces);
+          this.#loaded = () => resolve(frontEnds);
           this.#failed = reject;
         });
       },

@@ -9,38 +9,38 @@
 
 import type { Log } from "@quorate/platform";
 import type { HttpExchange, HttpRequest } from "@quorate/rpc";
-import type { Access, Origins, PageNames } from "../http/browser-access.ts";
+import type { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
 
 /** Answers what lies below one path. */
-export type Face = (exchange: HttpExchange, path: string) => void;
+export type FrontEnd = (exchange: HttpExchange, path: string) => void;
 
-export interface Faces {
-  readonly json: Face;
-  readonly keys: Face;
+export interface FrontEnds {
+  readonly json: FrontEnd;
+  readonly keys: FrontEnd;
   /** null: it is turned off. */
-  readonly console: Face | null;
+  readonly console: FrontEnd | null;
 }
 
-export interface WebParts {
+export interface HttpRouterDeps {
   readonly endpoints: Endpoints;
   readonly access: Access;
-  readonly names: PageNames;
+  readonly names: BrowserHostCheck;
   readonly origins: Origins;
   isAuthEnabled(): boolean;
   readonly log: Log;
   /** Loads the faces; null: they are turned off. */
-  readonly loadFaces: (() => Promise<Faces>) | null;
+  readonly loadFrontEnds: (() => Promise<FrontEnds>) | null;
 }
 
-export class Web {
-  readonly #parts: WebParts;
-  #faces: Faces | null = null;
+export class HttpRouter {
+  readonly #deps: HttpRouterDeps;
+  #frontEnds: FrontEnds | null = null;
   /** Set while the faces are being loaded, so that requests which come meanwhile share them. */
-  #loading: Promise<Faces> | null = null;
+  #loading: Promise<FrontEnds> | null = null;
 
-  constructor(parts: WebParts) {
-    this.#parts = parts;
+  constructor(deps: HttpRouterDeps) {
+    this.#deps = deps;
   }
 
   handle(exchange: HttpExchange): void {
@@ -48,17 +48,17 @@ export class Web {
     const { target } = request;
     const question = target.indexOf("?");
     const path = question < 0 ? target : target.slice(0, question);
-    const { loadFaces } = this.#parts;
-    const name = loadFaces === null ? null : faceOf(path, request);
-    if (name === null || loadFaces === null) this.#endpoint(exchange);
+    const { loadFrontEnds } = this.#deps;
+    const name = loadFrontEnds === null ? null : frontEndOf(path, request);
+    if (name === null || loadFrontEnds === null) this.#endpoint(exchange);
     else if (!this.#admits(exchange, name)) return;
-    else if (this.#faces !== null) this.#answer(this.#faces, name, exchange, path);
+    else if (this.#frontEnds !== null) this.#dispatch(this.#frontEnds, name, exchange, path);
     else {
       // Meanwhile the body waits with the connection.
-      this.#loading ??= this.#load(loadFaces);
+      this.#loading ??= this.#load(loadFrontEnds);
       void this.#loading.then(
-        (faces) => {
-          if (exchange.isOpen) this.#answer(faces, name, exchange, path);
+        (frontEnds) => {
+          if (exchange.isOpen) this.#dispatch(frontEnds, name, exchange, path);
         },
         () => exchange.respond(500, PLAIN, "this part of the server could not be loaded; its log says why\n"),
       );
@@ -66,25 +66,25 @@ export class Web {
   }
 
   #endpoint(exchange: HttpExchange): void {
-    this.#parts.endpoints.handle(exchange.request, false, ({ status, headers, body }) =>
+    this.#deps.endpoints.handle(exchange.request, false, ({ status, headers, body }) =>
       exchange.respond(status, headers, body),
     );
   }
 
-  #answer(faces: Faces, name: keyof Faces, exchange: HttpExchange, path: string): void {
-    const face = faces[name];
-    if (face !== null) return face(exchange, path);
+  #dispatch(frontEnds: FrontEnds, name: keyof FrontEnds, exchange: HttpExchange, path: string): void {
+    const frontEnd = frontEnds[name];
+    if (frontEnd !== null) return frontEnd(exchange, path);
     // What is turned off is a path like any that does not exist.
     exchange.commonHeaders = {};
     this.#endpoint(exchange);
   }
 
-  async #load(loadFaces: () => Promise<Faces>): Promise<Faces> {
+  async #load(loadFrontEnds: () => Promise<FrontEnds>): Promise<FrontEnds> {
     try {
-      this.#faces = await loadFaces();
-      return this.#faces;
+      this.#frontEnds = await loadFrontEnds();
+      return this.#frontEnds;
     } catch (error) {
-      this.#parts.log.error("failed to load the HTTP API and the console", { error });
+      this.#deps.log.error("failed to load the HTTP API and the console", { error });
       throw error;
     } finally {
       this.#loading = null;
@@ -92,19 +92,19 @@ export class Web {
   }
 
   /** Whether the request may be answered by a face. If not, it is refused here; so are questions about what is allowed. */
-  #admits(exchange: HttpExchange, name: keyof Faces): boolean {
+  #admits(exchange: HttpExchange, name: keyof FrontEnds): boolean {
     const { request } = exchange;
-    const { access, names, origins } = this.#parts;
-    const refusal = access.refusalFor(request) ?? names.refusalFor(request);
-    if (refusal !== null) {
-      exchange.respond(refusal.status, refusal.headers, refusal.body);
+    const { access, names, origins } = this.#deps;
+    const rejection = access.rejectionFor(request) ?? names.rejectionFor(request);
+    if (rejection !== null) {
+      exchange.respond(rejection.status, rejection.headers, rejection.body);
       return false;
     }
     // As in etcd, whose gateway would call the services in its own name. But a browser cannot leave its certificate out, and the
     // console needs this API. The name counts for neither.
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
-    if (isNamed && this.#parts.isAuthEnabled()) {
+    if (isNamed && this.#deps.isAuthEnabled()) {
       exchange.respond(400, PLAIN, NAME_IGNORED);
       return false;
     }
@@ -124,7 +124,7 @@ const NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
 const PLAIN = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" } as const;
 
-function faceOf(path: string, request: HttpRequest): keyof Faces | null {
+function frontEndOf(path: string, request: HttpRequest): keyof FrontEnds | null {
   if (path.startsWith("/v3/") || path === "/v3" || path.startsWith("/v3beta/")) return "json";
   if (path === "/kv" || path.startsWith("/kv/")) return "keys";
   // Whoever joins a base URL and a path gets two slashes. The JSON API redirects them, as etcd does.

@@ -29,8 +29,8 @@ class Client {
   readonly #urls: KeyUrls;
 
   private constructor(simulated: SimulatedMember) {
-    const { world, methods, member } = simulated;
-    const services = new LocalMethods([...methods, ...gatewayMethods(member)], world);
+    const { world: platform, methods, member } = simulated;
+    const services = new LocalMethods([...methods, ...gatewayMethods(member)], platform);
     this.simulated = simulated;
     this.#urls = new KeyUrls({
       methods,
@@ -38,8 +38,8 @@ class Client {
       hooks: null,
       maxMessageBytes: 2_000_000,
       maxRequestBytes: 1_500_000,
-      clock: world,
-      timers: world,
+      clock: platform,
+      timers: platform,
       random: { below: () => 7 },
     });
   }
@@ -358,16 +358,16 @@ test("a revision whose events come in several messages has one id, too", async (
 
 test("a feed shows that it is alive, and ends with its client", async () => {
   const client = await Client.ofNewMember();
-  const { world, member } = client.simulated;
+  const { world: platform, member } = client.simulated;
   client.simulated.advance(2000);
-  const { timerCount } = world;
+  const { timerCount } = platform;
   const feed = client.begin("/kv/a?watch");
   client.simulated.advance(60_000);
   assert.ok(feed.text.split("\n\n").filter((event) => event === ":").length >= 3);
   assert.equal(member.state.hub.watcherCount, 1);
   feed.leave();
   client.simulated.settle();
-  assert.deepEqual([member.state.hub.watcherCount, world.timerCount], [0, timerCount]);
+  assert.deepEqual([member.state.hub.watcherCount, platform.timerCount], [0, timerCount]);
 });
 
 test("a client that does not read its feed costs little memory, and misses nothing", async () => {

@@ -36,17 +36,17 @@ class Client {
   readonly #urls: KeyUrls;
 
   constructor(cluster: SimulatedCluster, machine: ClusterMachine = cluster.leader) {
-    const { world } = cluster;
+    const { world: platform } = cluster;
     this.cluster = cluster;
     this.machine = machine;
     this.#urls = new KeyUrls({
       methods: machine.methods,
-      services: new LocalMethods([...machine.methods, ...gatewayMethods(machine.member)], world),
+      services: new LocalMethods([...machine.methods, ...gatewayMethods(machine.member)], platform),
       hooks: null,
       maxMessageBytes: 2 * REQUEST_BYTES_MAX,
       maxRequestBytes: REQUEST_BYTES_MAX,
-      clock: world,
-      timers: world,
+      clock: platform,
+      timers: platform,
       random: { below: () => 7 },
     });
   }

@@ -11,17 +11,17 @@ const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };
 // covers: WT-18
 test("a feed and a wait end when their member has lost the leader, and an EventSource may ask again", async () => {
   const cluster = await SimulatedCluster.serving(3);
-  const { world } = cluster;
+  const { world: platform } = cluster;
   const machine = cluster.followers[0]!;
   const { methods } = machine;
   const urls = new KeyUrls({
     methods,
-    services: new LocalMethods([...methods], world),
+    services: new LocalMethods([...methods], platform),
     hooks: null,
     maxMessageBytes: 2_000_000,
     maxRequestBytes: 1_500_000,
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     random: { below: () => 7 },
   });
   const [feed, wait] = ["/kv/a/?watch", "/kv/a?wait&timeout=1h"].map((target) => new FakeExchange("GET", target));

@@ -37,14 +37,14 @@ class Scene {
   readonly #urls = new Map<ClusterMachine, KeyUrls>();
 
   private constructor(cluster: SimulatedCluster) {
-    const { world, leader } = cluster;
+    const { world: platform, leader } = cluster;
     this.cluster = cluster;
     this.root = new Users({ send: leader.send.bind(leader), settle: () => cluster.settle() });
     for (const machine of cluster.machines) {
       const { methods, member } = machine;
-      const services = new LocalMethods([...methods, ...gatewayMethods(member)], world);
+      const services = new LocalMethods([...methods, ...gatewayMethods(member)], platform);
       const limits = { maxMessageBytes: 2_000_000, maxRequestBytes: 1_500_000 };
-      const surroundings = { clock: world, timers: world, random: { below: () => 7 } };
+      const surroundings = { clock: platform, timers: platform, random: { below: () => 7 } };
       this.#urls.set(machine, new KeyUrls({ methods, services, hooks: null, ...limits, ...surroundings }));
     }
   }

@@ -11,7 +11,7 @@ import {
   buildCertificate,
 } from "../../../../certificates/src/testing/certificate-builder.ts";
 import { Authority } from "../../../../server/src/pki/built-in-ca.ts";
-import { asEarlier } from "../../../../server/src/testing/legacy-certificates.ts";
+import { asLegacy } from "../../../../server/src/testing/legacy-certificates.ts";
 import {
   type CertificateFile,
   type CertificateInventory,
@@ -151,7 +151,7 @@ function cluster(t: TestContext, wallMs = NOW_MS) {
     file: { name: "app.pem", isClientFile: true, isArgument: true, shown: certificatesIn(change(client)) },
     ca: new X509Certificate(change(ca.certificatePem)),
   });
-  return { ...of((pem) => pem), earlier: of((pem) => asEarlier(pem, ca)) };
+  return { ...of((pem) => pem), earlier: of((pem) => asLegacy(pem, ca)) };
 }
 
 test("a client file is good only if the cluster's CA has signed it, and its CA vouches for the members", (t) => {

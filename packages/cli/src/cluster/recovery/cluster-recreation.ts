@@ -41,7 +41,7 @@ export function planRecreation(
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
   // A newer copy may know that the member here was removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
-  if (known === undefined && site.config.authority === null && existsSync(join(dataDirectory, "authority"))) {
+  if (known === undefined && site.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(
       `${dataDirectory} does not tell the address of its member any more: give it with --address`,
     );
