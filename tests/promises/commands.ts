@@ -3,12 +3,12 @@
  * runs, as users meet them.
  */
 import { Readable } from "node:stream";
-import { operate } from "../../packages/cli/src/admin-commands.ts";
+import { runAdminCommand } from "../../packages/cli/src/admin-commands.ts";
 import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
-import type { Surroundings } from "../../packages/cli/src/ctl/session.ts";
+import type { CommandIo } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
 import { exec } from "../../packages/cli/src/exec/command.ts";
-import { OPERATING_COMMANDS } from "../../packages/cli/src/subcommands.ts";
+import { ADMIN_COMMANDS } from "../../packages/cli/src/subcommands.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
 
@@ -23,7 +23,7 @@ const RUNS: readonly (readonly string[])[] = [
   ["cluster", "up", "--members=0"],
 ];
 
-type Program = (args: readonly string[], surroundings: Surroundings) => Promise<number>;
+type Program = (args: readonly string[], surroundings: CommandIo) => Promise<number>;
 
 /** The commands that run in this process, by their first word. Each is asked for its pages of help one by one. */
 const PROGRAMS: Readonly<Record<string, Program>> = {
@@ -31,7 +31,7 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   ctl: (args, surroundings) => ctl(args, "quorate ctl", surroundings),
   exec,
   ...Object.fromEntries(
-    OPERATING_COMMANDS.map((name): [string, Program] => [name, (args, given) => operate(name, args, given)]),
+    ADMIN_COMMANDS.map((name): [string, Program] => [name, (args, given) => runAdminCommand(name, args, given)]),
   ),
 };
 

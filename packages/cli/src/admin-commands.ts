@@ -4,15 +4,15 @@
  */
 import { defaultConnectionFlags } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";
-import { answersShell } from "./completion/candidates.ts";
+import { handleCompletionRequest } from "./completion/candidates.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./ctl/command.ts";
 import { GLOBAL_FLAGS } from "./ctl/global-flags.ts";
-import { ctlManner } from "./ctl/help-and-errors.ts";
+import { ctlFormatter } from "./ctl/help-and-errors.ts";
 import { exactArguments } from "./ctl/input-parsing.ts";
-import { outputOf, type Surroundings } from "./ctl/session.ts";
-import type { OperatingCommand } from "./subcommands.ts";
+import { type CommandIo, outputOf } from "./ctl/session.ts";
+import type { AdminCommand } from "./subcommands.ts";
 
-const COMMANDS: Readonly<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>> = {
+const COMMANDS: Readonly<Record<AdminCommand, () => Promise<CtlCommand | CtlGroup>>> = {
   history: async () => (await import("./history/history-command.ts")).history,
   diff: async () => (await import("./history/diff-command.ts")).diff,
   undelete: async () => (await import("./history/undelete-command.ts")).undelete,
@@ -22,18 +22,18 @@ const COMMANDS: Readonly<Record<OperatingCommand, () => Promise<CtlCommand | Ctl
 };
 
 /** `args`: the process's last, those behind the command's name. Resolves with the exit code. */
-export async function operate(name: OperatingCommand, args: readonly string[], given: Surroundings): Promise<number> {
+export async function runAdminCommand(name: AdminCommand, args: readonly string[], given: CommandIo): Promise<number> {
   const command = await COMMANDS[name]();
   const output = outputOf(given);
   const [first = "", ...words] = args;
-  const offered = { name: "quorate", summary: "", commands: [command] };
-  if (answersShell(offered, GLOBAL_FLAGS, [first, name, ...words], output)) return EXIT.ok;
-  const surroundings = { ...given, accessHere: defaultConnectionFlags };
-  const runnable = "commands" in command ? groupInSession(command, surroundings) : inSession(command, surroundings);
-  const root = { ...offered, commands: [runnable] };
-  const manner = ctlManner([], "quorate ctl", GLOBAL_FLAGS, surroundings.isAdvised);
+  const completable = { name: "quorate", summary: "", commands: [command] };
+  if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, name, ...words], output)) return EXIT.ok;
+  const io = { ...given, accessHere: defaultConnectionFlags };
+  const runnable = "commands" in command ? groupInSession(command, io) : inSession(command, io);
+  const root = { ...completable, commands: [runnable] };
+  const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);
   return runCommand(
-    { root, path: "quorate", globalFlags: GLOBAL_FLAGS, manner },
+    { root, path: "quorate", globalFlags: GLOBAL_FLAGS, formatter },
     [name, ...exactArguments(args)],
     output,
   );

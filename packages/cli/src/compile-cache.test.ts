@@ -31,7 +31,7 @@ describe("kept code", () => {
       program,
       `(function (require, module) { module.exports = (path) => require("node:path").basename(path); /* ${name} */ })`,
     );
-    const { exports, keepCode } = runCompiled<(path: string) => string>(program, installation);
+    const { exports, saveCache: keepCode } = runCompiled<(path: string) => string>(program, installation);
     assert.equal(exports("a/b"), "b");
     keepCode();
   }
@@ -46,14 +46,14 @@ describe("kept code", () => {
     run("one.cjs", installation);
     assert.equal(statSync(join(folder, name!)).ino, ino);
 
-    const damaged = join(folder, name!.replace("one", "two"));
+    const corrupt = join(folder, name!.replace("one", "two"));
     // V8 would end this process over such code.
-    writeFileSync(damaged, readFileSync(join(folder, name!)).fill(0xff, size / 2));
+    writeFileSync(corrupt, readFileSync(join(folder, name!)).fill(0xff, size / 2));
     run("two.cjs", installation);
-    assert.notEqual(readFileSync(damaged).at(-5), 0xff);
-    const mended = statSync(damaged).ino;
+    assert.notEqual(readFileSync(corrupt).at(-5), 0xff);
+    const mended = statSync(corrupt).ino;
     run("two.cjs", installation);
-    assert.equal(statSync(damaged).ino, mended);
+    assert.equal(statSync(corrupt).ino, mended);
 
     const refused = join(folder, name!.replace("one", "of-a-longer-text"));
     copyFileSync(join(folder, name!), refused);
@@ -68,7 +68,7 @@ describe("kept code", () => {
       const program = join(directory, "program-A.cjs");
       const answer = (value: number): number => {
         writeFileSync(program, `(function (require, module, here) { module.exports = () => ${value}; })`);
-        const { exports, keepCode } = runCompiled<() => number>(program, directory);
+        const { exports, saveCache: keepCode } = runCompiled<() => number>(program, directory);
         const answered = exports();
         keepCode();
         return answered;
@@ -78,7 +78,7 @@ describe("kept code", () => {
       for (let i = 0; i < 10; i++) {
         const other = join(directory, `program-${i}.cjs`);
         writeFileSync(other, `(function (require, module, here) { module.exports = ${i}; })`);
-        runCompiled<number>(other, directory).keepCode();
+        runCompiled<number>(other, directory).saveCache();
       }
       assert.equal(readdirSync(folder).length, 8);
     } finally {
@@ -91,7 +91,7 @@ describe("kept code", () => {
     const literals = '["µs", /^1(µ|μ)s…$/u.test("1\\u03bcs\\u2026"), `é😀`, String.raw`\\ü`]';
     writeFileSync(program, `(function (require, module) { module.exports = ${literals}; })`);
     for (let run = 0; run < 2; run++) {
-      const { exports, keepCode } = runCompiled<unknown[]>(program, join(directory, "letters"));
+      const { exports, saveCache: keepCode } = runCompiled<unknown[]>(program, join(directory, "letters"));
       assert.deepEqual(exports, ["µs", true, "é😀", "\\ü"]);
       keepCode();
     }

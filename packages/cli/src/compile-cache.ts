@@ -18,16 +18,16 @@ const { Script } = process.getBuiltinModule("node:vm");
 
 const CHECKSUM_BYTES = 4;
 /** So many files are kept for one program, for different texts, versions of Node and options. The oldest give way. */
-const KEPT_MAX = 8;
+const CACHE_FILES_MAX = 8;
 
 export interface CompiledFile<Exports> {
   readonly exports: Exports;
   /** Keeps the code, unless there was some. The functions that were called so far are in it. Where it cannot be written, none is kept. */
-  keepCode(): void;
+  saveCache(): void;
 }
 
 /** What a compiled file knows of itself, as an ES module does by `import.meta`. */
-export interface Here {
+export interface ModuleMeta {
   readonly url: string;
   readonly filename: string;
   readonly dirname: string;
@@ -36,16 +36,16 @@ export interface Here {
 }
 
 /**
- * `path`: a file of UTF-8 text, which is a function of `require`, `module` and {@link Here}. Its name has a hash behind its last "-".
+ * `path`: a file of UTF-8 text, which is a function of `require`, `module` and {@link ModuleMeta}. Its name has a hash behind its last "-".
  * `installation`: the folder with which its code is kept. `variant`: a {@link versionTag}, where
  * looking for it is worth the time.
  */
 export function runCompiled<Exports>(path: string, installation: string, variant = ""): CompiledFile<Exports> {
-  const codePath = codePathOf(path, installation, variant);
-  const { script, textChecksum, isKept } = compile(path, codePath);
+  const cachePath = cachePathOf(path, installation, variant);
+  const { script, textChecksum, isCached } = compile(path, cachePath);
   const module = { exports: {} as Exports };
   const require = createRequire(path);
-  const here: Here = {
+  const here: ModuleMeta = {
     url: pathToFileURL(path).href,
     filename: path,
     dirname: join(path, ".."),
@@ -54,24 +54,27 @@ export function runCompiled<Exports>(path: string, installation: string, variant
   script.runInThisContext()(require, module, here);
   return {
     exports: module.exports,
-    keepCode() {
-      if (codePath !== null && !isKept) place(codePath, textChecksum, () => script.createCachedData());
+    saveCache() {
+      if (cachePath !== null && !isCached) writeCache(cachePath, textChecksum, () => script.createCachedData());
     },
   };
 }
 
 /** A function of its own, because closures of its caller would keep the bytes of text and code in memory: 4 MB of a member. */
-function compile(path: string, codePath: string | null): { script: VmScript; textChecksum: number; isKept: boolean } {
+function compile(
+  path: string,
+  cachePath: string | null,
+): { script: VmScript; textChecksum: number; isCached: boolean } {
   const text = readFileSync(path);
-  const textChecksum = codePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
-  const code = codePath === null ? null : readIfWhole(codePath, textChecksum);
+  const textChecksum = cachePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
+  const code = cachePath === null ? null : readIfIntact(cachePath, textChecksum);
   // Both encodings read ASCII alike, and Node decodes Latin-1 by a plain copy.
   const encoding = process.getBuiltinModule("node:buffer").isAscii(text) ? "latin1" : "utf8";
   const script = new Script(text.toString(encoding), {
     filename: path,
     ...(code === null ? {} : { cachedData: code }),
   });
-  return { script, textChecksum, isKept: code !== null && script.cachedDataRejected === false };
+  return { script, textChecksum, isCached: code !== null && script.cachedDataRejected === false };
 }
 
 /** Differs with V8's version and with those options of Node that change what V8 makes, such as a limit of its memory. */
@@ -80,21 +83,21 @@ export function versionTag(): string {
 }
 
 /** Null if none is to be kept. */
-function codePathOf(path: string, installation: string, variant: string): string | null {
+function cachePathOf(path: string, installation: string, variant: string): string | null {
   const { NODE_DISABLE_COMPILE_CACHE, NODE_COMPILE_CACHE } = process.env;
   if (NODE_DISABLE_COMPILE_CACHE) return null;
   try {
     // Two builds of one version, such as those for musl and glibc, do not understand each other's code. Their sizes tell them apart.
     const { size } = statSync(process.execPath);
-    const folder = NODE_COMPILE_CACHE || join(installation, "node_modules/.cache/quorate");
-    return join(folder, `${basename(path)}-${process.version}-${process.arch}-${size}${variant}`);
+    const directory = NODE_COMPILE_CACHE || join(installation, "node_modules/.cache/quorate");
+    return join(directory, `${basename(path)}-${process.version}-${process.arch}-${size}${variant}`);
   } catch {
     // Where there is no /proc, Node does not know its own path.
     return null;
   }
 }
 
-function readIfWhole(path: string, textChecksum: number): Buffer | null {
+function readIfIntact(path: string, textChecksum: number): Buffer | null {
   try {
     const bytes = readFileSync(path);
     const code = bytes.subarray(0, -CHECKSUM_BYTES);
@@ -112,11 +115,11 @@ function checksumOf(code: Uint8Array, textChecksum: number): Buffer {
 }
 
 /** `codeOf` is called only where the file can be written, since it takes a while. */
-function place(path: string, textChecksum: number, codeOf: () => Buffer): void {
-  const folder = join(path, "..");
+function writeCache(path: string, textChecksum: number, codeOf: () => Buffer): void {
+  const directory = join(path, "..");
   try {
-    mkdirSync(folder, { recursive: true });
-    accessSync(folder, constants.W_OK);
+    mkdirSync(directory, { recursive: true });
+    accessSync(directory, constants.W_OK);
   } catch {
     // The installation belongs to another user. Everything works without kept code.
     return;
@@ -127,7 +130,7 @@ function place(path: string, textChecksum: number, codeOf: () => Buffer): void {
     const code = codeOf();
     writeFileSync(unfinished, Buffer.concat([code, checksumOf(code, textChecksum)]), { flush: true });
     renameSync(unfinished, path);
-    removeOldest(folder, basename(path).replace(/-[^-]*\..*/, "-"));
+    removeOldest(directory, basename(path).replace(/-[^-]*\..*/, "-"));
   } catch {
     // The disk is full.
     rmSync(unfinished, { force: true });
@@ -135,10 +138,10 @@ function place(path: string, textChecksum: number, codeOf: () => Buffer): void {
 }
 
 /** `program`: what the names of its kept code begin with. */
-function removeOldest(folder: string, program: string): void {
-  const kept = readdirSync(folder)
+function removeOldest(directory: string, program: string): void {
+  const cached = readdirSync(directory)
     .filter((name) => name.startsWith(program))
-    .map((name) => ({ path: join(folder, name), keptMs: statSync(join(folder, name)).mtimeMs }))
+    .map((name) => ({ path: join(directory, name), keptMs: statSync(join(directory, name)).mtimeMs }))
     .sort((a, b) => b.keptMs - a.keptMs);
-  for (const { path } of kept.slice(KEPT_MAX)) rmSync(path, { force: true });
+  for (const { path } of cached.slice(CACHE_FILES_MAX)) rmSync(path, { force: true });
 }

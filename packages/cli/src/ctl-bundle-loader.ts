@@ -10,12 +10,12 @@ declare const CTL_FILE: string;
 const ctl = runCompiled<typeof start>(join(import.meta.dirname, CTL_FILE), join(import.meta.dirname, ".."));
 
 export async function startCtl(...typed: Parameters<typeof start.startCtl>): Promise<number> {
-  let hasDialled = false;
+  let hasConnected = false;
   subscribe("net.client.socket", () => {
-    hasDialled = true;
+    hasConnected = true;
   });
   const exitCode = await ctl.exports.startCtl(...typed);
   // A command that a member has answered has called nearly all that others will. One that has shown its help has not.
-  if (hasDialled && exitCode === 0) ctl.keepCode();
+  if (hasConnected && exitCode === 0) ctl.saveCache();
   return exitCode;
 }

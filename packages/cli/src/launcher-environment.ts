@@ -10,12 +10,12 @@
 export const ignoresHangup: boolean = (process.env.QUORATE_NOHUP ?? "") !== "";
 
 /** What to spawn instead of a program, so that it ignores SIGHUP if this process does. */
-export function inheriting(program: string, args: readonly string[]): readonly [string, readonly string[]] {
+export function withInheritedNohup(program: string, args: readonly string[]): readonly [string, readonly string[]] {
   return ignoresHangup ? ["/bin/sh", ["-c", `trap '' HUP; exec "$0" "$@"`, program, ...args]] : [program, args];
 }
 
 /** Brings back the variables that the shell has dropped, for their names. Called once, at the start. */
-export function restoreVariables(): void {
+export function restoreDroppedEnvironment(): void {
   const { QUORATE_DROPPED: dropped } = process.env;
   if (dropped === undefined) return;
   delete process.env.QUORATE_DROPPED;

@@ -6,16 +6,16 @@
  * words is imported. The cache is kept with the installation, because others could write to a shared directory.
  */
 import { basename, join } from "node:path";
-import { ignoresHangup, restoreVariables } from "./launcher-environment.ts";
-import { OFFER, OPERATING_COMMANDS, type OperatingCommand, PARTS, SHORT_COMMANDS } from "./subcommands.ts";
+import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
+import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
 // etcd survives these signals. Node opens its debugger for the first, and ends for the others, such as a `kill -USR2` that is
 // meant to rotate a log. They are ignored here because they may come while the program is being loaded. Node's profiler needs
 // SIGPROF, so that is not among them.
-const HARMLESS = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGIO", "SIGPWR", "SIGXCPU"] as const;
-for (const signal of HARMLESS) process.on(signal, () => {});
+const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGIO", "SIGPWR", "SIGXCPU"] as const;
+for (const signal of IGNORED_SIGNALS) process.on(signal, () => {});
 if (ignoresHangup) process.on("SIGHUP", () => {});
-restoreVariables();
+restoreDroppedEnvironment();
 
 // Node 20.16 and 22.3 brought this function, which many files call while they are loaded.
 if (process.getBuiltinModule === undefined) {
@@ -50,7 +50,7 @@ process.getBuiltinModule("node:module").enableCompileCache?.(join(installation, 
 
 const USAGE = `Quorate is a strongly consistent, replicated key-value store that speaks the API of etcd.
 
-${PARTS.map(([words, does]) => `  quorate ${words.padEnd(17)} ${does}\n`).join("")}
+${SUBCOMMANDS.map(([words, does]) => `  quorate ${words.padEnd(17)} ${does}\n`).join("")}
 These work without the word ctl:
   ${SHORT_COMMANDS.join(", ")}
 
@@ -68,17 +68,19 @@ const NAMES = [process.argv[1] ?? "", process.argv0].map((path) => basename(path
 const IS_ETCDCTL = NAMES.includes("etcdctl");
 const IS_ETCD = NAMES.includes("etcd");
 
-function wordsTyped(): string[] {
+function commandLineArguments(): string[] {
   const words = process.argv.slice(2);
   if (IS_ETCDCTL) return ["ctl", ...words];
-  if (IS_ETCD && words[0] !== OFFER && (words[0] ?? "-").startsWith("-")) return ["serve", ...words];
-  if (words[0] !== OFFER) return inFull(words);
+  if (IS_ETCD && words[0] !== COMPLETION_REQUEST && (words[0] ?? "-").startsWith("-")) return ["serve", ...words];
+  if (words[0] !== COMPLETION_REQUEST) return expandShortcuts(words);
   // The part of the program that is typed tells what may follow in it.
-  const [part, ...rest] = inFull(words.slice(1)) as [string, ...string[]];
-  return rest.length === 0 || ["version", "help"].includes(part) ? words : [part, OFFER, ...rest];
+  const [subcommand, ...rest] = expandShortcuts(words.slice(1)) as [string, ...string[]];
+  return rest.length === 0 || ["version", "help"].includes(subcommand)
+    ? words
+    : [subcommand, COMPLETION_REQUEST, ...rest];
 }
 
-function inFull(words: string[]): string[] {
+function expandShortcuts(words: string[]): string[] {
   const [first = "", second = ""] = words;
   // The program `etcd` runs `quorate serve` with its arguments.
   if (first === "serve" && ["gateway", "grpc-proxy"].includes(second)) return words.slice(1);
@@ -89,30 +91,30 @@ function inFull(words: string[]): string[] {
 
 /** Loads parts of the server, so only commands that need these certificates pay for that. */
 async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
-  return (await import("./ctl/local-member-certificates.ts")).ownCertificateFlags(endpoints);
+  return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
 
-const [command, ...args] = wordsTyped();
+const [command, ...args] = commandLineArguments();
 if (process.platform === "win32") {
-  const refusal = (await import("./windows-restrictions.ts")).refusalOnWindows(command, args);
-  if (refusal !== null) {
-    writeFileSync(2, `quorate: ${refusal}\n`);
+  const reason = (await import("./windows-restrictions.ts")).unsupportedOnWindowsReason(command, args);
+  if (reason !== null) {
+    writeFileSync(2, `quorate: ${reason}\n`);
     process.exit(1);
   }
 }
 switch (command) {
   case "serve": {
-    if (args[0] === OFFER) {
-      const { offerForServe } = await import("./completion/serve-flags.ts");
-      offerForServe(args.slice(1));
+    if (args[0] === COMPLETION_REQUEST) {
+      const { completeServeFlags } = await import("./completion/serve-flags.ts");
+      completeServeFlags(args.slice(1));
       break;
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
     // Only npm's scripts can have lost flags, so that only they load this.
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
-    const complaint = npmFlags?.complaintOfKeptFlag(FLAG_BY_NAME.keys()) ?? null;
-    if (complaint !== null) process.stderr.write(`quorate serve: ${complaint}\n`);
-    process.exitCode = complaint === null ? await serve(args, {}, IS_ETCD) : 2;
+    const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
+    if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
+    process.exitCode = errorMessage === null ? await serve(args, {}, IS_ETCD) : 2;
     break;
   }
   case "cluster": {
@@ -120,10 +122,10 @@ switch (command) {
     process.exitCode = await cluster(args);
     break;
   }
-  case OFFER: {
+  case COMPLETION_REQUEST: {
     // Most of what may be the first word is a command of `quorate ctl`.
     const { startCtl } = await import("./ctl/ctl.ts");
-    process.exitCode = await startCtl([OFFER, ...args], "quorate");
+    process.exitCode = await startCtl([COMPLETION_REQUEST, ...args], "quorate");
     break;
   }
   case "ctl": {
@@ -135,7 +137,7 @@ switch (command) {
     const { exec } = await import("./exec/command.ts");
     const { terminal } = await import("./ctl/terminal.ts");
     // Nothing else has its output, so everybody is told what helps.
-    process.exitCode = await exec(args, { ...terminal({ isAdvised: true }), certificatesFor });
+    process.exitCode = await exec(args, { ...terminal({ showsHints: true }), certificatesFor });
     break;
   }
   case "utl": {
@@ -149,7 +151,7 @@ switch (command) {
     break;
   }
   case "grpc-proxy":
-    if (args[0] === OFFER) break;
+    if (args[0] === COMPLETION_REQUEST) break;
     process.stderr.write(NO_GRPC_PROXY);
     process.exitCode = 1;
     break;
@@ -169,11 +171,11 @@ switch (command) {
     process.stdout.write(USAGE);
     break;
   default: {
-    if (OPERATING_COMMANDS.includes(command as OperatingCommand)) {
-      const { operate } = await import("./admin-commands.ts");
+    if (ADMIN_COMMANDS.includes(command as AdminCommand)) {
+      const { runAdminCommand } = await import("./admin-commands.ts");
       const { terminal } = await import("./ctl/terminal.ts");
-      process.exitCode = await operate(command as OperatingCommand, args, {
-        ...terminal({ isAdvised: true }),
+      process.exitCode = await runAdminCommand(command as AdminCommand, args, {
+        ...terminal({ showsHints: true }),
         certificatesFor,
       });
       break;

@@ -14,7 +14,7 @@ declare const SERVER_FILE: string;
  * Making the code stops the event loop for some tens of milliseconds, once for each installation. By now a member has called what
  * a start needs, and few clients depend on it.
  */
-const KEEP_AFTER_MS = 3000;
+const SAVE_CACHE_AFTER_MS = 3000;
 
 const { isMainThread } = process.getBuiltinModule("node:worker_threads");
 const { subscribe } = process.getBuiltinModule("node:diagnostics_channel");
@@ -31,4 +31,4 @@ export const FLAG_BY_NAME: typeof server.FLAG_BY_NAME = compiled.exports.FLAG_BY
 export const serve: typeof server.serve = compiled.exports.serve;
 export const runMemberThread: typeof server.runMemberThread = compiled.exports.runMemberThread;
 
-subscribe(compiled.exports.SERVING, () => setTimeout(compiled.keepCode, KEEP_AFTER_MS).unref());
+subscribe(compiled.exports.SERVING, () => setTimeout(compiled.saveCache, SAVE_CACHE_AFTER_MS).unref());

@@ -3,7 +3,7 @@
  */
 
 /** What `quorate` does by itself, besides the commands of `quorate ctl`: words to type, and what they do. */
-export const PARTS: readonly (readonly [words: string, does: string])[] = [
+export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = [
   ["serve", "run a member; clients find it at 127.0.0.1:2379"],
   ["cluster up", "run three members on this machine"],
   ["cluster invite", "print the command by which another machine joins"],
@@ -23,8 +23,8 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
 ];
 
 /** The parts that admin-commands.ts runs. */
-export const OPERATING_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
-export type OperatingCommand = (typeof OPERATING_COMMANDS)[number];
+export const ADMIN_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
+export type AdminCommand = (typeof ADMIN_COMMANDS)[number];
 
 /** Commands of `quorate ctl` that are found without that word, too. */
 export const SHORT_COMMANDS: readonly string[] = [
@@ -43,4 +43,4 @@ export const SHORT_COMMANDS: readonly string[] = [
 ];
 
 /** `quorate __offer WORD...` is how the completion scripts ask what the last word may become. */
-export const OFFER = "__offer";
+export const COMPLETION_REQUEST = "__offer";

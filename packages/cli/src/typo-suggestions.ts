@@ -40,7 +40,7 @@ const CTL_COMMANDS: readonly string[] = [
 const OTHERS_OF_CTL = CTL_COMMANDS.map((name) => [`quorate ctl ${name}`, [name]] as const);
 
 /** Mistyped letters that are forgiven in a word of four letters or more; shorter ones are forgiven one. */
-const MISTAKES_MOST = 2;
+const EDIT_DISTANCE_MAX = 2;
 
 /** The command to type instead, or null if nothing is near. `next`: the word behind it. */
 export function suggestionFor(word: string, next = ""): string | null {
@@ -49,12 +49,12 @@ export function suggestionFor(word: string, next = ""): string | null {
   if (word === "snapshot") return `quorate utl snapshot ${next}`;
   if (word.startsWith("-")) return `quorate ${isForCtl(word) ? "ctl" : "serve"} ${word}`;
   let best: string | null = null;
-  let fewest = word.length < 4 ? 1 : MISTAKES_MOST;
+  let fewest = word.length < 4 ? 1 : EDIT_DISTANCE_MAX;
   for (const [command, words] of [...Object.entries(WORDS), ...OTHERS_OF_CTL]) {
     for (const each of words) {
       // A beginning of a word counts as less than a mistake: "pu" is put and not up. The shortest word that begins so is nearest.
-      const isBeginning = word.length > 1 && each.startsWith(word);
-      const count = isBeginning ? (each.length - word.length) / 100 : mistakesBetween(word, each);
+      const isPrefix = word.length > 1 && each.startsWith(word);
+      const count = isPrefix ? (each.length - word.length) / 100 : editDistance(word, each);
       if (count > fewest || (count === fewest && best !== null)) continue;
       best = command;
       fewest = count;
@@ -70,12 +70,12 @@ function isForCtl(word: string): boolean {
 }
 
 /** Whether two letters at most are wrong, or the rest is missing, as etcdctl's library decides. It counts swapped letters as two. */
-export function isNear(typed: string, name: string): boolean {
-  return name.startsWith(typed) || mistakesBetween(typed, name, 2) <= 2;
+export function isSimilar(typed: string, name: string): boolean {
+  return name.startsWith(typed) || editDistance(typed, name, 2) <= 2;
 }
 
 /** How many letters are missing, too many, wrong, or swapped with their neighbour, which counts as `swap` mistakes. */
-function mistakesBetween(typed: string, meant: string, swap = 1): number {
+function editDistance(typed: string, meant: string, swap = 1): number {
   const rows = [Array.from({ length: meant.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= typed.length; i++) {
     const row = [i];

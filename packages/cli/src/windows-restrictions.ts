@@ -1,6 +1,6 @@
 /** The commands that cannot work on Windows. main.ts loads this file only there. */
 import { NOT_ON_WINDOWS } from "@quorate/platform";
-import { OFFER } from "./subcommands.ts";
+import { COMPLETION_REQUEST } from "./subcommands.ts";
 
 /** Commands of `quorate cluster` that start members, or write their data directories. */
 const WITH_MEMBERS = ["up", "start", "add", "member", "rescue", "restore"];
@@ -8,8 +8,8 @@ const WITH_MEMBERS = ["up", "start", "add", "member", "rescue", "restore"];
 const WITHOUT_DIRECTORY = ["status", "version", "completion", "help", "__complete", "__completeNoDesc"];
 
 /** Why the command is refused, or null if it may run. */
-export function refusalOnWindows(command: string | undefined, args: readonly string[]): string | null {
-  if (args[0] === OFFER || args.some((word) => /^--?(h|help)$/.test(word))) return null;
+export function unsupportedOnWindowsReason(command: string | undefined, args: readonly string[]): string | null {
+  if (args[0] === COMPLETION_REQUEST || args.some((word) => /^--?(h|help)$/.test(word))) return null;
   switch (command) {
     case "serve":
       return args.some((word) => /^--?(version|print-config)$/.test(word)) ? null : NOT_ON_WINDOWS;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ArrivingBody, BodyBytes, BodyRoom } from "./body-buffers.ts";
+import { BodyBuffer, BodyMemoryLimiter, type IncomingBody } from "./body-buffers.ts";
 
 test("a body that comes byte by byte takes at most twice its size, and never more than the longest body", () => {
-  const body = new BodyBytes(1500);
+  const body = new BodyBuffer(1500);
   const piece = Buffer.alloc(1);
   for (let i = 0; i < 1500; i++) {
     piece[0] = i % 251;
@@ -15,7 +15,7 @@ test("a body that comes byte by byte takes at most twice its size, and never mor
 });
 
 test("what was taken does not change with what comes next", () => {
-  const body = new BodyBytes(10);
+  const body = new BodyBuffer(10);
   body.add(Buffer.from("first"));
   const first = body.take();
   body.add(Buffer.from("other"));
@@ -23,20 +23,20 @@ test("what was taken does not change with what comes next", () => {
 });
 
 test("when the room is used up, bodies that stand still are given up, the stillest first", () => {
-  const room = new BodyRoom(10);
+  const memory = new BodyMemoryLimiter(10);
   const givenUp: string[] = [];
-  const bodyOf = (name: string): ArrivingBody => ({ giveUp: () => givenUp.push(name) });
-  const [a, b, c, d] = ["a", "b", "c", "d"].map(bodyOf) as [ArrivingBody, ArrivingBody, ArrivingBody, ArrivingBody];
-  room.moved(a, 3);
-  room.moved(b, 3);
-  room.moved(c, 3);
-  room.moved(a, 4);
-  assert.deepEqual([givenUp, room.heldBytes], [[], 10]);
-  room.moved(d, 5);
-  assert.deepEqual([givenUp, room.heldBytes], [["b", "c"], 9]);
-  room.release(a);
-  room.release(a);
-  assert.equal(room.heldBytes, 5);
-  room.moved(d, 11);
-  assert.deepEqual([givenUp.at(-1), room.heldBytes], ["d", 0]);
+  const bodyOf = (name: string): IncomingBody => ({ giveUp: () => givenUp.push(name) });
+  const [a, b, c, d] = ["a", "b", "c", "d"].map(bodyOf) as [IncomingBody, IncomingBody, IncomingBody, IncomingBody];
+  memory.moved(a, 3);
+  memory.moved(b, 3);
+  memory.moved(c, 3);
+  memory.moved(a, 4);
+  assert.deepEqual([givenUp, memory.heldBytes], [[], 10]);
+  memory.moved(d, 5);
+  assert.deepEqual([givenUp, memory.heldBytes], [["b", "c"], 9]);
+  memory.release(a);
+  memory.release(a);
+  assert.equal(memory.heldBytes, 5);
+  memory.moved(d, 11);
+  assert.deepEqual([givenUp.at(-1), memory.heldBytes], ["d", 0]);
 });

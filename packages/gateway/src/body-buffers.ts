@@ -4,7 +4,7 @@
  * Bytes of a request's body, put together while they arrive. Their buffer grows ahead of need: a client may send one byte at a
  * time, and a buffer for each would take more than a hundred times the memory.
  */
-export class BodyBytes {
+export class BodyBuffer {
   readonly #maxBytes: number;
   #buffer: Buffer = NOTHING;
   #length = 0;
@@ -46,7 +46,7 @@ export class BodyBytes {
 
 const NOTHING: Buffer = Buffer.alloc(0);
 
-export interface ArrivingBody {
+export interface IncomingBody {
   /** Answers the request with an error. */
   giveUp(): void;
 }
@@ -55,10 +55,10 @@ export interface ArrivingBody {
  * The memory that bodies may take together while they arrive, so that many slow clients cannot fill it. When it is used up, the
  * body that has stood still for longest is given up: clients that send nothing more would else keep out all others.
  */
-export class BodyRoom {
+export class BodyMemoryLimiter {
   readonly #limitBytes: number;
   /** What each body takes. The one that has stood still for longest comes first. */
-  readonly #held = new Map<ArrivingBody, number>();
+  readonly #held = new Map<IncomingBody, number>();
   #heldBytes = 0;
 
   constructor(limitBytes: number) {
@@ -70,19 +70,19 @@ export class BodyRoom {
   }
 
   /** More of `body` has arrived, and now it takes `bytes`. Others may be given up for it; the last to go is `body` itself. */
-  moved(body: ArrivingBody, bytes: number): void {
+  moved(body: IncomingBody, bytes: number): void {
     this.release(body);
     this.#held.set(body, bytes);
     this.#heldBytes += bytes;
-    for (const stillest of this.#held.keys()) {
+    for (const idlest of this.#held.keys()) {
       if (this.#heldBytes <= this.#limitBytes) return;
-      this.release(stillest);
-      stillest.giveUp();
+      this.release(idlest);
+      idlest.giveUp();
     }
   }
 
   /** `body` takes nothing any more. */
-  release(body: ArrivingBody): void {
+  release(body: IncomingBody): void {
     this.#heldBytes -= this.#held.get(body) ?? 0;
     this.#held.delete(body);
   }

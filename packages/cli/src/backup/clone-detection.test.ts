@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { backupOf } from "@quorate/server/backups";
-import { ownAmong, seriesRemarks } from "./clone-detection.ts";
-import type { HeldBackup } from "./inventory.ts";
+import { ownAmong, seriesWarnings } from "./clone-detection.ts";
+import type { ListedBackup } from "./inventory.ts";
 
 const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
 
-function at(hour: number, series: string, isOwn = series === OURS): HeldBackup {
+function at(hour: number, series: string, isOwn = series === OURS): ListedBackup {
   return { ...backupOf(`quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`)!, series, place: "/b", members: [], isOwn };
 }
 
-const hoursOf = (backups: readonly HeldBackup[]): number[] => backups.map(({ revision }) => revision);
+const hoursOf = (backups: readonly ListedBackup[]): number[] => backups.map(({ revision }) => revision);
 
 test("undelete takes the cluster's own backups and those from before its upgrade, and none of a clone", () => {
   const listed = [at(1, ""), at(2, OURS), at(3, CLONE), at(4, ""), at(5, OURS), at(6, OURS, false)];
@@ -30,9 +30,9 @@ test("of backups that were copied without their markers, all are taken but those
 });
 
 test("several series with one cluster id are pointed out, and whether they overlap", () => {
-  assert.deepEqual(seriesRemarks([at(1, OURS), at(2, OURS)]), []);
-  assert.match(seriesRemarks([at(1, OURS), at(2, CLONE)])[0]!, /of 2 series\. A clone begins a new series, and so/);
-  const lines = seriesRemarks([at(1, OURS), at(2, CLONE), at(3, OURS)]);
+  assert.deepEqual(seriesWarnings([at(1, OURS), at(2, OURS)]), []);
+  assert.match(seriesWarnings([at(1, OURS), at(2, CLONE)])[0]!, /of 2 series\. A clone begins a new series, and so/);
+  const lines = seriesWarnings([at(1, OURS), at(2, CLONE), at(3, OURS)]);
   assert.match(
     lines.join("\n"),
     /overlap in time.*\n {2}aaaaaaaa .* revisions 1 to 3, the latest is \S+-rev3-c1.db\n {2}bbbbbbbb /,

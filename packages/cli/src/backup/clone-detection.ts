@@ -1,13 +1,13 @@
 /** Tells the backups of clusters with the same id apart, by the series in their owner markers and by what the members have recorded. */
 import type { Backup } from "@quorate/server/backups";
 import { timeText } from "../time/time-arguments.ts";
-import type { HeldBackup } from "./inventory.ts";
+import type { ListedBackup } from "./inventory.ts";
 
 /** A remark names so many series of a cluster, the latest ones. */
 const SHOWN_MAX = 8;
 
 /** Lines for people about each cluster id of which `backups`, the oldest first, has several series. */
-export function seriesRemarks(backups: readonly Backup[]): string[] {
+export function seriesWarnings(backups: readonly Backup[]): string[] {
   return [...groupedBy(backups, "clusterId")].flatMap(([clusterId, withId]) => {
     const all = [...groupedBy(withId, "series").values()];
     if (all.length < 2) return [];
@@ -28,7 +28,7 @@ export function seriesRemarks(backups: readonly Backup[]): string[] {
  * Those of `backups` that a command may take for the cluster's without being told to. They all have its id, and the oldest is first.
  * `listed`: what the members list, which may be another destination.
  */
-export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: readonly HeldBackup[]): Each[] {
+export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: readonly ListedBackup[]): Each[] {
   const ownSeries = new Set(listed.filter(({ isOwn }) => isOwn).map(({ series }) => series));
   const ownNames = new Set(listed.filter(({ isOwn }) => isOwn).map(({ name }) => name));
   const listedNames = new Set(listed.map(({ name }) => name));

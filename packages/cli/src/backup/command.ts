@@ -2,12 +2,18 @@
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { Printer, type Result, sizeText } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
-import { forScreen } from "../ctl/terminal.ts";
+import { escapeForTerminal } from "../ctl/terminal.ts";
 import { timeText } from "../time/time-arguments.ts";
-import { seriesRemarks } from "./clone-detection.ts";
-import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace, sourceOf } from "./inventory.ts";
+import { seriesWarnings } from "./clone-detection.ts";
+import {
+  type Inventory,
+  inventoryOfDestination,
+  inventoryOfMembers,
+  type ListedBackup,
+  sourceOf,
+} from "./inventory.ts";
 
-const HOW = `Members make backups by themselves when they are started with
+const OVERVIEW = `Members make backups by themselves when they are started with
 
   quorate serve --backup-to FOLDER|s3://BUCKET/PREFIX [--backup-every 1h] [--backup-keep 24h,30d]
 
@@ -17,7 +23,7 @@ was, and why they fail. "quorate cluster restore NAME" goes back to one.`;
 export const backup: CtlGroup = {
   name: "backup",
   summary: "Shows the backups that members have made",
-  description: HOW,
+  description: OVERVIEW,
   commands: [
     {
       name: "list",
@@ -28,31 +34,31 @@ see, as root if authentication is on. With PLACE it looks there itself, and need
 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and
 AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
 
-${HOW}`,
+${OVERVIEW}`,
       examples: `quorate backup list
 quorate backup list /var/backups/quorate
 quorate backup list s3://backups/quorate -w json`,
       async run(session, operands) {
         if (operands.length > 1) throw badArguments("backup list takes one place, or none");
-        const { environment, err, out } = session.surroundings;
+        const { environment, err, out } = session.io;
         const [place] = operands;
         const printer =
           place === undefined
             ? (await session.connect()).printer
             : new Printer(session.values.text("write-out"), false, out);
-        const holdings = await (place === undefined
-          ? holdingsOfMembers(session)
-          : holdingsOfPlace(sourceOf(place, environment), environment));
-        for (const problem of holdings.problems) err(`${shown(problem)}\n`);
-        if (holdings.places.length === 0) throw noPlace(holdings);
-        printer.print(resultOf(holdings));
-        if (place !== undefined) for (const remark of seriesRemarks(holdings.backups)) err(`${remark}\n`);
+        const inventory = await (place === undefined
+          ? inventoryOfMembers(session)
+          : inventoryOfDestination(sourceOf(place, environment), environment));
+        for (const problem of inventory.problems) err(`${shown(problem)}\n`);
+        if (inventory.places.length === 0) throw noDestinationError(inventory);
+        printer.print(resultOf(inventory));
+        if (place !== undefined) for (const remark of seriesWarnings(inventory.backups)) err(`${remark}\n`);
       },
     },
   ],
 };
 
-function noPlace({ problems }: Holdings): CommandError {
+function noDestinationError({ problems }: Inventory): CommandError {
   const [message, advice] =
     problems.length === 0
       ? ["no member makes backups", "start the members with --backup-to FOLDER or --backup-to s3://BUCKET/PREFIX"]
@@ -63,11 +69,11 @@ function noPlace({ problems }: Holdings): CommandError {
   return new CommandError(EXIT.error, message, { cause: new Error(advice) });
 }
 
-export function resultOf({ clusterId, places, backups, problems }: Holdings): Result {
+export function resultOf({ clusterId, places, backups, problems }: Inventory): Result {
   const headings = ["TIME", "REVISION", "SIZE", "NAME", ...(clusterId === null ? [] : ["SEEN BY"])];
-  const cellsOf = (each: HeldBackup): string[] => {
+  const cellsOf = (each: ListedBackup): string[] => {
     const cells = [timeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
-    return clusterId === null ? cells : [...cells, shown(each.members.join()) + whose(each, clusterId)];
+    return clusterId === null ? cells : [...cells, shown(each.members.join()) + ownerNote(each, clusterId)];
   };
   const linesOf = (place: string): string[] => {
     const rows = backups.filter((each) => each.place === place).map(cellsOf);
@@ -85,7 +91,7 @@ export function resultOf({ clusterId, places, backups, problems }: Holdings): Re
   };
 }
 
-function whose(backup: HeldBackup, clusterId: string): string {
+function ownerNote(backup: ListedBackup, clusterId: string): string {
   if (backup.clusterId !== clusterId) return " (of another or an earlier cluster)";
   if (backup.isOwn) return "";
   return backup.series === ""
@@ -100,5 +106,5 @@ function aligned(rows: readonly (readonly string[])[]): string[] {
 }
 
 function shown(text: string): string {
-  return forScreen(Buffer.from(text));
+  return escapeForTerminal(Buffer.from(text));
 }

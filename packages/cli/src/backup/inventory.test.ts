@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { joined, type MemberListing } from "./inventory.ts";
+import { type MemberListing, mergeListings } from "./inventory.ts";
 
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
 
 function listing(member: string, place: string, hours: readonly number[], problem = ""): MemberListing {
   return {
     member,
-    answer: {
+    response: {
       place,
       problem,
       backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1, isOwn: false, series: "" })),
@@ -16,7 +16,11 @@ function listing(member: string, place: string, hours: readonly number[], proble
 }
 
 test("a backup appears once, with the members that see it, whether they share a folder or each has its own", () => {
-  const { places, backups } = joined([listing("m2", "/b", [1, 3]), listing("m1", "/b", [2, 3]), listing("m3", "", [])]);
+  const { places, backups } = mergeListings([
+    listing("m2", "/b", [1, 3]),
+    listing("m1", "/b", [2, 3]),
+    listing("m3", "", []),
+  ]);
   assert.deepEqual(places, ["/b"]);
   assert.deepEqual(
     backups.map(({ revision, members }) => `${revision} ${members}`),
@@ -25,7 +29,7 @@ test("a backup appears once, with the members that see it, whether they share a 
 });
 
 test("members whose backups may be missing are named", () => {
-  assert.deepEqual(joined([{ member: "m1", answer: "it is etcd" }, listing("m2", "/b", [], "denied")]), {
+  assert.deepEqual(mergeListings([{ member: "m1", response: "it is etcd" }, listing("m2", "/b", [], "denied")]), {
     places: [],
     backups: [],
     problems: ["m1 does not tell its backups: it is etcd", "m2 cannot list /b: denied"],
@@ -33,6 +37,6 @@ test("members whose backups may be missing are named", () => {
 });
 
 test("advice about certificates names the command's flags, and not the client's options", () => {
-  const { problems } = joined([{ member: "m1", answer: "an unknown authority; pass it as tls.ca" }]);
+  const { problems } = mergeListings([{ member: "m1", response: "an unknown authority; pass it as tls.ca" }]);
   assert.match(problems[0]!, /; name the authority's certificate with --cacert$/);
 });

@@ -4,10 +4,10 @@ import { StoreError } from "@quorate/client";
 import { type Method, methods } from "@quorate/client/cluster";
 import { type Backup, backupOf, byTime, listWithSeries, openPlace, readSource } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { inFlags } from "../ctl/connection-options.ts";
+import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";
 
-export interface HeldBackup extends Backup {
+export interface ListedBackup extends Backup {
   /** A folder, or s3://BUCKET/PREFIX. */
   readonly place: string;
   /** The names of the members that see it there; none if no member was asked. */
@@ -16,13 +16,13 @@ export interface HeldBackup extends Backup {
   readonly isOwn: boolean;
 }
 
-export interface Holdings {
+export interface Inventory {
   /** The cluster that was asked, hexadecimal; null if none was. */
   readonly clusterId: string | null;
   /** Those that could be listed. */
   readonly places: readonly string[];
   /** The oldest first. */
-  readonly backups: readonly HeldBackup[];
+  readonly backups: readonly ListedBackup[];
   /** A sentence for each member whose backups may be missing. */
   readonly problems: readonly string[];
 }
@@ -30,7 +30,7 @@ export interface Holdings {
 /** What one member has answered, or why it has not. */
 export interface MemberListing {
   readonly member: string;
-  readonly answer: Omit<BackupListResponse, "header"> | string;
+  readonly response: Omit<BackupListResponse, "header"> | string;
 }
 
 const BACKUP_LIST: Method<BackupListRequest, BackupListResponse> = {
@@ -42,7 +42,7 @@ const BACKUP_LIST: Method<BackupListRequest, BackupListResponse> = {
   isLocal: true,
 };
 
-const REFUSALS: Readonly<Record<string, string>> = {
+const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   UNIMPLEMENTED: "it is etcd, or an older Quorate",
   PERMISSION_DENIED: "it tells them only to a user with the role root",
 };
@@ -57,7 +57,7 @@ export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string 
 }
 
 /** `text`: from {@link sourceOf}. Rejects with CommandError. */
-export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessEnv): Promise<Holdings> {
+export async function inventoryOfDestination(text: string, environment: NodeJS.ProcessEnv): Promise<Inventory> {
   const place = await openPlace(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);
   });
@@ -69,7 +69,7 @@ export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessE
 }
 
 /** Needs no majority. Rejects with StoreError if no member tells who the members are. */
-export async function holdingsOfMembers(session: Session): Promise<Holdings> {
+export async function inventoryOfMembers(session: Session): Promise<Inventory> {
   const connection = await session.connect();
   const { header, members } = await connection.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
@@ -77,35 +77,35 @@ export async function holdingsOfMembers(session: Session): Promise<Holdings> {
     const endpoints = id === header!.memberId && connection.cluster.addressCount === 1 ? null : clientUrls.join();
     const own = endpoints === null ? null : await session.connectTo(endpoints);
     try {
-      const answer = await (own ?? connection).call(BACKUP_LIST, {});
+      const response = await (own ?? connection).call(BACKUP_LIST, {});
       return {
         member: name,
-        answer: answer.header?.memberId === id ? answer : "another member answers at its address",
+        response: response.header?.memberId === id ? response : "another member answers at its address",
       };
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return { member: name, answer: REFUSALS[error.code] ?? error.message };
+      return { member: name, response: ERROR_EXPLANATIONS[error.code] ?? error.message };
     } finally {
       own?.cluster.close();
     }
   };
   const started = members.filter(({ clientURLs }) => clientURLs.length > 0);
   const listings = await Promise.all(started.map(({ name, ID, clientURLs }) => ask(name, ID, clientURLs)));
-  return { clusterId: header!.clusterId.toString(16), ...joined(listings) };
+  return { clusterId: header!.clusterId.toString(16), ...mergeListings(listings) };
 }
 
 /** A backup that several members see in one place appears once. */
-export function joined(listings: readonly MemberListing[]): Omit<Holdings, "clusterId"> {
+export function mergeListings(listings: readonly MemberListing[]): Omit<Inventory, "clusterId"> {
   const places = new Set<string>();
   const problems: string[] = [];
-  const held = new Map<string, HeldBackup>();
-  for (const { member, answer } of listings.toSorted((a, b) => a.member.localeCompare(b.member))) {
-    if (typeof answer === "string") problems.push(`${member} does not tell its backups: ${inFlags(answer)}`);
-    else if (answer.problem !== "") problems.push(`${member} cannot list ${answer.place}: ${answer.problem}`);
-    else if (answer.place !== "") {
-      const { place } = answer;
+  const held = new Map<string, ListedBackup>();
+  for (const { member, response } of listings.toSorted((a, b) => a.member.localeCompare(b.member))) {
+    if (typeof response === "string") problems.push(`${member} does not tell its backups: ${withFlagNames(response)}`);
+    else if (response.problem !== "") problems.push(`${member} cannot list ${response.place}: ${response.problem}`);
+    else if (response.place !== "") {
+      const { place } = response;
       places.add(place);
-      for (const { name, sizeBytes, isOwn, series: told } of answer.backups) {
+      for (const { name, sizeBytes, isOwn, series: told } of response.backups) {
         const backup = backupOf(name, sizeBytes);
         if (backup === null) continue;
         const path = `${place}/${name}`;

@@ -1,7 +1,7 @@
 /**
  * `quorate cluster`: finds the command and passes it the other arguments. `quorate serve` starts without loading this file.
  */
-import { OFFER } from "../subcommands.ts";
+import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CommandFailure, flushOutput } from "./confirmation-prompt.ts";
 import { UsageError } from "./option-parser.ts";
 import type { ClusterCommand } from "./shell-completion.ts";
@@ -116,7 +116,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
         const { serveWhileParentLives } = await import("@quorate/local-cluster/exit-with-parent");
         return await serveWhileParentLives(rest);
       }
-      case OFFER: {
+      case COMPLETION_REQUEST: {
         const { offerForCluster } = await import("./shell-completion.ts");
         offerForCluster(rest, (name) => COMMANDS[name].does);
         return 0;

@@ -59,10 +59,7 @@ export async function confirmPlan(values: OptionValues): Promise<boolean> {
  * {@link confirmPlan} for a command with {@link CONFIRMATION_FLAGS}. It asks on standard error, because the output may go to a program, and
  * rejects with CommandError if there is no terminal.
  */
-export async function confirmInSession({
-  values,
-  surroundings,
-}: Pick<Session, "values" | "surroundings">): Promise<boolean> {
+export async function confirmInSession({ values, io: surroundings }: Pick<Session, "values" | "io">): Promise<boolean> {
   if (values.isTrue("dry-run")) return false;
   if (values.isTrue("yes")) return true;
   const { stdin } = surroundings;

@@ -3,7 +3,7 @@
  * `quorate serve` and `quorate utl` have parsers of their own, because they must accept Go's syntax.
  */
 import { parseArgs } from "node:util";
-import { complaintOfKeptFlag } from "../command-line/flags.ts";
+import { flagConsumedByNpmError } from "../command-line/flags.ts";
 
 /** The arguments are invalid. The message is printed with the usage, and the process exits with 2. */
 export class UsageError extends Error {
@@ -44,7 +44,7 @@ export function optionsText(options: OptionTable): string {
 
 /** Throws {@link UsageError} for an unknown option, a missing value or a stray argument. */
 export function readOptions(args: readonly string[], options: OptionTable): OptionValues {
-  const complaint = complaintOfKeptFlag(Object.keys(options));
+  const complaint = flagConsumedByNpmError(Object.keys(options));
   if (complaint !== null) throw new UsageError(complaint);
   try {
     return parseArgs({ args: [...args], options, strict: true, allowPositionals: false }).values;

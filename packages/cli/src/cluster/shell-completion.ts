@@ -2,9 +2,9 @@
 
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
-import { answersShell, type Offered } from "../completion/candidates.ts";
-import { offerForServe } from "../completion/serve-flags.ts";
-import { OFFER } from "../subcommands.ts";
+import { type CompletableCommand, handleCompletionRequest } from "../completion/candidates.ts";
+import { completeServeFlags } from "../completion/serve-flags.ts";
+import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CERTIFICATES_OPTIONS } from "./certificates/certificates-command.ts";
 import { CLIENT_OPTIONS } from "./certificates/client-credentials-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./local/member-commands.ts";
@@ -63,13 +63,13 @@ export function offerForCluster(
 ): void {
   const dashes = words.slice(0, -1).indexOf("--");
   if (words[0] === "up" && dashes >= 0) {
-    offerForServe(words.slice(dashes + 1), RESERVED_FLAGS, output);
+    completeServeFlags(words.slice(dashes + 1), RESERVED_FLAGS, output);
     return;
   }
   const commands = (Object.keys(OPTIONS) as ClusterCommand[]).map(
-    (name): Offered => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
+    (name): CompletableCommand => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
   );
-  answersShell({ name: "cluster", summary: "", commands }, [], [OFFER, ...words], output);
+  handleCompletionRequest({ name: "cluster", summary: "", commands }, [], [COMPLETION_REQUEST, ...words], output);
 }
 
 function flagsOf(options: OptionTable): Flag[] {

@@ -1,7 +1,7 @@
 /** Commands are found, refused and described as etcdutl's are. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { UTL_MANNER } from "../utl/command.ts";
+import { UTL_FORMATTER } from "../utl/command.ts";
 import { type Command, CommandError, type CommandGroup, runCommand } from "./command-tree.ts";
 import type { Flag } from "./flags.ts";
 
@@ -46,7 +46,11 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
       error += text;
     },
   };
-  const code = await runCommand({ root: ROOT, path: "q utl", globalFlags: GLOBAL, manner: UTL_MANNER }, args, output);
+  const code = await runCommand(
+    { root: ROOT, path: "q utl", globalFlags: GLOBAL, formatter: UTL_FORMATTER },
+    args,
+    output,
+  );
   return { code, out, error, calls: [...calls] };
 }
 
@@ -80,7 +84,7 @@ test("a bug of ours does not look like the operator's mistake", async () => {
   const broken: CommandGroup = { ...ROOT, commands: [command("bad", bug)] };
   const output = { stdout: () => {}, stderr: () => {} };
   await assert.rejects(
-    runCommand({ root: broken, path: "q utl", globalFlags: GLOBAL, manner: UTL_MANNER }, ["bad"], output),
+    runCommand({ root: broken, path: "q utl", globalFlags: GLOBAL, formatter: UTL_FORMATTER }, ["bad"], output),
     TypeError,
   );
 });

@@ -1,13 +1,13 @@
 /**
  * Finds and runs a command in a tree of commands, as etcd's tools do: names may be abbreviated, and flags may stand anywhere. Exit
  * codes are those of etcd's tools, so that scripts cannot tell ours apart. How a program describes itself and refuses arguments is
- * its {@link Manner}.
+ * its {@link HelpFormatter}.
  *
  *   utl ─┬─ snapshot ─┬─ status <filename>
  *        │            └─ restore <filename> [flags]
  *        └─ hashkv, defrag, migrate, ...
  */
-import { complaintOfKeptFlag, type Flag, FlagError, type FlagValues, readFlags } from "./flags.ts";
+import { type Flag, FlagError, type FlagValues, flagConsumedByNpmError, readFlags } from "./flags.ts";
 
 /** Exit codes of etcd's tools. */
 export const EXIT = {
@@ -65,7 +65,7 @@ export interface CommandGroup {
 }
 
 /** A program's words for itself and for arguments that it refuses. */
-export interface Manner {
+export interface HelpFormatter {
   /** The page for `--help`. `flags`: those that the command takes besides its own. */
   commandHelp(command: Command, path: string, flags: readonly Flag[]): string;
   groupHelp(group: CommandGroup, path: string, flags: readonly Flag[], isRoot: boolean): string;
@@ -83,7 +83,7 @@ export interface Program {
   /** The words that users type for `root`. */
   readonly path: string;
   readonly globalFlags: readonly Flag[];
-  readonly manner: Manner;
+  readonly formatter: HelpFormatter;
 }
 
 export interface Output {
@@ -93,14 +93,14 @@ export interface Output {
 
 /** Runs the command that the arguments name. Resolves with the exit code. */
 export async function runCommand(program: Program, args: readonly string[], output: Output): Promise<number> {
-  const { root, path, manner } = program;
+  const { root, path, formatter } = program;
   let group = root;
   let words = path;
   let flags = program.globalFlags;
   const rest = [...args];
   const first = firstWord(rest, flags);
-  const asksForHelp = rest[first] === "help";
-  if (asksForHelp) rest.splice(first, 1);
+  const wantsHelp = rest[first] === "help";
+  if (wantsHelp) rest.splice(first, 1);
   for (;;) {
     const at = firstWord(rest, flags);
     const word = rest[at];
@@ -109,16 +109,16 @@ export async function runCommand(program: Program, args: readonly string[], outp
     if (found === null) {
       // A group under the root shows its help instead.
       if (group !== root) break;
-      if (asksForHelp) return unknownTopic(program, rest.slice(at), output);
-      output.stderr(manner.unknownCommand(word, root, path));
+      if (wantsHelp) return unknownTopic(program, rest.slice(at), output);
+      output.stderr(formatter.unknownCommand(word, root, path));
       return EXIT.error;
     }
     words += ` ${found.name}`;
     rest.splice(at, 1);
     if (!("commands" in found)) {
-      return asksForHelp
-        ? help(output, manner.commandHelp(found, words, flags))
-        : runOne(found, words, flags, rest, manner, output);
+      return wantsHelp
+        ? help(output, formatter.commandHelp(found, words, flags))
+        : runOne(found, words, flags, rest, formatter, output);
     }
     flags = [...(found.flags ?? []), ...flags];
     group = found;
@@ -144,12 +144,18 @@ export function firstWord(args: readonly string[], flags: readonly Flag[]): numb
   return args.length;
 }
 
-function unknownTopic({ root, path, globalFlags, manner }: Program, words: readonly string[], output: Output): number {
+function unknownTopic(
+  { root, path, globalFlags, formatter }: Program,
+  words: readonly string[],
+  output: Output,
+): number {
   const topics = words
     .filter((word) => !word.startsWith("-"))
     .map((word) => `\`${word}\``)
     .join(" ");
-  output.stderr(`Unknown help topic [${topics}]\n${manner.usage(manner.groupHelp(root, path, globalFlags, true))}`);
+  output.stderr(
+    `Unknown help topic [${topics}]\n${formatter.usage(formatter.groupHelp(root, path, globalFlags, true))}`,
+  );
   return EXIT.ok;
 }
 
@@ -158,15 +164,15 @@ function showGroup(
   path: string,
   flags: readonly Flag[],
   args: readonly string[],
-  { root, manner }: Program,
+  { root, formatter }: Program,
   output: Output,
 ): number {
-  const page = manner.groupHelp(group, path, flags, group === root);
+  const page = formatter.groupHelp(group, path, flags, group === root);
   try {
     readFlags([...flags, HELP], args);
   } catch (error) {
     if (!(error instanceof FlagError)) throw error;
-    output.stderr(manner.refused(error.message, page));
+    output.stderr(formatter.refused(error.message, page));
     return EXIT.error;
   }
   return help(output, page);
@@ -184,8 +190,8 @@ export function findCommand<Each extends { readonly name: string }>(
 ): Each | null {
   const exact = commands.find(({ name }) => name === word);
   if (exact !== undefined) return exact;
-  const begun = commands.filter(({ name }) => name.startsWith(word));
-  return begun.length === 1 ? begun[0]! : null;
+  const matches = commands.filter(({ name }) => name.startsWith(word));
+  return matches.length === 1 ? matches[0]! : null;
 }
 
 async function runOne(
@@ -193,14 +199,14 @@ async function runOne(
   path: string,
   inherited: readonly Flag[],
   args: readonly string[],
-  manner: Manner,
+  formatter: HelpFormatter,
   output: Output,
 ): Promise<number> {
-  const page = (): string => manner.commandHelp(command, path, inherited);
+  const page = (): string => formatter.commandHelp(command, path, inherited);
   const flags = [...(command.flags ?? []), ...inherited, HELP];
   try {
-    const complaint = complaintOfKeptFlag(flags.map(({ name }) => name));
-    if (complaint !== null) throw new FlagError(complaint);
+    const errorMessage = flagConsumedByNpmError(flags.map(({ name }) => name));
+    if (errorMessage !== null) throw new FlagError(errorMessage);
     const { values, operands, dashAt } = readFlags(flags, args);
     if (values.isSet("help")) return help(output, page());
     checkOperandCount(command, operands.length);
@@ -209,20 +215,20 @@ async function runOne(
     return EXIT.ok;
   } catch (error) {
     if (error instanceof FlagError) {
-      output.stderr(manner.refused(error.message, page()) + (manner.advice?.(error, path, flags) ?? ""));
+      output.stderr(formatter.refused(error.message, page()) + (formatter.advice?.(error, path, flags) ?? ""));
       return EXIT.error;
     }
     // An error without a kind is a bug of ours, which must not look like the operator's mistake.
-    if (typeof (error as { kind?: unknown } | null)?.kind !== "string" && !isPlainRefusal(error)) throw error;
+    if (typeof (error as { kind?: unknown } | null)?.kind !== "string" && !isPlainError(error)) throw error;
     // A command that has told already why it fails gives no message.
     if ((error as Error).message !== "") output.stderr(`Error: ${(error as Error).message}\n`);
-    output.stderr(manner.advice?.(error, path, flags) ?? "");
+    output.stderr(formatter.advice?.(error, path, flags) ?? "");
     return error instanceof CommandError ? error.code : EXIT.error;
   }
 }
 
 /** Invalid URLs are refused with a plain Error. */
-function isPlainRefusal(error: unknown): boolean {
+function isPlainError(error: unknown): boolean {
   return error instanceof Error && error.constructor === Error;
 }
 
@@ -244,7 +250,7 @@ export const HELP: Flag = { name: "help", short: "h", type: "bool", default: "",
 export const HELP_COMMAND = { name: "help", summary: "Help about any command" } as const;
 
 /** A line for each command, sorted by name, as pages of help have them. */
-export function listOf(commands: readonly { readonly name: string; readonly summary: string }[]): string {
+export function commandList(commands: readonly { readonly name: string; readonly summary: string }[]): string {
   const width = Math.max(11, ...commands.map(({ name }) => name.length));
   return [...commands]
     .sort((a, b) => (a.name < b.name ? -1 : 1))

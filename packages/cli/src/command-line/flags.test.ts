@@ -1,7 +1,7 @@
 /** Flags are read and listed as Go's tools do it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { complaintOfKeptFlag, type Flag, FlagError, flagUsages, readFlags } from "./flags.ts";
+import { type Flag, FlagError, flagConsumedByNpmError, flagUsages, readFlags } from "./flags.ts";
 
 const FLAGS: readonly Flag[] = [
   { name: "data-dir", type: "string", default: "", help: "where" },
@@ -32,10 +32,10 @@ test("values stand behind a flag or with it, short ones too, and flags stand any
 
 test("a list that is given twice has the values of both", () => {
   const flags: readonly Flag[] = [{ name: "endpoints", type: "strings", default: "a", help: "where" }];
-  const listOf = (...args: string[]): string => readFlags(flags, args).values.text("endpoints");
-  assert.equal(listOf("--endpoints=b", "--endpoints", "c,d"), "b,c,d");
-  assert.equal(listOf("--endpoints=b", "--endpoints="), "b");
-  assert.equal(listOf(), "a");
+  const commandList = (...args: string[]): string => readFlags(flags, args).values.text("endpoints");
+  assert.equal(commandList("--endpoints=b", "--endpoints", "c,d"), "b,c,d");
+  assert.equal(commandList("--endpoints=b", "--endpoints="), "b");
+  assert.equal(commandList(), "a");
 });
 
 test("a bool takes a value only with an equals sign, and then Go's words for one", () => {
@@ -46,7 +46,7 @@ test("a bool takes a value only with an equals sign, and then Go's words for one
 });
 
 test("an invalid value is refused in Go's words", () => {
-  const refused: [string[], string][] = [
+  const formatError: [string[], string][] = [
     [["--nope"], "unknown flag: --nope"],
     [["--nope=1"], "unknown flag: --nope"],
     [["-----BEGIN KEY-----"], "bad flag syntax: -----BEGIN KEY-----"],
@@ -65,14 +65,14 @@ test("an invalid value is refused in Go's words", () => {
     [["--timeout=1m5x"], 'invalid argument "1m5x" for "--timeout" flag: time: unknown unit "x" in duration "1m5x"'],
     [["--timeout=x"], 'invalid argument "x" for "--timeout" flag: time: invalid duration "x"'],
   ];
-  for (const [args, message] of refused) {
+  for (const [args, message] of formatError) {
     assert.throws(
       () => readFlags(FLAGS, args),
       (error) => error instanceof FlagError && error.message === message,
       args.join(" "),
     );
   }
-  assert.equal(readFlags(FLAGS, ["--rev=-5", "--timeout=1h30m"]).values.whole("rev"), -5n);
+  assert.equal(readFlags(FLAGS, ["--rev=-5", "--timeout=1h30m"]).values.integer("rev"), -5n);
 });
 
 test("the list is sorted by name and shows defaults", () => {
@@ -94,15 +94,15 @@ const script = { npm_package_name: "quorate", npm_lifecycle_event: "quorate" };
 
 test("a flag that npm kept is named, with what to type", () => {
   assert.equal(
-    complaintOfKeptFlag(["members", "base-port"], { ...script, npm_config_base_port: "7000" }),
+    flagConsumedByNpmError(["members", "base-port"], { ...script, npm_config_base_port: "7000" }),
     'npm kept --base-port for itself: write a -- of its own before the arguments, as in "npm run quorate -- ... --base-port"',
   );
 });
 
 test("npm's own settings, and those of other projects' scripts, are no flags of ours", () => {
-  assert.equal(complaintOfKeptFlag(["key", "members"], { ...script, npm_config_key: "pem" }), null);
-  assert.equal(complaintOfKeptFlag(["prefix"], { ...script, npm_config_prefix: "/usr" }), null);
+  assert.equal(flagConsumedByNpmError(["key", "members"], { ...script, npm_config_key: "pem" }), null);
+  assert.equal(flagConsumedByNpmError(["prefix"], { ...script, npm_config_prefix: "/usr" }), null);
   const other = { npm_package_name: "shop", npm_lifecycle_event: "start", npm_config_members: "5" };
-  assert.equal(complaintOfKeptFlag(["members"], other), null);
-  assert.equal(complaintOfKeptFlag(["members"], { npm_config_members: "5" }), null);
+  assert.equal(flagConsumedByNpmError(["members"], other), null);
+  assert.equal(flagConsumedByNpmError(["members"], { npm_config_members: "5" }), null);
 });

@@ -61,7 +61,7 @@ export class FlagValues {
   }
 
   /** The value of an int or uint flag. */
-  whole(name: string): bigint {
+  integer(name: string): bigint {
     return BigInt(this.text(name));
   }
 }
@@ -88,22 +88,22 @@ export function readFlags(
       operands.push(arg);
       continue;
     }
-    const { flag, written, value } = parted(flags, arg);
+    const { flag, written, value } = parseFlagArgument(flags, arg);
     const text = value ?? (flag.type === "bool" ? "true" : args[++i]);
-    if (text !== undefined) given.set(flag.name, added(given.get(flag.name), flag, checked(flag, written, text)));
+    if (text !== undefined) given.set(flag.name, mergedValue(given.get(flag.name), flag, checked(flag, written, text)));
     else throw new FlagError(`flag needs an argument: ${arg.startsWith("--") ? arg : `'${flag.short}' in ${arg}`}`);
   }
   return { values: new FlagValues(flags, given), operands, dashAt };
 }
 
 /** The value of a flag that was given again: lists grow, and of other flags the last value counts. */
-function added(before: string | undefined, { type }: Flag, value: string): string {
+function mergedValue(before: string | undefined, { type }: Flag, value: string): string {
   if (type !== "strings" || before === undefined) return value;
   return [before, value].filter((each) => each !== "").join(",");
 }
 
 /** The flag that an argument names, its form in error messages, and its value if that is in the same argument. */
-function parted(flags: readonly Flag[], arg: string): { flag: Flag; written: string; value: string | null } {
+function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; written: string; value: string | null } {
   if (arg.startsWith("--")) {
     // A value such as "-----BEGIN CERTIFICATE-----", which needs `--` before it.
     if (/^--[-=]/.test(arg)) throw new FlagError(`bad flag syntax: ${arg}`);
@@ -111,17 +111,17 @@ function parted(flags: readonly Flag[], arg: string): { flag: Flag; written: str
     const name = arg.slice(2, equals < 0 ? undefined : equals);
     const flag = flags.find((each) => each.name === name);
     if (flag === undefined) throw new FlagError(`unknown flag: --${name}`);
-    return { flag, written: writtenOf(flag), value: equals < 0 ? null : arg.slice(equals + 1) };
+    return { flag, written: displayNameOf(flag), value: equals < 0 ? null : arg.slice(equals + 1) };
   }
   const short = arg[1]!;
   const flag = flags.find((each) => each.short === short);
   if (flag === undefined) throw new FlagError(`unknown shorthand flag: '${short}' in ${arg}`);
   const rest = arg.slice(2);
   const value = rest === "" ? null : rest.startsWith("=") ? rest.slice(1) : rest;
-  return { flag, written: writtenOf(flag), value };
+  return { flag, written: displayNameOf(flag), value };
 }
 
-function writtenOf({ name, short }: Flag): string {
+function displayNameOf({ name, short }: Flag): string {
   return short === undefined ? `--${name}` : `-${short}, --${name}`;
 }
 
@@ -195,7 +195,7 @@ const NPM_SETTINGS: readonly string[] = ["cert", "force", "key", "help", "prefix
  * `--members`, as it keeps every flag before a `--` of its own, and tells the script of it in a variable. Going on without it could
  * mean another cluster than the one that was asked for. Only scripts of this repository are looked at.
  */
-export function complaintOfKeptFlag(
+export function flagConsumedByNpmError(
   names: Iterable<string>,
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): string | null {

@@ -75,14 +75,14 @@ export function valueJson(value: unknown): string {
   if (typeof value === "string") return textJson(value);
   if (value instanceof Uint8Array) return `"${Buffer.from(value).toString("base64")}"`;
   if (Array.isArray(value)) return `[${value.map(valueJson).join(",")}]`;
-  if (value instanceof Written) return value.json;
+  if (value instanceof RawJson) return value.json;
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
   const members = Object.entries(value).filter(([, member]) => member !== undefined);
   return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${valueJson(member)}`).join(",")}}`;
 }
 
 /** JSON that is part of another value. */
-export class Written {
+export class RawJson {
   readonly json: string;
   constructor(json: string) {
     this.json = json;

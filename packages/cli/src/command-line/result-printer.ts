@@ -4,11 +4,11 @@ import { CommandError, EXIT } from "./command-tree.ts";
 import { messageJson, quoted } from "./go-formatting.ts";
 
 /** Lines of text, and bytes as they are stored, which need not be text. */
-export type Pieces = readonly (string | Uint8Array)[];
+export type OutputChunks = readonly (string | Uint8Array)[];
 
 /** What a command has to say, in each format that it has. `simple` and `fields` are whole lines. */
 export interface Result {
-  simple(printer: Printer): Pieces;
+  simple(printer: Printer): OutputChunks;
   /** Missing: the format is refused. */
   fields?(printer: Printer): string;
   json?(printer: Printer): string;
@@ -30,7 +30,7 @@ export class Printer {
   /** Throws CommandError for an unknown format. */
   constructor(format: string, isHex: boolean, write: (bytes: Uint8Array) => void) {
     if (!(FORMATS as readonly string[]).includes(format)) {
-      throw refused("unsupported output format", FORMATS);
+      throw formatError("unsupported output format", FORMATS);
     }
     this.format = format as Format;
     this.isHex = isHex;
@@ -47,12 +47,12 @@ export class Printer {
     else if (format === "table" && result.table !== undefined) this.#write(Buffer.from(tableOf(...result.table())));
     else {
       const offered = FORMATS.filter((each) => result[each] !== undefined);
-      throw refused(`${format} not supported as output format`, offered);
+      throw formatError(`${format} not supported as output format`, offered);
     }
   }
 
   /** A key and its value, a line each. */
-  keyValue({ key, value }: KeyValue): Pieces {
+  keyValue({ key, value }: KeyValue): OutputChunks {
     const lines = [this.isHex ? hexText(value) : value, "\n"];
     return this.isValueOnly ? lines : [this.isHex ? hexText(key) : key, "\n", ...lines];
   }
@@ -108,7 +108,7 @@ export function rowResult(
   };
 }
 
-function refused(message: string, offered: readonly Format[]): CommandError {
+function formatError(message: string, offered: readonly Format[]): CommandError {
   return new CommandError(EXIT.badFeature, message, {
     cause: new Error(`--write-out takes ${offered.join(", ")} here`),
   });
@@ -126,12 +126,12 @@ function tableOf(headings: readonly string[], rows: readonly (readonly string[])
   const rule = (left: string, middle: string, right: string): string =>
     `${left}${widths.map((width) => "─".repeat(width)).join(middle)}${right}\n`;
   const line = (texts: readonly string[]): string => `│${texts.join("│")}│\n`;
-  const centred = headings.map((heading, i) => {
+  const centered = headings.map((heading, i) => {
     const left = Math.floor((widths[i]! - heading.length) / 2);
     return `${" ".repeat(left)}${heading.toUpperCase()}`.padEnd(widths[i]!);
   });
   const body = rows.map((row) => line(row.map((cell, i) => `${cell} `.padStart(widths[i]!))));
-  return rule("┌", "┬", "┐") + line(centred) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
+  return rule("┌", "┬", "┐") + line(centered) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
 }
 
 /** "75 MB", "8.2 kB": powers of a thousand, with one decimal below ten, as in etcd's tools. */

@@ -6,12 +6,12 @@ import type { CommandGroup } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 
 import { ctl } from "../ctl/ctl.ts";
-import type { Surroundings } from "../ctl/session.ts";
+import type { CommandIo } from "../ctl/session.ts";
 import { exec } from "../exec/command.ts";
-import { OFFER } from "../subcommands.ts";
+import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { utl } from "../utl/command.ts";
-import { completed, offersFor } from "./candidates.ts";
-import { offerForServe } from "./serve-flags.ts";
+import { candidatesFor, formatCandidates } from "./candidates.ts";
+import { completeServeFlags } from "./serve-flags.ts";
 
 const get = {
   name: "get",
@@ -27,7 +27,7 @@ const ROOT: CommandGroup = {
 const GLOBAL = [{ ...flag("write-out", "string", "", "", "w"), choices: ["json"] }];
 
 function offered(...words: string[]): string {
-  return completed(offersFor(ROOT, GLOBAL, words), false).out;
+  return formatCandidates(candidatesFor(ROOT, GLOBAL, words), false).out;
 }
 
 test("a shell is offered what may follow the words before: commands, flags that are not there yet, and values", () => {
@@ -47,23 +47,23 @@ test("a shell is offered what may follow the words before: commands, flags that 
 
 test("our own scripts are offered global flags as well, and flags where nothing else can follow", () => {
   const lines = (...words: string[]): string =>
-    offersFor(ROOT, GLOBAL, words, true).lines.join("\n").replace(/\t.*/gm, "");
+    candidatesFor(ROOT, GLOBAL, words, true).lines.join("\n").replace(/\t.*/gm, "");
   assert.equal(lines("get", "--w"), "--write-out");
   assert.equal(lines("get", "--order", "UP", ""), "--help\n--prefix");
   assert.equal(lines("get", "--order", ""), "UP\nDOWN");
 });
 
 test("what an offer means stands behind a tab", () => {
-  assert.equal(completed(offersFor(ROOT, GLOBAL, ["g"]), true).out, "get\tGets\n:4\n");
+  assert.equal(formatCandidates(candidatesFor(ROOT, GLOBAL, ["g"]), true).out, "get\tGets\n:4\n");
 });
 
 const printed: string[] = [];
 const output = { stdout: (text: string) => void printed.push(text), stderr: () => {} };
-const surroundings: Surroundings = {
+const io: CommandIo = {
   environment: {},
   stdin: new PassThrough(),
-  isAdvised: false,
-  isConversation: false,
+  showsHints: false,
+  isInteractive: false,
   progress: { columns: null, write: output.stderr },
   out: (bytes) => output.stdout(String(bytes)),
   err: output.stderr,
@@ -71,7 +71,7 @@ const surroundings: Surroundings = {
 };
 
 /** The offers without what they mean. */
-async function offeredBy(answer: () => unknown): Promise<string> {
+async function candidatesFrom(answer: () => unknown): Promise<string> {
   printed.length = 0;
   await answer();
   const lines = printed.join("").split("\n").slice(0, -2);
@@ -83,19 +83,19 @@ test("each part of the program tells a shell its flags", async () => {
     return () => offerForCluster(words, () => "", output);
   };
   const cases: readonly (readonly [() => unknown, string])[] = [
-    [() => offerForServe(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
+    [() => completeServeFlags(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
     // It has no effect here.
-    [() => offerForServe(["--max-w"], [], output), ""],
+    [() => completeServeFlags(["--max-w"], [], output), ""],
     [cluster("st"), "start status stop"],
     [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],
     [cluster("status", "-w", ""), "table json"],
     [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],
-    [() => exec([OFFER, "--lo"], surroundings), "--lock"],
-    [() => exec([OFFER, "--lock", "a", "--on"], surroundings), "--once-per"],
-    [() => exec([OFFER, "--lock", "a", "--endp"], surroundings), "--endpoints"],
-    [() => utl([OFFER, "snapshot", "restore", "--bump"], output), "--bump-revision"],
-    [() => ctl([OFFER, "get", "--endp"], "quorate ctl", surroundings), "--endpoints"],
-    [() => ctl([OFFER, "s"], "quorate", surroundings), "serve snapshot space"],
+    [() => exec([COMPLETION_REQUEST, "--lo"], io), "--lock"],
+    [() => exec([COMPLETION_REQUEST, "--lock", "a", "--on"], io), "--once-per"],
+    [() => exec([COMPLETION_REQUEST, "--lock", "a", "--endp"], io), "--endpoints"],
+    [() => utl([COMPLETION_REQUEST, "snapshot", "restore", "--bump"], output), "--bump-revision"],
+    [() => ctl([COMPLETION_REQUEST, "get", "--endp"], "quorate ctl", io), "--endpoints"],
+    [() => ctl([COMPLETION_REQUEST, "s"], "quorate", io), "serve snapshot space"],
   ];
-  for (const [answer, offers] of cases) assert.equal(await offeredBy(answer), offers);
+  for (const [answer, candidates] of cases) assert.equal(await candidatesFrom(answer), candidates);
 });

@@ -5,13 +5,13 @@
  */
 import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../command-line/command-tree.ts";
 import { type Flag, FlagError, type FlagValues, readFlags } from "../command-line/flags.ts";
-import { OFFER, PARTS, SHORT_COMMANDS } from "../subcommands.ts";
+import { COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "../subcommands.ts";
 
 /** The second leaves out what the offers mean. */
 const COMPLETE: readonly string[] = ["__complete", "__completeNoDesc"];
 
 /** What a shell has to know of a command. */
-export interface Offered {
+export interface CompletableCommand {
   readonly name: string;
   readonly summary: string;
   /** Missing or empty if it takes none. */
@@ -21,16 +21,16 @@ export interface Offered {
   readonly choices?: readonly string[];
 }
 
-export interface OfferedGroup {
+export interface CompletableGroup {
   readonly name: string;
   readonly summary: string;
   readonly flags?: readonly Flag[];
-  readonly commands: readonly (Offered | OfferedGroup)[];
+  readonly commands: readonly (CompletableCommand | CompletableGroup)[];
 }
 
 /** Whether the arguments are a shell's question, which is then answered. */
-export function answersShell(
-  root: OfferedGroup,
+export function handleCompletionRequest(
+  root: CompletableGroup,
   globalFlags: readonly Flag[],
   args: readonly string[],
   output: Output,
@@ -39,16 +39,16 @@ export function answersShell(
   const first = args[at];
   const words = args.toSpliced(at, 1);
   if (first === undefined || at >= words.length) return false;
-  if (first !== OFFER && !COMPLETE.includes(first)) return false;
-  const offers = offersFor(root, globalFlags, words, first === OFFER);
-  const { out, err } = completed(offers, first !== COMPLETE[1]);
+  if (first !== COMPLETION_REQUEST && !COMPLETE.includes(first)) return false;
+  const candidates = candidatesFor(root, globalFlags, words, first === COMPLETION_REQUEST);
+  const { out, err } = formatCandidates(candidates, first !== COMPLETE[1]);
   output.stdout(out);
   output.stderr(err);
   return true;
 }
 
 /** A word, and behind a tab what it means. */
-export interface Offers {
+export interface Candidates {
   readonly lines: readonly string[];
   /** Names of files may follow as well. */
   readonly takesFiles: boolean;
@@ -57,8 +57,8 @@ export interface Offers {
 }
 
 /** The text for the shell, and the one for people who look for an error. */
-export function completed(
-  { lines, takesFiles, problem }: Offers,
+export function formatCandidates(
+  { lines, takesFiles, problem }: Candidates,
   isDescribed: boolean,
 ): { readonly out: string; readonly err: string } {
   const shown = isDescribed ? lines : lines.map((line) => line.replace(/\t.*/, ""));
@@ -71,38 +71,39 @@ export function completed(
 }
 
 /**
- * `words`: what is typed behind the program's name; the last is "" if it is not begun. `isWhole`: two things are offered, too, that
+ * `words`: what is typed behind the program's name; the last is "" if it is not begun. `isExtended`: two things are offered, too, that
  * etcdctl keeps to itself: global flags, and flags where nothing else can follow.
  */
-export function offersFor(
-  root: OfferedGroup,
+export function candidatesFor(
+  root: CompletableGroup,
   globalFlags: readonly Flag[],
   words: readonly string[],
-  isWhole = false,
-): Offers {
+  isExtended = false,
+): Candidates {
   const last = words.at(-1)!;
   const rest = words.slice(0, -1);
-  const asksForHelp = rest[0] === HELP_COMMAND.name;
-  if (asksForHelp) rest.shift();
-  let place: Offered | OfferedGroup = root;
+  const wantsHelp = rest[0] === HELP_COMMAND.name;
+  if (wantsHelp) rest.shift();
+  let node: CompletableCommand | CompletableGroup = root;
   let inherited: readonly Flag[] = [];
-  while ("commands" in place) {
-    const at = firstWord(rest, [...(place.flags ?? []), ...inherited, ...globalFlags]);
-    const found: Offered | OfferedGroup | null = rest[at] === undefined ? null : findCommand(place, rest[at]);
-    if (found === null && rest[at] !== undefined && place === root) {
+  while ("commands" in node) {
+    const at = firstWord(rest, [...(node.flags ?? []), ...inherited, ...globalFlags]);
+    const found: CompletableCommand | CompletableGroup | null =
+      rest[at] === undefined ? null : findCommand(node, rest[at]);
+    if (found === null && rest[at] !== undefined && node === root) {
       return { ...NOTHING, problem: `unable to find a command for arguments: [${rest.join(" ")}]` };
     }
     if (found === null) break;
     rest.splice(at, 1);
-    inherited = [...(place.flags ?? []), ...inherited];
-    place = found;
+    inherited = [...(node.flags ?? []), ...inherited];
+    node = found;
   }
-  if (asksForHelp) return { lines: commandsIn(place, root, last), takesFiles: false };
+  if (wantsHelp) return { lines: commandsIn(node, root, last), takesFiles: false };
 
-  const own = [...(place.flags ?? []), ...(place === root ? [] : [helpFlagOf(place.name)])];
+  const own = [...(node.flags ?? []), ...(node === root ? [] : [helpFlagOf(node.name)])];
   const flags = [...own, ...inherited, ...globalFlags, HELP];
-  const asked = flagBefore(flags, rest, last);
-  if (asked !== undefined && !last.startsWith("-")) rest.pop();
+  const pendingFlag = flagBefore(flags, rest, last);
+  if (pendingFlag !== undefined && !last.startsWith("-")) rest.pop();
   let read: ReturnType<typeof readFlags>;
   try {
     read = readFlags(flags, rest);
@@ -113,23 +114,23 @@ export function offersFor(
   const { values, operands, dashAt } = read;
   if (values.isSet("help")) return { lines: [], takesFiles: false };
   if (dashAt === null) {
-    if (asked !== undefined) return { lines: asked.choices ?? [], takesFiles: true };
+    if (pendingFlag !== undefined) return { lines: pendingFlag.choices ?? [], takesFiles: true };
     if (last.startsWith("-") && !last.includes("=")) {
-      const offered = [inherited, own, isWhole ? globalFlags : []];
+      const offered = [inherited, own, isExtended ? globalFlags : []];
       return { lines: offered.flatMap((each) => flagsIn(each, values, last)), takesFiles: false };
     }
-    if (isWhole && !("commands" in place) && (place.operands ?? "") === "") {
+    if (isExtended && !("commands" in node) && (node.operands ?? "") === "") {
       return { lines: last === "" ? flagsIn(own, values, "--") : [], takesFiles: false };
     }
   }
   if (operands.length > 0) return NOTHING;
-  if ("commands" in place) return { lines: commandsIn(place, root, last), takesFiles: false };
-  const { choices } = place;
+  if ("commands" in node) return { lines: commandsIn(node, root, last), takesFiles: false };
+  const { choices } = node;
   if (choices === undefined) return NOTHING;
   return { lines: choices.filter((choice) => choice.startsWith(last)), takesFiles: false };
 }
 
-const NOTHING: Offers = { lines: [], takesFiles: true };
+const NOTHING: Candidates = { lines: [], takesFiles: true };
 
 /** The flag whose value is being typed: that of `--order=A`, or that of `--order A`. */
 function flagBefore(flags: readonly Flag[], words: readonly string[], last: string): Flag | undefined {
@@ -138,30 +139,30 @@ function flagBefore(flags: readonly Flag[], words: readonly string[], last: stri
   return flag?.type === "bool" && !last.startsWith("-") ? undefined : flag;
 }
 
-function commandsIn(place: Offered | OfferedGroup, root: OfferedGroup, begun: string): string[] {
-  if (!("commands" in place)) return [];
-  const commands = [...place.commands, ...(place === root ? [HELP_COMMAND] : [])];
+function commandsIn(node: CompletableCommand | CompletableGroup, root: CompletableGroup, prefix: string): string[] {
+  if (!("commands" in node)) return [];
+  const commands = [...node.commands, ...(node === root ? [HELP_COMMAND] : [])];
   return commands
-    .filter(({ name }) => name.startsWith(begun))
+    .filter(({ name }) => name.startsWith(prefix))
     .map(({ name, summary }) => `${name}\t${summary}`)
     .sort();
 }
 
 /** Those that were not given yet. */
-function flagsIn(flags: readonly Flag[], values: FlagValues, begun: string): string[] {
+function flagsIn(flags: readonly Flag[], values: FlagValues, prefix: string): string[] {
   return [...flags]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .filter(({ name }) => !values.isSet(name))
     .flatMap(({ name, short, help }) => {
       const forms = [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
-      return forms.filter((form) => form.startsWith(begun)).map((form) => `${form}\t${help}`);
+      return forms.filter((form) => form.startsWith(prefix)).map((form) => `${form}\t${help}`);
     });
 }
 
 /** What may follow `quorate` itself: its parts, and the commands that are found without the word `ctl`. */
-export function withParts(ctl: OfferedGroup): OfferedGroup {
-  const parts = new Map<string, Offered>();
-  for (const [words, does] of PARTS) {
+export function withSubcommands(ctl: CompletableGroup): CompletableGroup {
+  const parts = new Map<string, CompletableCommand>();
+  for (const [words, does] of SUBCOMMANDS) {
     const [name] = words.split(" ") as [string];
     const others = parts.get(name)?.summary;
     const summary = others === undefined ? does : `${others}; ${does}`;

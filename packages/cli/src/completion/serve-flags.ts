@@ -2,11 +2,11 @@
 import { FLAG_BY_NAME } from "@quorate/server";
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
-import { OFFER } from "../subcommands.ts";
-import { answersShell, type Offered } from "./candidates.ts";
+import { COMPLETION_REQUEST } from "../subcommands.ts";
+import { type CompletableCommand, handleCompletionRequest } from "./candidates.ts";
 
 /** `words`: what is typed behind `serve`. `hidden`: flags that are not offered either. */
-export function offerForServe(
+export function completeServeFlags(
   words: readonly string[],
   hidden: readonly string[] = [],
   output: Output = TERMINAL,
@@ -14,7 +14,7 @@ export function offerForServe(
   const flags = [...FLAG_BY_NAME.values()]
     .filter(({ name, reason }) => reason === null && !hidden.includes(name))
     .map(({ name, kind, help }): Flag => ({ name, type: kind === "boolean" ? "bool" : "string", default: "", help }));
-  const serve: Offered = { name: "serve", summary: "", flags };
+  const serve: CompletableCommand = { name: "serve", summary: "", flags };
   const root = { name: "quorate", summary: "", commands: [serve] };
-  answersShell(root, [], [OFFER, serve.name, ...words], output);
+  handleCompletionRequest(root, [], [COMPLETION_REQUEST, serve.name, ...words], output);
 }

@@ -7,7 +7,7 @@
  */
 import type { Command } from "../command-line/command-tree.ts";
 import { FlagError } from "../command-line/flags.ts";
-import { OFFER } from "../subcommands.ts";
+import { COMPLETION_REQUEST } from "../subcommands.ts";
 
 /** `path`: the words before the command: "quorate utl", or "etcdctl" if that is our name. */
 export function completion(path: string): Command {
@@ -95,7 +95,7 @@ export const SCRIPTS: Readonly<Record<string, (program: string) => string>> = {
       :*) compopt +o default 2>/dev/null ;;
       "$last"*) COMPREPLY+=("\${line%%$'\\t'*}") ;;
     esac
-  done <<<"$(${program} ${OFFER} "\${words[@]:1}" 2>/dev/null)"
+  done <<<"$(${program} ${COMPLETION_REQUEST} "\${words[@]:1}" 2>/dev/null)"
 }
 complete -o default -F _${program} ${program}
 `,
@@ -106,7 +106,7 @@ compdef _${program} ${program}
 _${program}() {
   local -a lines offers
   local line takes_files
-  lines=("\${(@f)$(${program} ${OFFER} "\${(@Q)words[2,CURRENT]}" 2>/dev/null)}")
+  lines=("\${(@f)$(${program} ${COMPLETION_REQUEST} "\${(@Q)words[2,CURRENT]}" 2>/dev/null)}")
   for line in $lines; do
     case $line in
       :0) takes_files=1 ;;
@@ -125,7 +125,7 @@ if [[ $funcstack[1] == _${program} ]]; then _${program} "$@"; fi
   fish: (program) => `function __${program}_offers
   set -l last (commandline -ct)
   set -l words (commandline -opc) "$last"
-  set -l lines (${program} ${OFFER} $words[2..] 2>/dev/null)
+  set -l lines (${program} ${COMPLETION_REQUEST} $words[2..] 2>/dev/null)
   set -l begun (string match -r -- '^--.*?=' "$last")
   set -g __${program}_offered
   set -q lines[1]; and set __${program}_offered "$begun"(string match -v -- ':*' $lines)
@@ -142,7 +142,7 @@ complete -c ${program} -f -n __${program}_offers -a '$__${program}_offered'
   $words = @($commandAst.CommandElements | Select-Object -Skip 1 |
     Where-Object { $_.Extent.StartOffset -lt $cursorPosition } | ForEach-Object { $_.Extent.Text })
   if ($wordToComplete -eq '') { $words += if ($PSNativeCommandArgumentPassing -in $null, 'Legacy') { '""' } else { '' } }
-  $lines = @(${program} ${OFFER} @words 2>$null)
+  $lines = @(${program} ${COMPLETION_REQUEST} @words 2>$null)
   $begun = if ("$($words[-1])" -match '^--.*?=') { $Matches[0] } else { '' }
   $offers = @($lines | Where-Object { $_ -notlike ':*' -and "$begun$_".StartsWith($wordToComplete) })
   foreach ($offer in $offers) {

@@ -7,7 +7,12 @@
  */
 import { clientFileIn } from "@quorate/client/client-file";
 
-const IN_THE_FILE: readonly string[] = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
+const OVERRIDDEN_BY_CLIENT_FILE: readonly string[] = [
+  "ETCDCTL_ENDPOINTS",
+  "ETCDCTL_CACERT",
+  "ETCDCTL_CERT",
+  "ETCDCTL_KEY",
+];
 
 export interface ClientFileChoice {
   /** A path, or the contents; undefined: there is no client file. */
@@ -19,6 +24,6 @@ export interface ClientFileChoice {
 /** `flag`: the value of --client-file. */
 export function chooseClientFile(flag: string | undefined, environment: NodeJS.ProcessEnv): ClientFileChoice {
   if (flag === undefined) return { given: clientFileIn(environment), environment };
-  const others = Object.entries(environment).filter(([name]) => !IN_THE_FILE.includes(name));
+  const others = Object.entries(environment).filter(([name]) => !OVERRIDDEN_BY_CLIENT_FILE.includes(name));
   return { given: flag, environment: Object.fromEntries(others) };
 }

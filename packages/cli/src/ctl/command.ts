@@ -3,7 +3,7 @@ import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { isBehind, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { type Command, CommandError, type CommandGroup, EXIT } from "../command-line/command-tree.ts";
-import { Session, type Surroundings } from "./session.ts";
+import { type CommandIo, Session } from "./session.ts";
 
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   /** Variables that the command reads itself. */
@@ -17,11 +17,11 @@ export interface CtlGroup extends Omit<CommandGroup, "commands"> {
 }
 
 /** The command for the tree of commands. `words` are those that name it, behind "quorate". */
-export function inSession(command: CtlCommand, surroundings: Surroundings, words: string = command.name): Command {
+export function inSession(command: CtlCommand, io: CommandIo, words: string = command.name): Command {
   return {
     ...command,
     async run(values, operands, dashAt) {
-      const session = new Session(values, surroundings, command.variables, words);
+      const session = new Session(values, io, command.variables, words);
       try {
         await command.run(session, operands, dashAt);
       } catch (error) {
@@ -35,15 +35,15 @@ export function inSession(command: CtlCommand, surroundings: Surroundings, words
   };
 }
 
-export function groupInSession(group: CtlGroup, surroundings: Surroundings): CommandGroup {
+export function groupInSession(group: CtlGroup, io: CommandIo): CommandGroup {
   return {
     ...group,
-    commands: group.commands.map((command) => inSession(command, surroundings, `${group.name} ${command.name}`)),
+    commands: group.commands.map((command) => inSession(command, io, `${group.name} ${command.name}`)),
   };
 }
 
 /** What etcdctl says if there was no answer in time, whatever the cause. */
-export const LATE = "context deadline exceeded";
+export const DEADLINE_EXCEEDED = "context deadline exceeded";
 
 /** etcdctl logs in before it runs a command, and takes a refusal for a bad connection. */
 export function exitCodeOf({ cause }: StoreError): number {
@@ -62,7 +62,7 @@ export function textOf(error: StoreError, needsLeader = false): string {
   // etcdctl has no bounds, and so no words of its own for a member that is behind one.
   if (isBehind(cause)) return (cause as RpcError).message;
   if (error instanceof TimeoutError || error instanceof UnavailableError || error.code === "DEADLINE_EXCEEDED") {
-    return LATE;
+    return DEADLINE_EXCEEDED;
   }
   return cause instanceof RpcError && kind === undefined ? statusText(error, cause) : error.message;
 }
@@ -80,12 +80,12 @@ function statusText({ code }: StoreError, cause: RpcError): string {
 }
 
 /** For commands with one operand. Throws CommandError if there is none, or another. */
-export function onlyOperand(operands: readonly string[], complaint: string): string {
-  if (operands.length !== 1) throw badArguments(complaint);
+export function onlyOperand(operands: readonly string[], errorMessage: string): string {
+  if (operands.length !== 1) throw badArguments(errorMessage);
   return operands[0]!;
 }
 
-/** `advice`: what to do about it, for people. Default: to look into the command's help. */
-export function badArguments(message: string, advice?: string): CommandError {
-  return new CommandError(EXIT.badArguments, message, advice === undefined ? {} : { cause: new Error(advice) });
+/** `hint`: what to do about it, for people. Default: to look into the command's help. */
+export function badArguments(message: string, hint?: string): CommandError {
+  return new CommandError(EXIT.badArguments, message, hint === undefined ? {} : { cause: new Error(hint) });
 }

@@ -46,7 +46,7 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
     const text = `gRPC message recv limit (${answerBytesMax} bytes) must be greater than send limit (${requestBytesMax} bytes)`;
     throw new CommandError(EXIT.badConnection, text);
   }
-  return new Cluster(worldOf(values, flagPrefix, clientFile, access.program), {
+  return new Cluster(platformOf(values, flagPrefix, clientFile, access.program), {
     endpoints: endpointsIn(endpoints, scheme),
     user,
     discovers: false,
@@ -59,7 +59,7 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
 
 /** Undefined for 0, which leaves the limit to the members, and for less, which etcdctl takes for none. */
 function limitOf(values: FlagValues, name: string): number | undefined {
-  const limit = Number(values.whole(name));
+  const limit = Number(values.integer(name));
   return limit > 0 ? limit : undefined;
 }
 
@@ -102,7 +102,7 @@ export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | unde
 }
 
 /** The machine, with connections as the flags want them. Throws CommandError for flags and files that cannot be used. */
-function worldOf(
+function platformOf(
   values: FlagValues,
   prefix: FlagPrefix,
   clientFile: ClientFileSource | null,
@@ -118,7 +118,7 @@ function worldOf(
   const tls = given ?? {};
   const [cert = "", key = "", ca = ""] = [tls.cert, tls.key, tls.ca] as (string | undefined)[];
   if ((cert === "") !== (key === "")) {
-    const cause = new Error(inFlags("--cert and --key belong together: the certificate, and its key", prefix));
+    const cause = new Error(withFlagNames("--cert and --key belong together: the certificate, and its key", prefix));
     const text = `KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`;
     throw new CommandError(EXIT.badArguments, text, { cause });
   }
@@ -129,7 +129,7 @@ function worldOf(
   } catch (error) {
     if (error instanceof UnusableClientFile) throw new CommandError(EXIT.badArguments, error.message, { cause: error });
     if (!(error instanceof TypeError)) throw error;
-    throw refused(error.message, prefix);
+    throw tlsOptionError(error.message, prefix);
   }
 }
 
@@ -138,8 +138,8 @@ function textIn(path: string, flag: string): string {
   try {
     return readFileSync(path, "latin1");
   } catch (error) {
-    const refusal = error as NodeJS.ErrnoException;
-    const text = `${refusal.syscall} ${path}: ${reasonOf(refusal)}`;
+    const fileError = error as NodeJS.ErrnoException;
+    const text = `${fileError.syscall} ${path}: ${reasonOf(fileError)}`;
     throw new CommandError(EXIT.badArguments, text, {
       cause: new Error(`--${flag} has to name a PEM file that this user may read`),
     });
@@ -149,7 +149,7 @@ function textIn(path: string, flag: string): string {
 const [CERTIFICATE, KEY] = ["CERTIFICATE-----", "PRIVATE KEY-----"] as const;
 
 function checkPair(cert: string, key: string, prefix: FlagPrefix): void {
-  const cause = new Error(inFlags("--cert takes the certificate, and --key its key", prefix));
+  const cause = new Error(withFlagNames("--cert takes the certificate, and --key its key", prefix));
   if (!cert.includes(CERTIFICATE) && cert.includes(KEY)) {
     const text =
       "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched";
@@ -162,8 +162,8 @@ function checkPair(cert: string, key: string, prefix: FlagPrefix): void {
 }
 
 /** `message`: the client's refusal of its options. */
-function refused(message: string, prefix: FlagPrefix): CommandError {
-  const cause = new Error(inFlags(message, prefix));
+function tlsOptionError(message: string, prefix: FlagPrefix): CommandError {
+  const cause = new Error(withFlagNames(message, prefix));
   // etcdctl goes on, and then trusts no member.
   if (message.startsWith("tls.ca")) return new CommandError(EXIT.error, "context deadline exceeded", { cause });
   const text = message.includes("must be PEM")
@@ -176,7 +176,7 @@ function refused(message: string, prefix: FlagPrefix): CommandError {
 export type FlagPrefix = "" | "dest-";
 
 /** The client's words for its options, and those of the flags. */
-const FLAG_WORDS: readonly (readonly [RegExp, string])[] = [
+const OPTION_TO_FLAG: readonly (readonly [RegExp, string])[] = [
   [/; tls\.serverName can say which to expect/g, "; connect to a name that is in it"],
   [/pass it as tls\.ca\b/g, "name the authority's certificate with --cacert"],
   [/tls\.cert, tls\.key and tls\.passphrase/g, "--cert and --key"],
@@ -186,7 +186,7 @@ const FLAG_WORDS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** What the client says of its options, in the words of the flags. `prefix`: what their names begin with. */
-export function inFlags(text: string, prefix: FlagPrefix = ""): string {
-  const said = FLAG_WORDS.reduce((before, [option, words]) => before.replace(option, words), text);
+export function withFlagNames(text: string, prefix: FlagPrefix = ""): string {
+  const said = OPTION_TO_FLAG.reduce((before, [option, words]) => before.replace(option, words), text);
   return said.replace(/--(?=(?:cacert|cert|key)\b)/g, `--${prefix}`);
 }

@@ -2,7 +2,7 @@
 import { VERSIONS } from "@quorate/membership/versions";
 import { EXIT, runCommand } from "../command-line/command-tree.ts";
 import { type Flag, flagUsages } from "../command-line/flags.ts";
-import { answersShell, withParts } from "../completion/candidates.ts";
+import { handleCompletionRequest, withSubcommands } from "../completion/candidates.ts";
 import { completion } from "../completion/shell-scripts.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./command.ts";
 import { auth, role, user } from "./commands/auth.ts";
@@ -18,18 +18,18 @@ import { snapshot } from "./commands/snapshot.ts";
 import { txn } from "./commands/txn.ts";
 import { watch } from "./commands/watch.ts";
 import { ETCDCTL_FLAGS, GLOBAL_FLAGS } from "./global-flags.ts";
-import { ctlManner } from "./help-and-errors.ts";
+import { ctlFormatter } from "./help-and-errors.ts";
 import { exactArguments } from "./input-parsing.ts";
-import { outputOf, type Surroundings } from "./session.ts";
+import { type CommandIo, outputOf } from "./session.ts";
 import { terminal } from "./terminal.ts";
 
 /** `quorate ctl version`, in the words of etcdctl, which scripts look for. */
 const version: CtlCommand = {
   name: "version",
   summary: "Prints the version of etcdctl",
-  async run({ surroundings }) {
+  async run({ io }) {
     const api = VERSIONS.cluster.split(".").slice(0, 2).join(".");
-    surroundings.out(Buffer.from(`etcdctl version: ${VERSIONS.etcd}\nAPI version: ${api}\n`));
+    io.out(Buffer.from(`etcdctl version: ${VERSIONS.etcd}\nAPI version: ${api}\n`));
   },
 };
 
@@ -45,33 +45,31 @@ const SECTIONS: readonly { readonly title: string; readonly commands: readonly (
 ];
 
 /** Resolves with the exit code, which is that of etcdctl. `path`: the words that users typed before the command. */
-export function ctl(args: readonly string[], path: string, surroundings: Surroundings): Promise<number> {
+export function ctl(args: readonly string[], path: string, io: CommandIo): Promise<number> {
   const globalFlags = path === "etcdctl" ? ETCDCTL_FLAGS : GLOBAL_FLAGS;
   const sections = SECTIONS.map(({ title, commands }) => ({
     title,
-    commands: commands.map((each) =>
-      "commands" in each ? groupInSession(each, surroundings) : inSession(each, surroundings),
-    ),
+    commands: commands.map((each) => ("commands" in each ? groupInSession(each, io) : inSession(each, io))),
   }));
-  sections.at(-1)!.commands.push(completion(path), inSession(options(globalFlags), surroundings));
+  sections.at(-1)!.commands.push(completion(path), inSession(options(globalFlags), io));
   const root = {
     name: "ctl",
     summary: "A simple command line client for etcd3.",
     commands: sections.flatMap(({ commands }) => commands),
   };
-  const output = outputOf(surroundings);
+  const output = outputOf(io);
   const forShell = { ...output, stdout: (text: string) => output.stdout(text.replaceAll("quorate ctl", path)) };
-  const asked = path === "quorate" ? withParts(root) : root;
-  if (answersShell(asked, globalFlags, args, forShell)) return Promise.resolve(EXIT.ok);
-  const manner = ctlManner(sections, path, globalFlags, surroundings.isAdvised);
-  return runCommand({ root, path, globalFlags, manner }, args, output);
+  const asked = path === "quorate" ? withSubcommands(root) : root;
+  if (handleCompletionRequest(asked, globalFlags, args, forShell)) return Promise.resolve(EXIT.ok);
+  const formatter = ctlFormatter(sections, path, globalFlags, io.showsHints);
+  return runCommand({ root, path, globalFlags, formatter }, args, output);
 }
 
 /** Runs the command that was typed; `args` are the process's last. Resolves with the exit code. `path`: the words before them. */
 export function startCtl(
   args: readonly string[],
   path: string,
-  more: Pick<Surroundings, "certificatesFor"> = {},
+  more: Pick<CommandIo, "certificatesFor"> = {},
 ): Promise<number> {
   // Under the name etcdctl the output is etcdctl's at a terminal, too.
   return ctl(exactArguments(args), path, { ...terminal({ isExact: path === "etcdctl" }), ...more });
@@ -81,9 +79,9 @@ function options(globalFlags: readonly Flag[]): CtlCommand {
   return {
     name: "options",
     summary: "Show the global command-line flags",
-    async run({ surroundings }) {
+    async run({ io }) {
       const text = `The following options can be passed to any command:\n\n${flagUsages(globalFlags)}`;
-      surroundings.out(Buffer.from(text));
+      io.out(Buffer.from(text));
     },
   };
 }

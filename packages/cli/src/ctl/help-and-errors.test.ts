@@ -5,12 +5,12 @@ import { RpcError, StatusCode } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { FlagError } from "../command-line/flags.ts";
 import { Printer } from "../command-line/result-printer.ts";
-import { inFlags } from "./connection-options.ts";
+import { withFlagNames } from "./connection-options.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
-import { adviceOn } from "./help-and-errors.ts";
+import { hintFor } from "./help-and-errors.ts";
 
 function adviceFor(error: Error): string {
-  return adviceOn(error, "quorate ctl get", GLOBAL_FLAGS);
+  return hintFor(error, "quorate ctl get", GLOBAL_FLAGS);
 }
 
 function failed(cause: unknown): CommandError {
@@ -19,8 +19,8 @@ function failed(cause: unknown): CommandError {
 
 test("a member that cannot be reached is named with what is wrong, in the words of the flags", () => {
   const text = "https://a:2379: the member's certificate is from an unknown authority; pass it as tls.ca (self-signed)";
-  const advice = adviceFor(failed(new UnavailableError(text, { code: "UNAVAILABLE" })));
-  assert.match(advice, /^https:\/\/a:2379: .*; name the authority's certificate with --cacert \(self-signed\)\n$/);
+  const hint = adviceFor(failed(new UnavailableError(text, { code: "UNAVAILABLE" })));
+  assert.match(hint, /^https:\/\/a:2379: .*; name the authority's certificate with --cacert \(self-signed\)\n$/);
 });
 
 test("where nothing listens, people are told how to name another place", () => {
@@ -32,7 +32,7 @@ test("the flags for a second cluster are named as such", () => {
   const text = "the member does not accept the certificate in tls.cert; pass it as tls.ca";
   const expected =
     "the member does not accept the certificate in --dest-cert; name the authority's certificate with --dest-cacert";
-  assert.equal(inFlags(text, "dest-"), expected);
+  assert.equal(withFlagNames(text, "dest-"), expected);
 });
 
 test("of several members each reason is told once", () => {
@@ -51,7 +51,7 @@ test("leaving --rev out is advised only where it can be given", () => {
   const error = failed(new StoreError("", { code: "OUT_OF_RANGE", cause }));
   assert.equal(adviceFor(error), "");
   const rev = { name: "rev", type: "int", default: "0", help: "" } as const;
-  assert.match(adviceOn(error, "quorate ctl get", [rev, ...GLOBAL_FLAGS]), /leave --rev out/);
+  assert.match(hintFor(error, "quorate ctl get", [rev, ...GLOBAL_FLAGS]), /leave --rev out/);
 });
 
 test("what the error says already is not said again", () => {
@@ -65,9 +65,9 @@ test("what the error says already is not said again", () => {
 test("a format that a command does not have leads to those that it has", () => {
   const print = (format: string) => (): void =>
     new Printer(format, false, () => {}).print({ simple: () => [], json: String });
-  const isAdvised = (advice: string) => (error: Error) => adviceFor(error) === advice;
-  assert.throws(print("xml"), isAdvised("--write-out takes simple, fields, json, protobuf, table here\n"));
-  assert.throws(print("table"), isAdvised("--write-out takes simple, json here\n"));
+  const showsHints = (hint: string) => (error: Error) => adviceFor(error) === hint;
+  assert.throws(print("xml"), showsHints("--write-out takes simple, fields, json, protobuf, table here\n"));
+  assert.throws(print("table"), showsHints("--write-out takes simple, json here\n"));
 });
 
 test("wrong arguments lead to the command's help, and a mistyped flag to the likely one", () => {

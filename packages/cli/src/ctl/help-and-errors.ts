@@ -12,16 +12,16 @@ import {
   type Command,
   CommandError,
   type CommandGroup,
+  commandList,
   EXIT,
   HELP_COMMAND,
+  type HelpFormatter,
   helpFlagOf,
-  listOf,
-  type Manner,
 } from "../command-line/command-tree.ts";
 import { type Flag, FlagError, flagUsages } from "../command-line/flags.ts";
-import { isNear, suggestionFor } from "../typo-suggestions.ts";
-import { LATE } from "./command.ts";
-import { inFlags } from "./connection-options.ts";
+import { isSimilar, suggestionFor } from "../typo-suggestions.ts";
+import { DEADLINE_EXCEEDED } from "./command.ts";
+import { withFlagNames } from "./connection-options.ts";
 
 /** Commands of the first level, in the order in which help shows them. */
 export interface Section {
@@ -31,13 +31,13 @@ export interface Section {
 
 const ADDED = "\nFlags that etcdctl does not have:\n";
 
-/** `isAdvised`: errors are followed by what can be done about them, and not by their causes alone. */
-export function ctlManner(
+/** `showsHints`: errors are followed by what can be done about them, and not by their causes alone. */
+export function ctlFormatter(
   sections: readonly Section[],
   program: string,
   globalFlags: readonly Flag[],
-  isAdvised: boolean,
-): Manner {
+  showsHints: boolean,
+): HelpFormatter {
   const closing = `Use "${program} options" for a list of global command-line options (applies to all commands).\n`;
   const own = (flags: readonly Flag[]): readonly Flag[] => flags.filter((flag) => !globalFlags.includes(flag));
   const inherited = (flags: readonly Flag[]): string => {
@@ -69,12 +69,12 @@ export function ctlManner(
       if (isRoot) {
         const lists = sections.map(({ title, commands }, i) => {
           const isLast = i === sections.length - 1;
-          return `${title}\n${listOf(isLast ? [...commands, HELP_COMMAND] : commands)}`;
+          return `${title}\n${commandList(isLast ? [...commands, HELP_COMMAND] : commands)}`;
         });
         return inOwnName(`${describe(group)}Usage:\n  ${path} [command]\n\n${lists.join("\n")}${more}${closing}`);
       }
       const listed = flagUsages([...(group.flags ?? []), helpFlagOf(group.name)]);
-      const commands = `Available Commands:\n${listOf(group.commands)}`;
+      const commands = `Available Commands:\n${commandList(group.commands)}`;
       const above = inherited(flags.filter((flag) => !group.flags?.includes(flag)));
       const usage = `Usage:\n  ${path} [command]\n${examplesOf(group)}\n${commands}\nFlags:\n${listed}${above}`;
       return inOwnName(`${describe(group)}${usage}${more}${closing}`);
@@ -84,20 +84,20 @@ export function ctlManner(
 
     refused: (message, help) => `Error: ${message}\n${usage(help)}\n`,
 
-    advice: (error, path, flags) => (isAdvised ? adviceOn(error, path, flags) : causeOf(error as Error)),
+    advice: (error, path, flags) => (showsHints ? hintFor(error, path, flags) : causeOf(error as Error)),
 
     unknownCommand(word, root, path) {
-      const meant = root.commands.map(({ name }) => name).filter((name) => isNear(word, name));
-      const advice = meant.length === 0 ? "" : `\nDid you mean this?\n${meant.map((name) => `\t${name}\n`).join("")}\n`;
-      const other = isAdvised && meant.length === 0 ? suggestionFor(word) : null;
+      const meant = root.commands.map(({ name }) => name).filter((name) => isSimilar(word, name));
+      const hint = meant.length === 0 ? "" : `\nDid you mean this?\n${meant.map((name) => `\t${name}\n`).join("")}\n`;
+      const other = showsHints && meant.length === 0 ? suggestionFor(word) : null;
       const more = other === null ? "" : `did you mean "${other}"?\n`;
-      return `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n${advice}Run '${path} --help' for usage.\n${more}`;
+      return `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n${hint}Run '${path} --help' for usage.\n${more}`;
     },
   };
 }
 
 /** For errors of members, whose own words say what is wrong but not what helps. */
-const ADVICE: Partial<Record<ErrorKind, string>> = {
+const HINTS: Partial<Record<ErrorKind, string>> = {
   UserEmpty: "this cluster has authentication on: say who you are with --user NAME",
   AuthFailed: "the user or the password is wrong: --user NAME asks for the password, --user NAME:PASSWORD has it",
   NoPasswordUser: "this user has no password: show a certificate for it with --cert and --key",
@@ -120,46 +120,48 @@ function causeOf({ message, cause }: Error): string {
   if (cause instanceof AggregateError) return [...new Set(cause.errors.map(causeOf))].join("");
   // Some errors have it in brackets behind their own words.
   const isHidden =
-    message.replace(/\)$/, "").endsWith(LATE) && cause instanceof Error && !message.includes(cause.message);
-  return isHidden ? `cause: ${inFlags(cause.message)}\n` : "";
+    message.replace(/\)$/, "").endsWith(DEADLINE_EXCEEDED) &&
+    cause instanceof Error &&
+    !message.includes(cause.message);
+  return isHidden ? `cause: ${withFlagNames(cause.message)}\n` : "";
 }
 
-const ELSEWHERE = "if it listens elsewhere: --endpoints HOST:PORT or the variable ETCDCTL_ENDPOINTS says where\n";
+const ENDPOINTS_HINT = "if it listens elsewhere: --endpoints HOST:PORT or the variable ETCDCTL_ENDPOINTS says where\n";
 
 /** For commands that take a revision which may be left out. */
-const REVISION_ADVICE: Partial<Record<ErrorKind, string>> = {
+const REVISION_HINTS: Partial<Record<ErrorKind, string>> = {
   Compacted: "that revision is no longer kept: take a later one, or leave --rev out",
   FutureRevision: "there is no such revision yet: leave --rev out for the newest",
 };
 
 /** Exit codes for arguments that the command does not take. */
-const REFUSALS: readonly number[] = [EXIT.badArguments, EXIT.badFeature];
+const USAGE_EXIT_CODES: readonly number[] = [EXIT.badArguments, EXIT.badFeature];
 
 /**
  * One line for each thing that is wrong, or "" if there is nothing to add. `path`: the words that were typed for the command;
  * `flags`: those that it takes.
  */
-export function adviceOn(error: unknown, path: string, flags: readonly Flag[]): string {
-  if (error instanceof FlagError) return adviceOnFlag(error.message, flags);
+export function hintFor(error: unknown, path: string, flags: readonly Flag[]): string {
+  if (error instanceof FlagError) return hintForFlag(error.message, flags);
   const reason = error instanceof CommandError ? error.cause : error;
   if (reason instanceof AggregateError) {
-    return [...new Set(reason.errors.map((each) => adviceOn(each, path, flags)))].join("");
+    return [...new Set(reason.errors.map((each) => hintFor(each, path, flags)))].join("");
   }
   if (reason === undefined) {
-    return REFUSALS.includes((error as CommandError).code) ? `\`${path} --help\` shows what it takes\n` : "";
+    return USAGE_EXIT_CODES.includes((error as CommandError).code) ? `\`${path} --help\` shows what it takes\n` : "";
   }
   // What the system has refused is told in the error itself.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
   const kind = reason instanceof StoreError && reason.cause instanceof RpcError ? kindOf(reason.cause) : undefined;
-  const adviceOf = flags.some(({ name }) => name === "rev") ? { ...ADVICE, ...REVISION_ADVICE } : ADVICE;
-  const advice = kind === undefined ? inFlags(reason.message) : (adviceOf[kind] ?? "");
+  const hints = flags.some(({ name }) => name === "rev") ? { ...HINTS, ...REVISION_HINTS } : HINTS;
+  const hint = kind === undefined ? withFlagNames(reason.message) : (hints[kind] ?? "");
   // The error may have said the same already, behind gRPC's words.
-  if (advice === "" || (error !== reason && (error as Error).message.endsWith(advice))) return "";
-  return `${advice}\n${advice.includes("is the server running?") ? ELSEWHERE : ""}`;
+  if (hint === "" || (error !== reason && (error as Error).message.endsWith(hint))) return "";
+  return `${hint}\n${hint.includes("is the server running?") ? ENDPOINTS_HINT : ""}`;
 }
 
 /** Words of other programs for flags of ours. */
-const OTHER_WORDS: Readonly<Record<string, string>> = {
+const FLAG_SYNONYMS: Readonly<Record<string, string>> = {
   recurse: "prefix",
   recursive: "prefix",
   keys: "keys-only",
@@ -170,16 +172,16 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
 };
 
 /** For flags that are refused. */
-function adviceOnFlag(message: string, flags: readonly Flag[]): string {
+function hintForFlag(message: string, flags: readonly Flag[]): string {
   const [, number] = /missing unit in duration "(.*)"$/.exec(message) ?? [];
   if (number !== undefined) return `a time needs its unit: ${number}s\n`;
   const [, shorthand, long] = /^unknown (?:shorthand flag: '.' in -(.+)|flag: --(.+))$/s.exec(message) ?? [];
   const typed = long ?? shorthand;
   if (typed === undefined) return "";
   const names = flags.map(({ name }) => name);
-  const other = OTHER_WORDS[typed];
+  const other = FLAG_SYNONYMS[typed];
   // A single letter is the beginning of many.
-  const near = typed.length === 1 ? [] : names.filter((name) => isNear(typed, name));
+  const near = typed.length === 1 ? [] : names.filter((name) => isSimilar(typed, name));
   const meant = other !== undefined && names.includes(other) ? [other] : near;
   if (meant.length > 0) return `did you mean ${meant.map((name) => `--${name}`).join(" or ")}?\n`;
   return shorthand === undefined ? "" : `if -${shorthand} is no flag, write two dashes before it: -- -${shorthand}\n`;

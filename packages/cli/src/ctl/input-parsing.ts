@@ -41,7 +41,7 @@ export function bytesOf(argument: Word): Uint8Array {
 }
 
 /** A byte order mark, with which some editors begin a file. */
-const MARK = Buffer.from("\ufeff").toString("latin1");
+const BYTE_ORDER_MARK = Buffer.from("\ufeff").toString("latin1");
 
 /** Longer lines than members accept in a request are no requests. */
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
@@ -68,14 +68,14 @@ export class InputLines {
         const line = this.#text.slice(0, end);
         this.#text = this.#text.slice(end + 1);
         this.#searched = 0;
-        return this.#withoutMark(line);
+        return this.#withoutByteOrderMark(line);
       }
       this.#searched = this.#text.length;
-      if (await this.#readOn()) continue;
+      if (await this.#readMore()) continue;
       const last = this.#text;
       this.#text = "";
       this.#searched = 0;
-      return last === "" ? null : this.#withoutMark(last);
+      return last === "" ? null : this.#withoutByteOrderMark(last);
     }
   }
 
@@ -84,14 +84,14 @@ export class InputLines {
     this.#stream.destroy();
   }
 
-  #withoutMark(line: string): string {
-    const isMarked = !this.#isBegun && line.startsWith(MARK);
+  #withoutByteOrderMark(line: string): string {
+    const isMarked = !this.#isBegun && line.startsWith(BYTE_ORDER_MARK);
     this.#isBegun = true;
-    return isMarked ? line.slice(MARK.length) : line;
+    return isMarked ? line.slice(BYTE_ORDER_MARK.length) : line;
   }
 
   /** False at the end of the input. */
-  async #readOn(): Promise<boolean> {
+  async #readMore(): Promise<boolean> {
     if (this.#text.length > LINE_BYTES_MAX) {
       throw new CommandError(EXIT.badInput, `a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`);
     }

@@ -6,7 +6,7 @@ import { readRoster } from "@quorate/server/certificates";
  * The flags --cacert, --cert and --key for `endpoints`, which are https URLs. Empty unless a member with a built-in CA is on this machine,
  * this user may read its key, and one of the endpoints is in its cluster: other servers are verified by the machine's CAs.
  */
-export function ownCertificateFlags(endpoints: readonly string[]): string[] {
+export function localMemberCertificateFlags(endpoints: readonly string[]): string[] {
   const directory = directoryWithAuthority(process.env.ETCD_DATA_DIR || undefined, process.cwd());
   const files = directory === null ? null : ownCertificates(directory);
   if (directory === null || files === null) return [];

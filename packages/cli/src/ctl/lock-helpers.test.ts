@@ -1,26 +1,26 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Ahead } from "@quorate/client/recipes";
-import { Waiting } from "./lock-helpers.ts";
+import { WaitNotifier } from "./lock-helpers.ts";
 
 const holder: Ahead = { key: "a/1", createRevision: 2, hasLease: true, value: "", text: "a/1" };
 const data: Ahead = { ...holder, key: "a/b", hasLease: false, text: "a/b" };
 
 test("a holder is told of once, when the wait takes long, and what never goes at once", ({ mock }) => {
   mock.timers.enable({ apis: ["setTimeout"] });
-  for (const isPatient of [false, true]) {
+  for (const isQuiet of [false, true]) {
     const told: string[] = [];
-    const waiting = new Waiting((text) => told.push(text), isPatient);
-    waiting.onWait(holder);
+    const waitNotifier = new WaitNotifier((text) => told.push(text), isQuiet);
+    waitNotifier.onWait(holder);
     assert.deepEqual(told, []);
-    waiting.onWait(data);
+    waitNotifier.onWait(data);
     assert.deepEqual(told.splice(0), ["waiting: a/b\n"]);
-    waiting.onWait(holder);
+    waitNotifier.onWait(holder);
     mock.timers.tick(5_000);
-    waiting.onWait({ ...holder, createRevision: 3 });
-    assert.deepEqual(told, isPatient ? [] : ["waiting: a/1\n"]);
+    waitNotifier.onWait({ ...holder, createRevision: 3 });
+    assert.deepEqual(told, isQuiet ? [] : ["waiting: a/1\n"]);
   }
-  const ended = new Waiting(() => assert.fail("nobody waits"));
+  const ended = new WaitNotifier(() => assert.fail("nobody waits"));
   ended.onWait(holder);
   ended.end();
   mock.timers.tick(5_000);

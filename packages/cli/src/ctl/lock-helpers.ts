@@ -3,56 +3,56 @@ import type { Ahead, Hold } from "@quorate/client/recipes";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
 /** How long somebody is waited for without a word. */
-const PATIENCE_MS = 5_000;
+const REPORT_AFTER_MS = 5_000;
 
 /**
  * Tells at once of what has no lease, and so never goes by itself. Another holder is told of once, if the wait takes long. To be ended
  * with the wait.
  */
-export class Waiting {
-  readonly #tell: (text: string) => void;
+export class WaitNotifier {
+  readonly #report: (text: string) => void;
   readonly #timer: NodeJS.Timeout;
   #holder: Ahead | null = null;
   #isLate = false;
-  #isTold: boolean;
+  #isReported: boolean;
 
-  /** `isPatient`: waits that will end by themselves are no news, however long they take. */
-  constructor(tell: (text: string) => void, isPatient = false) {
-    this.#tell = tell;
-    this.#isTold = isPatient;
+  /** `isQuiet`: waits that will end by themselves are no news, however long they take. */
+  constructor(report: (text: string) => void, isQuiet = false) {
+    this.#report = report;
+    this.#isReported = isQuiet;
     this.#timer = setTimeout(() => {
       this.#isLate = true;
-      this.#tellOfHolder();
-    }, PATIENCE_MS);
+      this.#reportHolder();
+    }, REPORT_AFTER_MS);
   }
 
   /** For a recipe's option of this name. */
   readonly onWait = (ahead: Ahead): void => {
     this.#holder = ahead.hasLease ? ahead : null;
-    if (ahead.hasLease) this.#tellOfHolder();
-    else this.#tell(`waiting: ${ahead.text}\n`);
+    if (ahead.hasLease) this.#reportHolder();
+    else this.#report(`waiting: ${ahead.text}\n`);
   };
 
   end(): void {
     clearTimeout(this.#timer);
-    this.#isTold = true;
+    this.#isReported = true;
   }
 
-  #tellOfHolder(): void {
-    if (!this.#isLate || this.#isTold || this.#holder === null) return;
-    this.#isTold = true;
-    this.#tell(`waiting: ${this.#holder.text}\n`);
+  #reportHolder(): void {
+    if (!this.#isLate || this.#isReported || this.#holder === null) return;
+    this.#isReported = true;
+    this.#report(`waiting: ${this.#holder.text}\n`);
   }
 }
 
 /** How long a member is waited for. Without one, the others wait until the time of the lease is up. */
-const GIVING_BACK_MS = 3_000;
+const RELEASE_TIMEOUT_MS = 3_000;
 
 /** Ends what a command held, and lets the next one have its turn, at once if a member can be asked. */
-export async function giveBack(held: Hold): Promise<void> {
+export async function releaseHold(held: Hold): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, GIVING_BACK_MS);
+    timer = setTimeout(resolve, RELEASE_TIMEOUT_MS);
   });
   try {
     await Promise.race([held.close(), late]);

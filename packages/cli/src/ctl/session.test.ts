@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { CommandError } from "../command-line/command-tree.ts";
 import { readFlags } from "../command-line/flags.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
-import { tellOfWaits, withEnvironment } from "./session.ts";
+import { reportOutages, withEnvironment } from "./session.ts";
 
 test("a setting that is both a flag and a variable is told in one line of etcdctl's log", () => {
   const lines: string[] = [];
@@ -19,7 +19,7 @@ test("a wait for a member is told once, and again after one has served", (t) => 
   t.mock.timers.enable({ apis: ["setInterval"] });
   const cluster: { problem: string | null } = { problem: "nobody there; pass one as tls.cert and tls.key" };
   const told: string[] = [];
-  const end = tellOfWaits(cluster, 1_000, (text) => told.push(text));
+  const end = reportOutages(cluster, 1_000, (text) => told.push(text));
   t.mock.timers.tick(500);
   assert.deepEqual(told, []);
   t.mock.timers.tick(10_000);

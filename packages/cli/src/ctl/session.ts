@@ -14,41 +14,41 @@ import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts"
 import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
 import { chooseClientFile } from "./client-file-precedence.ts";
 import type { Screen } from "./commands/progress-bar.ts";
-import { clientFileAt, clusterAt, inFlags } from "./connection-options.ts";
+import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { programNameOf } from "./user-agent.ts";
 
 /** The outside of a command. */
-export interface Surroundings {
+export interface CommandIo {
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
   /** A person reads what goes to `err`, and not a program. */
-  readonly isAdvised: boolean;
+  readonly showsHints: boolean;
   /** That person types the input, and reads the output as well: they are told what a script should not be bothered with. */
-  readonly isConversation: boolean;
+  readonly isInteractive: boolean;
   /** Draws progress among what `err` says. */
   readonly progress: Screen;
   out(bytes: Uint8Array): void;
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;
   /** Flags that lead to the cluster of this machine, for a run in which nothing names endpoints or certificates. Default: none. */
-  accessHere?(dataDirectory?: string): Promise<readonly string[]>;
+  localClusterFlags?(dataDirectory?: string): Promise<readonly string[]>;
   /** Flags with the certificates of this machine's member, for https endpoints when nothing names certificates. Default: none. */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
 }
 
 /** For pages of help, refusals and what shells ask, which need no session. */
-export function outputOf({ out, err }: Surroundings): Output {
+export function outputOf({ out, err }: CommandIo): Output {
   return { stdout: (text) => out(Buffer.from(text)), stderr: err };
 }
 
 /** Commands with a time limit end within this much after it, with an error of their own. */
-const SPARE_MS = 1_000;
+const TIMEOUT_MARGIN_MS = 1_000;
 
 const TLS_FLAGS: readonly string[] = ["cacert", "cert", "key", "insecure-skip-tls-verify"];
 
 export class Session {
-  readonly surroundings: Surroundings;
+  readonly io: CommandIo;
   /** Variables that belong to the command itself. */
   readonly #variables: readonly string[];
   /** The words that name the command. */
@@ -57,12 +57,12 @@ export class Session {
   #user: User | IssuedToken | null = null;
   #clientFile: ClientFileSource | null = null;
   #connection: Connection | null = null;
-  #endLooks: () => void = () => {};
+  #stopOutageReports: () => void = () => {};
 
-  constructor(values: FlagValues, surroundings: Surroundings, variables: readonly string[] = [], words = "ctl") {
+  constructor(values: FlagValues, io: CommandIo, variables: readonly string[] = [], words = "ctl") {
     this.#words = words;
     this.#values = values;
-    this.surroundings = surroundings;
+    this.io = io;
     this.#variables = variables;
   }
 
@@ -82,14 +82,18 @@ export class Session {
    */
   async connect(timeoutMs?: number): Promise<Connection> {
     if (this.#connection !== null) return this.#connection;
-    const { err, out } = this.surroundings;
+    const { err, out } = this.io;
     this.#readSettings();
-    await this.#lookHere();
+    await this.#useLocalCluster();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     const printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
     const cluster = await this.#clusterAt(this.#values.text("endpoints"), timeoutMs);
-    this.#endLooks = tellOfWaits(cluster, parseDurationMs(this.#values.text("command-timeout"))! + SPARE_MS, err);
+    this.#stopOutageReports = reportOutages(
+      cluster,
+      parseDurationMs(this.#values.text("command-timeout"))! + TIMEOUT_MARGIN_MS,
+      err,
+    );
     this.#connection = new Connection(cluster, printer);
     return this.#connection;
   }
@@ -118,8 +122,8 @@ export class Session {
   }
 
   /** Says something to a person that is no error. */
-  remark(text: string): void {
-    if (this.surroundings.isConversation) this.surroundings.err(`${text}\n`);
+  notice(text: string): void {
+    if (this.io.isInteractive) this.io.err(`${text}\n`);
   }
 
   /** A connection to one member, which the caller closes. Only after `connect`. */
@@ -131,16 +135,16 @@ export class Session {
   /** Fills in the flags that were not given, from variables and from the client file. */
   #readSettings(): void {
     const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
-    const { given, environment } = chooseClientFile(flag, this.surroundings.environment);
-    this.#values = withEnvironment(SHARED_FLAGS, this.#values, environment, this.#variables, this.surroundings.err);
+    const { given, environment } = chooseClientFile(flag, this.io.environment);
+    this.#values = withEnvironment(SHARED_FLAGS, this.#values, environment, this.#variables, this.io.err);
     if (given === undefined) return;
     this.#clientFile = clientFileAt(given);
     const endpoints = `--endpoints=${this.#clientFile.file.endpoints.join()}`;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, [endpoints]).values);
   }
 
-  async #lookHere(): Promise<void> {
-    const { accessHere } = this.surroundings;
+  async #useLocalCluster(): Promise<void> {
+    const { localClusterFlags: accessHere } = this.io;
     if (accessHere === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name))) return;
     const dataDirectory = this.#values.isSet("data-dir") ? this.#values.text("data-dir") : undefined;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere(dataDirectory)).values);
@@ -148,7 +152,7 @@ export class Session {
 
   async #valuesFor(endpoints: string): Promise<FlagValues> {
     const values = this.#values;
-    const { certificatesFor } = this.surroundings;
+    const { certificatesFor } = this.io;
     const urls = endpoints.split(",").map((each) => each.trim());
     const isChosen = this.#clientFile !== null || TLS_FLAGS.some((name) => values.isSet(name));
     // Certificates would turn an endpoint without a scheme into an https one.
@@ -171,14 +175,14 @@ export class Session {
   }
 
   close(): void {
-    this.#endLooks();
+    this.#stopOutageReports();
     this.#connection?.cluster.close();
   }
 
   async #askUser(): Promise<User | IssuedToken | null> {
     const token = this.#values.text("auth-jwt-token");
     if (token !== "") return { token };
-    const ask = (): Promise<string> => this.surroundings.askPassword("Password: ");
+    const ask = (): Promise<string> => this.io.askPassword("Password: ");
     return userOf(this.#values.text("user"), this.#values.text("password"), ask);
   }
 }
@@ -287,25 +291,25 @@ function logLine(level: string, message: string, variable: string): string {
   return `${JSON.stringify({ level, ts, msg: message, "environment-variable": variable })}\n`;
 }
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 /**
  * Some commands have no time limit, such as `watch` and `lock`. Whoever runs one is told once why it does not go on, each time that it
  * cannot; a script's log is often all that is left of it.
  *
- * `patienceMs`: how long no member may serve before that is told. Returns what ends the looks, which keep no process alive.
+ * `thresholdMs`: how long no member may serve before that is told. Returns what ends the looks, which keep no process alive.
  */
-export function tellOfWaits(
+export function reportOutages(
   cluster: Pick<Cluster, "problem">,
-  patienceMs: number,
-  tell: (text: string) => void,
+  thresholdMs: number,
+  report: (text: string) => void,
 ): () => void {
-  let looks = 0;
+  let failedPolls = 0;
   const timer = setInterval(() => {
     const { problem } = cluster;
-    looks = problem === null ? 0 : looks + 1;
-    if (looks === Math.ceil(patienceMs / LOOK_MS)) tell(`still trying: ${inFlags(problem!)}\n`);
-  }, LOOK_MS);
+    failedPolls = problem === null ? 0 : failedPolls + 1;
+    if (failedPolls === Math.ceil(thresholdMs / POLL_MS)) report(`still trying: ${withFlagNames(problem!)}\n`);
+  }, POLL_MS);
   timer.unref();
   return () => clearInterval(timer);
 }

@@ -3,16 +3,16 @@ import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { escaped, keptText } from "../command-line/go-formatting.ts";
-import type { Surroundings } from "./session.ts";
+import type { CommandIo } from "./session.ts";
 
-interface Manners {
+interface TerminalOptions {
   /** What can be done about errors is told. Default: to people alone. */
-  readonly isAdvised?: boolean;
+  readonly showsHints?: boolean;
   /** Everything is printed as it is, also to a terminal, which may belong to a program: `docker exec -t`. Default: false. */
   readonly isExact?: boolean;
 }
 
-export function terminal({ isExact = false, isAdvised = isatty(2) && !isExact }: Manners = {}): Surroundings {
+export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }: TerminalOptions = {}): CommandIo {
   const [isOutShown, isErrShown] = [isatty(1) && !isExact, isatty(2) && !isExact];
   return {
     environment: process.env,
@@ -20,15 +20,15 @@ export function terminal({ isExact = false, isAdvised = isatty(2) && !isExact }:
     get stdin() {
       return process.stdin;
     },
-    isAdvised,
-    isConversation: isatty(0) && isOutShown && isErrShown,
+    showsHints,
+    isInteractive: isatty(0) && isOutShown && isErrShown,
     progress: {
       columns: isatty(2) ? process.stderr.columns : null,
       // Without escapes: a progress bar returns to the beginning of its line, which other text must not do.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
-    out: (bytes) => writeAll(1, isOutShown ? Buffer.from(forScreen(bytes)) : bytes),
-    err: (text) => writeAll(2, Buffer.from(isErrShown ? forScreen(Buffer.from(text)) : text)),
+    out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes),
+    err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(Buffer.from(text)) : text)),
     askPassword,
   };
 }
@@ -49,7 +49,7 @@ function writeAll(descriptor: number, bytes: Uint8Array): void {
       if (code !== "EAGAIN") {
         throw new CommandError(EXIT.error, `the output cannot be written: ${(error as Error).message}`);
       }
-      standStill();
+      sleepBriefly();
     }
   }
 }
@@ -66,9 +66,9 @@ const INTERRUPTED = 255;
  */
 export async function askPassword(prompt: string): Promise<string> {
   const isTyped = isatty(0);
-  tell(isTyped, prompt);
+  report(isTyped, prompt);
   const password = isTyped ? await typedLine() : pipedLine();
-  tell(isTyped, "\n");
+  report(isTyped, "\n");
   if (password === null) throw new CommandError(INTERRUPTED, "");
   return password;
 }
@@ -105,33 +105,33 @@ function pipedLine(): string {
     } catch (error) {
       // Nothing has come yet.
       if ((error as NodeJS.ErrnoException).code !== "EAGAIN") return "";
-      standStill();
+      sleepBriefly();
     }
   }
 }
 
 /** Where nobody reads the question, the answer may still come. */
-function tell(isTyped: boolean, text: string): void {
+function report(isTyped: boolean, text: string): void {
   try {
     writeSync(isTyped ? 2 : 1, text);
   } catch {}
 }
 
 /** Controls except for ends of lines and tabs, what reverses the order of the text behind it, and bytes that are no text. */
-const HARMFUL = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\udc80-\udcff]/gu;
+const UNSAFE_CHARACTERS = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\udc80-\udcff]/gu;
 
 /**
  * Text for a terminal. Stored bytes may be anything, and a terminal obeys control characters: they could clear it, or make it show
  * what is not there. They are shown as escapes, as `-w fields` does. Text stays as it is, in any script. Bytes that are no UTF-8 become
  * \xNN.
  */
-export function forScreen(bytes: Uint8Array): string {
-  return keptText(bytes).replace(HARMFUL, (character) => escaped(character));
+export function escapeForTerminal(bytes: Uint8Array): string {
+  return keptText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
 }
 
 const CELL: Int32Array = new Int32Array(new SharedArrayBuffer(4));
 
 /** Waits a millisecond for a pipe that is not ready, without a turn for other code: reading and writing here return when they are done. */
-function standStill(): void {
+function sleepBriefly(): void {
   Atomics.wait(CELL, 0, 0, 1);
 }

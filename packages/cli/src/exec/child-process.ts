@@ -9,19 +9,19 @@ import { constants } from "node:os";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { reasonOf } from "../command-line/go-formatting.ts";
-import { ignoresHangup, inheriting } from "../launcher-environment.ts";
+import { ignoresHangup, withInheritedNohup } from "../launcher-environment.ts";
 
-const PASSED_ON = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
+const FORWARDED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 /** Those that the terminal sends. */
 const FROM_KEYBOARD: readonly string[] = ["SIGINT", "SIGQUIT"];
 /** Those that end a program which waits for its turn. */
-const ENDING: readonly string[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
+const TERMINATING_SIGNALS: readonly string[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
 /** As shells have it. */
 const NOT_FOUND = 127;
 const NOT_EXECUTABLE = 126;
 
-export class Program {
+export class ChildProgram {
   readonly #command: readonly string[];
   readonly #killAfterMs: number;
   readonly #stopped: AbortController = new AbortController();
@@ -34,8 +34,8 @@ export class Program {
   constructor(command: readonly string[], killAfterMs: number) {
     this.#command = command;
     this.#killAfterMs = killAfterMs;
-    for (const signal of PASSED_ON) {
-      if (signal !== "SIGHUP" || !ignoresHangup) process.on(signal, () => this.#passOn(signal));
+    for (const signal of FORWARDED_SIGNALS) {
+      if (signal !== "SIGHUP" || !ignoresHangup) process.on(signal, () => this.#forward(signal));
     }
   }
 
@@ -47,24 +47,24 @@ export class Program {
   /** Resolves with the exit code when the program has ended. */
   run(variables: NodeJS.ProcessEnv): Promise<number> {
     const [name, ...rest] = this.#command;
-    const [program, args] = inheriting(name!, rest);
-    const watch = new DeathWatch(this.#killAfterMs);
+    const [program, args] = withInheritedNohup(name!, rest);
+    const orphanKiller = new OrphanKiller(this.#killAfterMs);
     return new Promise((resolve) => {
       const child = spawn(program, args, {
         stdio: "inherit",
         env: { ...process.env, ...variables },
         detached: this.#hasOwnGroup,
       });
-      if (child.pid !== undefined) watch.begin(this.#targetOf(child.pid));
+      if (child.pid !== undefined) orphanKiller.begin(this.#targetOf(child.pid));
       this.#child = child;
       child.once("error", (error: NodeJS.ErrnoException) => {
-        watch.end();
+        orphanKiller.end();
         const isMissing = error.code === "ENOENT";
         process.stderr.write(`quorate exec: ${name}: ${isMissing ? "not found" : reasonOf(error)}\n`);
         resolve(isMissing ? NOT_FOUND : NOT_EXECUTABLE);
       });
       child.once("exit", (code, signal) => {
-        watch.end();
+        orphanKiller.end();
         resolve(code ?? codeOfSignal(signal!));
       });
     });
@@ -76,9 +76,9 @@ export class Program {
     setTimeout(() => this.#send("SIGKILL"), this.#killAfterMs);
   }
 
-  #passOn(signal: NodeJS.Signals): void {
+  #forward(signal: NodeJS.Signals): void {
     if (this.#child === null) {
-      if (ENDING.includes(signal)) this.#stopped.abort(signal);
+      if (TERMINATING_SIGNALS.includes(signal)) this.#stopped.abort(signal);
     } else if (!this.#hasTerminal || !FROM_KEYBOARD.includes(signal)) this.#send(signal);
   }
 
@@ -111,7 +111,7 @@ const SCRIPT = 'read target; read line && exit; kill -s TERM -- "$target"; sleep
  * Ends a program if this process is killed, as the system does when memory is short: nobody would end it when its lock is lost. A shell
  * holds the reading end of a pipe, which the system closes with this process. Without /bin/sh nobody watches.
  */
-class DeathWatch {
+class OrphanKiller {
   readonly #input: Writable;
 
   /** Made before the program is started, so that there is no time without it. `killAfterMs`: how long the program may take to end. */

@@ -7,13 +7,13 @@ import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/reci
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, runCommand } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
-import { answersShell } from "../completion/candidates.ts";
+import { handleCompletionRequest } from "../completion/candidates.ts";
 import { badArguments, type CtlCommand, inSession } from "../ctl/command.ts";
 import { GLOBAL_FLAGS } from "../ctl/global-flags.ts";
-import { ctlManner } from "../ctl/help-and-errors.ts";
-import { giveBack, Waiting } from "../ctl/lock-helpers.ts";
-import { type Connection, outputOf, type Session, type Surroundings } from "../ctl/session.ts";
-import { codeOfSignal, Program } from "./child-process.ts";
+import { ctlFormatter } from "../ctl/help-and-errors.ts";
+import { releaseHold, WaitNotifier } from "../ctl/lock-helpers.ts";
+import { type CommandIo, type Connection, outputOf, type Session } from "../ctl/session.ts";
+import { ChildProgram, codeOfSignal } from "./child-process.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
 
@@ -61,28 +61,28 @@ const execCommand: CtlCommand = {
     if ((command[0] ?? "") === "" || dashAt !== 0) {
       throw badArguments("exec needs a command after two dashes: quorate exec --lock NAME -- COMMAND");
     }
-    const { values, surroundings } = session;
+    const { values, io } = session;
     const killAfterMs = durationOf(session, "kill-after");
     const connection = await session.connect(Number.POSITIVE_INFINITY);
-    const program = new Program(command, killAfterMs);
-    const tell = (text: string): void => surroundings.err(`quorate exec: ${text}`);
+    const program = new ChildProgram(command, killAfterMs);
+    const report = (text: string): void => io.err(`quorate exec: ${text}`);
     const period = values.isSet("once-per") ? values.text("once-per") : null;
     // Cron sends a mail with whatever is said, from every machine on which there was nothing to do.
-    const isTalkative = surroundings.isConversation || values.isTrue("verbose");
-    const waiting = new Waiting(tell, period !== null && !isTalkative);
+    const isVerbose = io.isInteractive || values.isTrue("verbose");
+    const waitNotifier = new WaitNotifier(report, period !== null && !isVerbose);
     const options: LockOptions = {
       value: `${hostname()}, process ${process.pid}, since ${new Date().toISOString()}`,
       ttl: Math.max(durationOf(session, "ttl"), 1_000),
       // Somebody has to be asked before it is known that the lock is free.
-      timeout: values.isSet("wait") ? Math.max(durationOf(session, "wait"), ANSWER_MS) : undefined,
+      timeout: values.isSet("wait") ? Math.max(durationOf(session, "wait"), RESPONSE_TIMEOUT_MS) : undefined,
       lockDelay: killAfterMs + MARGIN_MS,
       signal: program.stopped,
-      onWait: waiting.onWait,
+      onWait: waitNotifier.onWait,
       standsAgain: true,
     };
-    const job = { store: connection.store(), name: values.text("lock"), program, waiting, tell };
-    const run = period === null ? runLocked(job, options) : runOncePer(job, period, options, isTalkative);
-    await run.catch((error: unknown) => notHeld(error, program.stopped, connection)).finally(() => waiting.end());
+    const job = { store: connection.store(), name: values.text("lock"), program, waiting: waitNotifier, tell: report };
+    const run = period === null ? runLocked(job, options) : runOncePer(job, period, options, isVerbose);
+    await run.catch((error: unknown) => notHeld(error, program.stopped, connection)).finally(() => waitNotifier.end());
   },
 };
 
@@ -90,9 +90,9 @@ interface Job {
   readonly store: Store;
   /** The lock's name. */
   readonly name: string;
-  readonly program: Program;
-  readonly waiting: Waiting;
-  tell(text: string): void;
+  readonly program: ChildProgram;
+  readonly waitNotifier: WaitNotifier;
+  report(text: string): void;
 }
 
 async function runLocked(job: Job, options: LockOptions): Promise<void> {
@@ -100,11 +100,11 @@ async function runLocked(job: Job, options: LockOptions): Promise<void> {
   try {
     await runWith(held, job);
   } finally {
-    await giveBack(held);
+    await releaseHold(held);
   }
 }
 
-async function runOncePer(job: Job, period: string, options: LockOptions, isTalkative: boolean): Promise<void> {
+async function runOncePer(job: Job, period: string, options: LockOptions, isVerbose: boolean): Promise<void> {
   const outcome = await oncePer(job.store, job.name, period, (held) => runWith(held, job), options).catch((error) => {
     throw error instanceof RangeError
       ? badArguments(
@@ -112,16 +112,16 @@ async function runOncePer(job: Job, period: string, options: LockOptions, isTalk
         )
       : error;
   });
-  if (outcome.wasDue || !isTalkative) return;
+  if (outcome.wasDue || !isVerbose) return;
   const { key, ended, by } = outcome.last;
-  job.tell(`nothing to do: ${key} says that it was done at ${ended} by ${JSON.stringify(by)}\n`);
+  job.report(`nothing to do: ${key} says that it was done at ${ended} by ${JSON.stringify(by)}\n`);
 }
 
 /** Resolves when the command has succeeded. Rejects with its exit code otherwise. */
-async function runWith(held: Lock, { program, waiting, tell }: Job): Promise<void> {
-  waiting.end();
+async function runWith(held: Lock, { program, waitNotifier, report }: Job): Promise<void> {
+  waitNotifier.end();
   const lost = (): void => {
-    tell(`the lock is lost, so the command has to stop: ${(held.signal.reason as Error).message}\n`);
+    report(`the lock is lost, so the command has to stop: ${(held.signal.reason as Error).message}\n`);
     program.end();
   };
   held.signal.addEventListener("abort", lost);
@@ -136,14 +136,14 @@ async function runWith(held: Lock, { program, waiting, tell }: Job): Promise<voi
 }
 
 /** How long a member may take to show that it is there. */
-const ANSWER_MS = 1_000;
+const RESPONSE_TIMEOUT_MS = 1_000;
 
 async function notHeld(error: unknown, stopped: AbortSignal, connection: Connection): Promise<never> {
   if (stopped.aborted) throw new CommandError(codeOfSignal(stopped.reason), "stopped while waiting for the lock");
   if (error instanceof TimeoutError) {
     // Perhaps nobody was there who could have said that it is free.
     await connection
-      .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: ANSWER_MS })
+      .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {
         if (!(problem instanceof StoreError) || problem.code === "PERMISSION_DENIED") return;
         throw new CommandError(EXIT.badConnection, problem.message, { cause: problem });
@@ -160,13 +160,14 @@ function durationOf(session: Session, name: string): number {
 }
 
 /** Resolves with the exit code: the command's own, 128 and its signal's number, or that of an error of `quorate exec`. */
-export function exec(args: readonly string[], surroundings: Surroundings): Promise<number> {
-  const output = outputOf(surroundings);
+export function exec(args: readonly string[], io: CommandIo): Promise<number> {
+  const output = outputOf(io);
   // What it runs comes behind two dashes, and flags before them.
-  const offered = { name: "quorate", summary: "", commands: [{ ...execCommand, operands: "" }] };
+  const completable = { name: "quorate", summary: "", commands: [{ ...execCommand, operands: "" }] };
   const [first = "", ...words] = args;
-  if (answersShell(offered, GLOBAL_FLAGS, [first, execCommand.name, ...words], output)) return Promise.resolve(EXIT.ok);
-  const root = { name: "quorate", summary: "", commands: [inSession(execCommand, surroundings)] };
-  const manner = ctlManner([], "quorate ctl", GLOBAL_FLAGS, surroundings.isAdvised);
-  return runCommand({ root, path: "quorate", globalFlags: GLOBAL_FLAGS, manner }, ["exec", ...args], output);
+  if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, execCommand.name, ...words], output))
+    return Promise.resolve(EXIT.ok);
+  const root = { name: "quorate", summary: "", commands: [inSession(execCommand, io)] };
+  const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);
+  return runCommand({ root, path: "quorate", globalFlags: GLOBAL_FLAGS, formatter }, ["exec", ...args], output);
 }

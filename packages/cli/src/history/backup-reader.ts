@@ -13,11 +13,11 @@ import { basename, dirname, join } from "node:path";
 import type { KeyValue } from "@quorate/api/messages";
 import { backupOf, openPlace } from "@quorate/server/backups";
 import { ownAmong } from "../backup/clone-detection.ts";
-import { type HeldBackup, holdingsOfMembers, holdingsOfPlace, sourceOf } from "../backup/inventory.ts";
+import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 import type { Session } from "../ctl/session.ts";
-import type { Extent, KeyRange } from "./history-reader.ts";
+import type { HistoryBounds, KeyRange } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 
@@ -25,7 +25,7 @@ import type { Period } from "./time-range.ts";
 export interface Gap {
   readonly range: KeyRange;
   readonly period: Period;
-  readonly extent: Extent;
+  readonly bounds: HistoryBounds;
 }
 
 export interface BackupsRead {
@@ -37,14 +37,14 @@ export interface BackupsRead {
     keyCount: number;
   }[];
   /** Deletions up to this revision are in none of them, and why; null if the backups reach back far enough, or one was named. */
-  readonly lack: { readonly revision: number; readonly why: string } | null;
+  readonly uncovered: { readonly revision: number; readonly why: string } | null;
   /** The period's revisions, as far as the backups' times narrow them. */
   readonly firstRevision: number;
   readonly lastRevision: number;
 }
 
 /** `timeMs` and `revision` are 0 for a file whose name does not tell them. `isNamed`: --from has chosen this very one. */
-type Source = Pick<HeldBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
+type Source = Pick<ListedBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
 
 /** Each is a whole database to fetch and read. */
 const BACKUPS_MAX = 12;
@@ -60,11 +60,11 @@ export async function readBackups(
   output: Output,
 ): Promise<BackupsRead> {
   const found = await sourcesOf(session, gap);
-  const { period, extent } = gap;
+  const { period, bounds } = gap;
   if (typeof found === "string") {
-    return { read: [], lack: { revision: extent.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
+    return { read: [], uncovered: { revision: bounds.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
   }
-  let lack: BackupsRead["lack"] = null;
+  let uncovered: BackupsRead["uncovered"] = null;
   const { visitSnapshotRecords } = await import("@quorate/server/offline");
   const { key: first, rangeEnd: end } = gap.range;
   const isEndless = end.length === 1 && end[0] === 0;
@@ -78,12 +78,12 @@ export async function readBackups(
       if (Buffer.compare(record.key, first) < 0 || (!isEndless && Buffer.compare(record.key, end) >= 0)) return;
       take(record, read.length + 1);
     };
-    const { path, remove } = await fileOf(source, session.surroundings.environment, output);
+    const { path, remove } = await fileOf(source, session.io.environment, output);
     try {
       const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove);
       const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
       if (isTooNew && source.isNamed !== true) {
-        lack = {
+        uncovered = {
           revision: compactRevision,
           why: `this cluster has no backup before ${name}, which is too new; ${FROM}`,
         };
@@ -101,7 +101,7 @@ export async function readBackups(
   const after = read.filter((each) => isAfter(each, period)).map(({ revision }) => revision);
   return {
     read,
-    lack,
+    uncovered,
     firstRevision: Math.max(period.firstRevision, ...before),
     lastRevision: Math.min(period.lastRevision, ...after),
   };
@@ -110,13 +110,13 @@ export async function readBackups(
 /** Those of `backups`, which are in the order of time, that may know of the gap. */
 export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
   backups: readonly Each[],
-  { period, extent }: Omit<Gap, "range">,
+  { period, bounds }: Omit<Gap, "range">,
 ): Each[] {
   const start = Math.max(
     0,
     backups.findLastIndex((each) => isBefore(each, period)),
   );
-  const lastGone = Math.min(extent.compactRevision, period.lastRevision);
+  const lastGone = Math.min(bounds.compactRevision, period.lastRevision);
   const end = backups.findIndex((each, i) => i >= start && (each.revision >= lastGone || isAfter(each, period)));
   return backups.slice(start, end < 0 ? undefined : end + 1);
 }
@@ -137,35 +137,35 @@ const FROM = "--from names a snapshot file, or a folder or s3:// with backups";
 
 /** The backups to read, or why there are none. */
 async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
-  const { values, surroundings } = session;
+  const { values, io } = session;
   const typed = values.text("from");
   if (typed === "none") return "--from none was given";
   if (values.isSet("by")) return "backups do not tell who deleted a key, so --by leaves them out";
-  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, surroundings.environment);
+  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
   const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);
   const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
-  const isPlace = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz)?$/.test(from) : stats?.isDirectory() === true;
+  const isDestination = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz)?$/.test(from) : stats?.isDirectory() === true;
   const isName = stats === undefined && named?.name === from;
-  if (from !== "" && !isPlace && !isName) {
+  if (from !== "" && !isDestination && !isName) {
     return [
       { timeMs: 0, revision: 0, ...named, name: basename(from), place: dirname(from), members: [], isNamed: true },
     ];
   }
-  const { backups, places, problems } = await (isPlace
-    ? holdingsOfPlace(from, surroundings.environment)
-    : holdingsOfMembers(session));
+  const { backups, places, problems } = await (isDestination
+    ? inventoryOfDestination(from, io.environment)
+    : inventoryOfMembers(session));
   if (isName) {
     const held = backups.filter(({ name }) => name === from);
-    if (held.length > 0) return [{ ...(held.find((each) => obstacleOf(each) === null) ?? held[0]!), isNamed: true }];
+    if (held.length > 0) return [{ ...(held.find((each) => readErrorOf(each) === null) ?? held[0]!), isNamed: true }];
     throw new CommandError(EXIT.error, [`${from} is no file here, and no member lists it`, ...problems].join("; "));
   }
   if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
   // Revisions of another cluster mean other changes.
   const withId = backups.filter(
-    ({ clusterId, revision }) => clusterId === gap.extent.clusterId && revision <= gap.extent.revision,
+    ({ clusterId, revision }) => clusterId === gap.bounds.clusterId && revision <= gap.bounds.revision,
   );
-  const own = ownAmong(withId, isPlace ? (await holdingsOfMembers(session)).backups : backups);
+  const own = ownAmong(withId, isDestination ? (await inventoryOfMembers(session)).backups : backups);
   const covering = coveringOf(own, gap);
   if (covering.length === 0) {
     const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
@@ -176,21 +176,21 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
     return `${covering.length} backups lie in that time, from ${oldest} on; --from names one, and --until leaves later ones out`;
   }
   for (const backup of covering) {
-    const obstacle = backup.place.startsWith("s3://")
-      ? await openPlace(backup.place, surroundings.environment).then(
+    const readError = backup.place.startsWith("s3://")
+      ? await openPlace(backup.place, io.environment).then(
           () => null,
           (error: Error) => error.message,
         )
-      : obstacleOf(backup);
-    if (obstacle === null) continue;
+      : readErrorOf(backup);
+    if (readError === null) continue;
     const names = covering.map(({ name }) => name).join(", ");
-    return `${whereIs(backup)} cannot be read from here (${obstacle}); bring ${names} into a folder here, and name it with --from`;
+    return `${whereIs(backup)} cannot be read from here (${readError}); bring ${names} into a folder here, and name it with --from`;
   }
   return covering;
 }
 
 /** Why a backup in a folder cannot be read on this machine; null if it can. */
-function obstacleOf({ place, name }: Source): string | null {
+function readErrorOf({ place, name }: Source): string | null {
   try {
     accessSync(join(place, name), constants.R_OK);
     return null;
@@ -209,9 +209,9 @@ async function fileOf(
 ): Promise<{ path: string; remove(): void }> {
   const { place, name } = source;
   if (!/^\w+:\//.test(place)) return { path: join(place, name), remove: () => {} };
-  let folder: string | undefined;
+  let directory: string | undefined;
   const remove = (): void => {
-    if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
+    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
   };
   const interrupted = (): void => {
     remove();
@@ -220,9 +220,9 @@ async function fileOf(
   for (const signal of SIGNALS) process.on(signal, interrupted);
   try {
     const opened = await openPlace(place, environment);
-    output.remark(`fetching ${opened.text}/${name}`);
-    folder = mkdtempSync(join(tmpdir(), "quorate-"));
-    const path = join(folder, name);
+    output.notice(`fetching ${opened.text}/${name}`);
+    directory = mkdtempSync(join(tmpdir(), "quorate-"));
+    const path = join(directory, name);
     await opened.fetch(name, path);
     return { path, remove };
   } catch (error) {

@@ -4,7 +4,7 @@ import { type Init, type WatchRequest, WatchResponse } from "@quorate/api/messag
 import { CompactedError } from "@quorate/client";
 import type { StreamHandler } from "@quorate/client/cluster";
 import { changesOf } from "./change-stream.ts";
-import type { Past } from "./history-reader.ts";
+import type { HistoryReader } from "./history-reader.ts";
 
 /** Each stream sends the answers of its script, and is then lost. Resolves with the keys, and the revisions at which the streams began. */
 async function read(...scripts: Init<WatchResponse>[][]): Promise<[string, number[]]> {
@@ -20,9 +20,9 @@ async function read(...scripts: Init<WatchResponse>[][]): Promise<[string, numbe
     pause() {},
     cancel() {},
   });
-  const past = { cluster: { stream }, range: {}, header: async () => {} } as unknown as Past;
+  const reader = { cluster: { stream }, range: {}, header: async () => {} } as unknown as HistoryReader;
   let keys = "";
-  for await (const changes of changesOf(past, { firstRevision: 2, lastRevision: 5 })) {
+  for await (const changes of changesOf(reader, { firstRevision: 2, lastRevision: 5 })) {
     keys += Buffer.concat(changes.map(({ key }) => key));
   }
   return [keys, starts];

@@ -10,9 +10,9 @@ import { type KeyValue, WatchResponse } from "@quorate/api/messages";
 import { CompactedError, type StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { Past } from "./history-reader.ts";
+import type { HistoryReader } from "./history-reader.ts";
 
-export interface Stretch {
+export interface RevisionRange {
   readonly firstRevision: number;
   /** The store has reached it. */
   readonly lastRevision: number;
@@ -21,18 +21,18 @@ export interface Stretch {
 
 const PROGRESS_MS = 50;
 /** So many streams in succession may end without having brought a change. */
-const LOSSES_MAX = 5;
+const STREAM_FAILURES_MAX = 5;
 
 /** Yields the changes in order, each once; a deletion has version 0. Rejects with CompactedError, another StoreError or CommandError. */
-export async function* changesOf(past: Past, stretch: Stretch): AsyncGenerator<KeyValue[]> {
-  const { lastRevision } = stretch;
+export async function* changesOf(reader: HistoryReader, revisions: RevisionRange): AsyncGenerator<KeyValue[]> {
+  const { lastRevision } = revisions;
   /** The revision of the last change that was yielded, and how many of its changes were. */
-  let revision = stretch.firstRevision;
+  let revision = revisions.firstRevision;
   let count = 0;
-  for (let losses = 1; revision <= lastRevision; losses++) {
+  for (let failures = 1; revision <= lastRevision; failures++) {
     let repeated = count;
     let reason = "the member has ended it";
-    for await (const response of responsesOf(past, { ...stretch, firstRevision: revision })) {
+    for await (const response of responsesOf(reader, { ...revisions, firstRevision: revision })) {
       if (response instanceof Error) {
         reason = response.message;
         break;
@@ -50,19 +50,23 @@ export async function* changesOf(past: Past, stretch: Stretch): AsyncGenerator<K
       for (const { modRevision } of wanted) {
         count = modRevision === revision ? count + 1 : 1;
         revision = modRevision;
-        losses = 0;
+        failures = 0;
       }
       if (wanted.length > 0) yield wanted;
       if (wanted.length < fresh.length) return;
     }
-    if (losses === LOSSES_MAX) throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
+    if (failures === STREAM_FAILURES_MAX)
+      throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
     // A stream would wait for a member for ever. This call has a time limit, and renews a token.
-    await past.header();
+    await reader.header();
   }
 }
 
 /** The answers of one watch, and last the error of its stream, if there is one. The member is held back while they are not taken. */
-async function* responsesOf({ cluster, range }: Past, stretch: Stretch): AsyncGenerator<WatchResponse | StoreError> {
+async function* responsesOf(
+  { cluster, range }: HistoryReader,
+  revisions: RevisionRange,
+): AsyncGenerator<WatchResponse | StoreError> {
   // Answers wait as bytes: decoded, one of many short keys is many times as large.
   const waiting: (Buffer | StoreError | null)[] = [];
   let wake = (): void => {};
@@ -77,8 +81,8 @@ async function* responsesOf({ cluster, range }: Past, stretch: Stretch): AsyncGe
       wake();
     },
   });
-  const filters = stretch.isDeletionsOnly === true ? [FilterType.NOPUT] : [];
-  stream.send({ createRequest: { ...range, startRevision: stretch.firstRevision, filters, fragment: true } });
+  const filters = revisions.isDeletionsOnly === true ? [FilterType.NOPUT] : [];
+  stream.send({ createRequest: { ...range, startRevision: revisions.firstRevision, filters, fragment: true } });
   let isCreated = false;
   let silentMs = 0;
   try {

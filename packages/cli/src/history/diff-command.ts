@@ -8,11 +8,11 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
-import { changesOf, type Stretch } from "./change-stream.ts";
-import { byKeyAndRevision, foldedByKey, type Row, SortedRows } from "./external-sort.ts";
-import { type Past, rangeOfPrefix, withPast } from "./history-reader.ts";
-import { bytesJson, Columns, counted, Output, STAMP_HEADINGS, stampJson, word } from "./output-format.ts";
-import { type Ends, endsOf, PERIOD_FLAGS, periodOf, periodText } from "./time-range.ts";
+import { changesOf, type RevisionRange } from "./change-stream.ts";
+import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
+import { type HistoryReader, rangeOfPrefix, withHistoryReader } from "./history-reader.ts";
+import { bytesJson, Columns, counted, displayText, Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
+import { type Boundaries, boundariesOf, PERIOD_FLAGS, periodOf, periodText } from "./time-range.ts";
 
 export const diff: CtlCommand = {
   name: "diff",
@@ -29,11 +29,16 @@ quorate diff app/ --since 1h -w json   # a line of JSON for each key`,
   flags: [...PERIOD_FLAGS, flag("values", "bool", "show the values before and after", "false")],
   async run(session, operands) {
     const prefix = bytesOf(onlyOperand(operands, 'diff takes one prefix; "" means all keys'));
-    const ends = endsOf(session.values, Date.now());
-    await withPast(session, rangeOfPrefix(prefix), async (past, isJson) => {
-      const output = new Output(session.surroundings, isJson);
+    const boundaries = boundariesOf(session.values, Date.now());
+    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, isJson) => {
+      const output = new Output(session.io, isJson);
       try {
-        await show(past, await stretchOf(past, ends, output), session.values.isTrue("values"), output);
+        await show(
+          reader,
+          await retainedRevisionsOf(reader, boundaries, output),
+          session.values.isTrue("values"),
+          output,
+        );
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
         throw new CommandError(EXIT.error, "a compaction has removed history while it was read: run this again");
@@ -55,9 +60,13 @@ interface Difference {
 }
 
 /** The revisions of the period that are kept. Says so if others are not. */
-async function stretchOf(past: Past, ends: Ends, output: Output): Promise<Stretch> {
-  const { compactRevision, revision } = await past.extent();
-  const period = await periodOf(past, ends, revision);
+async function retainedRevisionsOf(
+  reader: HistoryReader,
+  boundaries: Boundaries,
+  output: Output,
+): Promise<RevisionRange> {
+  const { compactRevision, revision } = await reader.bounds();
+  const period = await periodOf(reader, boundaries, revision);
   const { firstRevision, lastRevision } = period;
   if (firstRevision > compactRevision) return { firstRevision, lastRevision };
   const compacted = `the history up to revision ${compactRevision} is compacted`;
@@ -65,20 +74,25 @@ async function stretchOf(past: Past, ends: Ends, output: Output): Promise<Stretc
     const cause = new Error("quorate undelete finds deleted keys in backups");
     throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });
   }
-  output.remark(`${compacted}: only what has changed after it is shown`);
+  output.notice(`${compacted}: only what has changed after it is shown`);
   return { firstRevision: compactRevision + 1, lastRevision };
 }
 
-async function show(past: Past, stretch: Stretch, hasValues: boolean, output: Output): Promise<void> {
+async function show(
+  reader: HistoryReader,
+  revisions: RevisionRange,
+  hasValues: boolean,
+  output: Output,
+): Promise<void> {
   const counts = { added: 0, changed: 0, deleted: 0, same: 0 };
   const columns = new Columns(["CHANGE", "REVISION", ...STAMP_HEADINGS, "KEY"]);
-  for await (const batch of differencesOf(past, stretch, output)) {
+  for await (const batch of differencesOf(reader, revisions, output)) {
     for (const { change } of batch) counts[change]++;
     const shown = batch.filter(({ change }) => change !== "same");
-    const stamps = await past.stamps(shown.map(({ revision }) => revision));
+    const stamps = await reader.stamps(shown.map(({ revision }) => revision));
     const asCells = ({ change, revision, key, before, after }: Difference): string[] => {
       const values = hasValues ? valueLine("-", before) + valueLine("+", after) : "";
-      return [change, `${revision}`, ...output.cellsOf(stamps.get(revision)), word(key) + values];
+      return [change, `${revision}`, ...output.cellsOf(stamps.get(revision)), displayText(key) + values];
     };
     if (output.isJson) output.json(shown.map((each) => jsonOf(each, stamps.get(each.revision), hasValues)));
     else output.lines(columns.lines(shown.map(asCells)));
@@ -86,14 +100,14 @@ async function show(past: Past, stretch: Stretch, hasValues: boolean, output: Ou
   if (output.isJson) return;
   const { added, changed, deleted, same } = counts;
   const others = same === 0 ? "" : `; ${counted(same)} written without a difference in the end`;
-  const between = `between revisions ${Math.min(stretch.firstRevision - 1, stretch.lastRevision)} and ${stretch.lastRevision}`;
+  const between = `between revisions ${Math.min(revisions.firstRevision - 1, revisions.lastRevision)} and ${revisions.lastRevision}`;
   output.lines([`${added} added, ${changed} changed, ${deleted} deleted ${between}${others}`]);
   output.explain();
 }
 
 function valueLine(sign: string, kv: KeyValue | undefined): string {
   if (kv === undefined) return "";
-  return `\n  ${sign} ${word(kv.value)}${kv.lease === 0n ? "" : ` (lease ${kv.lease.toString(16)})`}`;
+  return `\n  ${sign} ${displayText(kv.value)}${kv.lease === 0n ? "" : ` (lease ${kv.lease.toString(16)})`}`;
 }
 
 function jsonOf(
@@ -112,12 +126,16 @@ function jsonOf(
 }
 
 /** Every key that was written, in the order of keys and in batches. */
-async function* differencesOf(past: Past, stretch: Stretch, output: Output): AsyncGenerator<Difference[]> {
-  const { firstRevision, lastRevision } = stretch;
-  const written = new SortedRows(byKeyAndRevision);
+async function* differencesOf(
+  reader: HistoryReader,
+  revisions: RevisionRange,
+  output: Output,
+): AsyncGenerator<Difference[]> {
+  const { firstRevision, lastRevision } = revisions;
+  const written = new ExternalSorter(byKeyAndRevision);
   try {
     let count = 0;
-    for await (const changes of changesOf(past, stretch)) {
+    for await (const changes of changesOf(reader, revisions)) {
       for (const change of changes) written.add({ ...change, value: change.value.subarray(0, 0) }, "");
       count += changes.length;
       output.progress(() => `reading the history: ${counted(count, "change")}`);
@@ -125,7 +143,7 @@ async function* differencesOf(past: Past, stretch: Stretch, output: Output): Asy
     const lastChanges = foldedByKey<string, Row>(written, (_, row) => row);
     const readsOf = ({ key }: Row) => [firstRevision - 1, lastRevision].map((revision) => ({ key, revision }));
     count = 0;
-    for await (const batch of past.read(lastChanges, readsOf)) {
+    for await (const batch of reader.read(lastChanges, readsOf)) {
       count += batch.length;
       output.progress(() => `comparing: ${counted(count)}`);
       yield batch.map(([{ key, modRevision }, [before, after]]) => {

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { byKeyAndRevision, type Row, SortedRows } from "./external-sort.ts";
+import { byKeyAndRevision, ExternalSorter, type Row } from "./external-sort.ts";
 
 const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
   key: Buffer.of((i * 37) % 256, 0, 0xff).subarray(0, 1 + (i % 3)),
@@ -18,24 +18,24 @@ const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
 
 function useTemporaryFolder(t: TestContext, below = ""): string {
   const { TMPDIR } = process.env;
-  const folder = mkdtempSync(join(tmpdir(), "quorate-"));
-  process.env.TMPDIR = join(folder, below);
+  const directory = mkdtempSync(join(tmpdir(), "quorate-"));
+  process.env.TMPDIR = join(directory, below);
   t.after(() => {
     if (TMPDIR === undefined) delete process.env.TMPDIR;
     else process.env.TMPDIR = TMPDIR;
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
-  return folder;
+  return directory;
 }
 
 test("rows come back whole and in order, from memory, from a few runs and from more than are merged at once", (t) => {
-  const folder = useTemporaryFolder(t);
+  const directory = useTemporaryFolder(t);
   for (const memoryBytes of [1e9, 200_000, 2000]) {
-    const rows = new SortedRows(byKeyAndRevision, memoryBytes);
-    for (const row of ROWS) rows.add(row, row.note, row.source);
+    const rows = new ExternalSorter(byKeyAndRevision, memoryBytes);
+    for (const row of ROWS) rows.add(row, row.tag, row.source);
     assert.deepEqual([...rows], ROWS.toSorted(byKeyAndRevision));
     assert.equal([...rows].length, ROWS.length);
-    assert.deepEqual(readdirSync(folder), [], "the file has no name");
+    assert.deepEqual(readdirSync(directory), [], "the file has no name");
     rows.close();
   }
 });
@@ -43,7 +43,7 @@ test("rows come back whole and in order, from memory, from a few runs and from m
 test("a temporary folder that takes no file is named", (t) => {
   useTemporaryFolder(t, "missing");
   assert.throws(
-    () => new SortedRows(byKeyAndRevision, 1).add(ROWS[0]!, ""),
+    () => new ExternalSorter(byKeyAndRevision, 1).add(ROWS[0]!, ""),
     /temporary file in .*missing: no such file/,
   );
 });

@@ -13,7 +13,7 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 
 /** A version of a key. */
-export interface Row<Note extends string = string> {
+export interface Row<Tag extends string = string> {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly modRevision: number;
@@ -21,7 +21,7 @@ export interface Row<Note extends string = string> {
   readonly createRevision: number;
   readonly lease: bigint;
   /** One of at most 256 words. */
-  readonly note: Note;
+  readonly tag: Tag;
   /** 0 for the cluster's history; a backup's number, from 1 to 255, for what comes from one. */
   readonly source: number;
 }
@@ -45,12 +45,12 @@ const BLOCK_BYTES = 64 * 1024;
 /** Each run that is being merged holds a block, or a larger row. */
 const MERGED_RUNS_MAX = 64;
 
-export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
+export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   readonly #order: Order;
   readonly #memoryBytes: number;
-  readonly #notes: Note[] = [];
+  readonly #tags: Tag[] = [];
   readonly #runs: Run[] = [];
-  #held: Row<Note>[] = [];
+  #held: Row<Tag>[] = [];
   #heldBytes = 0;
   #descriptor: number | null = null;
   #fileBytes = 0;
@@ -62,16 +62,16 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
   }
 
   /** The row's bytes are copied. Throws CommandError if the file cannot be written. */
-  add({ key, value, modRevision, createRevision, lease }: Omit<Row, "note" | "source">, note: Note, source = 0): void {
-    if (!this.#notes.includes(note)) this.#notes.push(note);
+  add({ key, value, modRevision, createRevision, lease }: Omit<Row, "tag" | "source">, tag: Tag, source = 0): void {
+    if (!this.#tags.includes(tag)) this.#tags.push(tag);
     const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
-    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, note, source });
+    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source });
     this.#heldBytes += OBJECT_BYTES + key.length + value.length;
     if (this.#heldBytes >= this.#memoryBytes) this.#spill();
   }
 
   /** May be gone through more than once. */
-  [Symbol.iterator](): Iterator<Row<Note>> {
+  [Symbol.iterator](): Iterator<Row<Tag>> {
     if (this.#runs.length === 0) return this.#held.sort(this.#order).values();
     this.#spill();
     while (this.#runs.length > MERGED_RUNS_MAX) this.#write(this.#merged(this.#runs.splice(0, MERGED_RUNS_MAX)));
@@ -90,11 +90,11 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
     this.#heldBytes = 0;
   }
 
-  #write(rows: Iterable<Row<Note>>): void {
+  #write(rows: Iterable<Row<Tag>>): void {
     const start = this.#fileBytes;
     let block = Buffer.allocUnsafe(BLOCK_BYTES);
     let at = 0;
-    for (const { key, value, modRevision, createRevision, lease, note, source } of rows) {
+    for (const { key, value, modRevision, createRevision, lease, tag, source } of rows) {
       const sizeBytes = HEAD_BYTES + key.length + value.length;
       if (at + sizeBytes > block.length) {
         this.#append(block.subarray(0, at));
@@ -106,7 +106,7 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
       at = block.writeDoubleLE(modRevision, at);
       at = block.writeDoubleLE(createRevision, at);
       at = block.writeBigInt64LE(lease, at);
-      at = block.writeUInt8(this.#notes.indexOf(note), at);
+      at = block.writeUInt8(this.#tags.indexOf(tag), at);
       at = block.writeUInt8(source, at);
       block.set(key, at);
       block.set(value, at + key.length);
@@ -134,10 +134,10 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
     }
   }
 
-  *#merged(runs: readonly Run[]): Generator<Row<Note>> {
+  *#merged(runs: readonly Run[]): Generator<Row<Tag>> {
     /** The next row of each run, the smallest last. */
-    const heads: { readonly row: Row<Note>; readonly rest: Iterator<Row<Note>> }[] = [];
-    const advance = (rest: Iterator<Row<Note>>): void => {
+    const heads: { readonly row: Row<Tag>; readonly rest: Iterator<Row<Tag>> }[] = [];
+    const advance = (rest: Iterator<Row<Tag>>): void => {
       const { done, value: row } = rest.next();
       if (done === true) return;
       heads.splice(heads.findLastIndex((head) => this.#order(head.row, row) >= 0) + 1, 0, { row, rest });
@@ -150,7 +150,7 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
   }
 
   /** Rows point into blocks, which are never used again. */
-  *#read({ start, end }: Run): Generator<Row<Note>> {
+  *#read({ start, end }: Run): Generator<Row<Tag>> {
     let neededBytes = HEAD_BYTES;
     for (let position = start; position < end; ) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
@@ -167,7 +167,7 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
           modRevision: block.readDoubleLE(at + 8),
           createRevision: block.readDoubleLE(at + 16),
           lease: block.readBigInt64LE(at + 24),
-          note: this.#notes[block[at + 32]!]!,
+          tag: this.#tags[block[at + 32]!]!,
           source: block[at + 33]!,
         };
         at += neededBytes;
@@ -180,9 +180,9 @@ export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
 const NOTHING: Uint8Array = Buffer.alloc(0);
 
 /** Folds the rows of each key into one result. `rows` are in the order of keys; `fold` gets undefined with a key's first row. */
-export function* foldedByKey<Note extends string, Result>(
-  rows: Iterable<Row<Note>>,
-  fold: (before: Result | undefined, row: Row<Note>) => Result,
+export function* foldedByKey<Tag extends string, Result>(
+  rows: Iterable<Row<Tag>>,
+  fold: (before: Result | undefined, row: Row<Tag>) => Result,
 ): Generator<Result> {
   let key: Uint8Array | undefined;
   let result: Result | undefined;

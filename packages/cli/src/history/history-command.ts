@@ -6,9 +6,9 @@ import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
 import { changesOf } from "./change-stream.ts";
-import { SortedRows } from "./external-sort.ts";
-import { type Extent, type Past, withPast } from "./history-reader.ts";
-import { bytesJson, Columns, glimpse, Output, STAMP_HEADINGS, stampJson, word } from "./output-format.ts";
+import { ExternalSorter } from "./external-sort.ts";
+import { type HistoryBounds, type HistoryReader, withHistoryReader } from "./history-reader.ts";
+import { bytesJson, Columns, displayText, Output, STAMP_HEADINGS, stampJson, valuePreview } from "./output-format.ts";
 
 export const history: CtlCommand = {
   name: "history",
@@ -29,16 +29,16 @@ quorate history app/config -w json              # a line of JSON for each versio
   async run(session, operands) {
     const key = bytesOf(onlyOperand(operands, "history takes one key"));
     if (key.length === 0) throw badArguments("the key is empty");
-    const limit = Number(session.values.whole("limit")) || Number.POSITIVE_INFINITY;
-    const valueText = session.values.isTrue("values") ? word : glimpse;
-    await withPast(session, { key, rangeEnd: Buffer.alloc(0) }, async (past, isJson) => {
-      const output = new Output(session.surroundings, isJson);
-      const extent = await past.extent();
+    const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
+    const valueText = session.values.isTrue("values") ? displayText : valuePreview;
+    await withHistoryReader(session, { key, rangeEnd: Buffer.alloc(0) }, async (reader, isJson) => {
+      const output = new Output(session.io, isJson);
+      const bounds = await reader.bounds();
       const columns = new Columns(["REVISION", ...STAMP_HEADINGS, "CHANGE", "VALUE"]);
       let count = 0;
-      for await (const batch of versionsOf(past, extent, limit, output)) {
+      for await (const batch of versionsOf(reader, bounds, limit, output)) {
         const versions = batch.slice(0, limit - count);
-        const stamps = await past.stamps(versions.map(({ modRevision }) => modRevision));
+        const stamps = await reader.stamps(versions.map(({ modRevision }) => modRevision));
         const asJson = (version: Version): object => ({
           revision: version.modRevision,
           ...stampJson(stamps.get(version.modRevision)),
@@ -58,12 +58,12 @@ quorate history app/config -w json              # a line of JSON for each versio
         if (count === limit) break;
       }
       output.explain();
-      const { compactRevision } = extent;
+      const { compactRevision } = bounds;
       const compacted = `the history before revision ${compactRevision} is compacted`;
-      if (count > 0 && count < limit && compactRevision > 0) output.remark(compacted);
+      if (count > 0 && count < limit && compactRevision > 0) output.notice(compacted);
       if (count > 0) return;
       const cause = new Error("for the keys under a prefix: quorate diff PREFIX --since 1h");
-      const text = `nothing is kept of the key ${word(key)}${compactRevision > 0 ? `; ${compacted}` : ""}`;
+      const text = `nothing is kept of the key ${displayText(key)}${compactRevision > 0 ? `; ${compacted}` : ""}`;
       throw new CommandError(EXIT.error, text, { cause });
     });
   },
@@ -77,16 +77,22 @@ function changeOf({ createRevision, modRevision }: Version): string {
 }
 
 /** Newest first, in batches. */
-async function* versionsOf(past: Past, extent: Extent, limit: number, output: Output): AsyncGenerator<Version[]> {
-  const { key } = past.range;
+async function* versionsOf(
+  reader: HistoryReader,
+  bounds: HistoryBounds,
+  limit: number,
+  output: Output,
+): AsyncGenerator<Version[]> {
+  const { key } = reader.range;
   // The oldest version may be kept although its own revision is compacted.
   const readsOf = ({ createRevision, modRevision }: Version) =>
-    createRevision === 0 ? [] : [{ key, revision: Math.max(modRevision, extent.compactRevision) }];
+    createRevision === 0 ? [] : [{ key, revision: Math.max(modRevision, bounds.compactRevision) }];
   try {
-    for (let revision = extent.revision; ; ) {
-      const page = await past.versions(revision, Math.min(limit, Number.MAX_SAFE_INTEGER));
-      if (page === null) return yield* watchedVersionsOf(past, extent, output);
-      for await (const batch of past.read(page.versions, readsOf)) yield batch.map(([version, [kv]]) => kv ?? version);
+    for (let revision = bounds.revision; ; ) {
+      const page = await reader.versions(revision, Math.min(limit, Number.MAX_SAFE_INTEGER));
+      if (page === null) return yield* watchedVersionsOf(reader, bounds, output);
+      for await (const batch of reader.read(page.versions, readsOf))
+        yield batch.map(([version, [kv]]) => kv ?? version);
       if (!page.more) return;
       revision = page.versions.at(-1)!.modRevision - 1;
     }
@@ -99,15 +105,19 @@ async function* versionsOf(past: Past, extent: Extent, limit: number, output: Ou
 const BATCH_VERSIONS = 100;
 
 /** For a member without quorate.History, which reads its whole history for this. */
-async function* watchedVersionsOf(past: Past, extent: Extent, output: Output): AsyncGenerator<Version[]> {
-  const { compactRevision, revision } = extent;
-  const rows = new SortedRows((a, b) => b.modRevision - a.modRevision);
+async function* watchedVersionsOf(
+  reader: HistoryReader,
+  bounds: HistoryBounds,
+  output: Output,
+): AsyncGenerator<Version[]> {
+  const { compactRevision, revision } = bounds;
+  const rows = new ExternalSorter((a, b) => b.modRevision - a.modRevision);
   try {
-    const oldest = compactRevision > 0 ? [{ key: past.range.key, revision: compactRevision }] : [];
-    for await (const batch of past.read(oldest, (read) => [read])) {
+    const oldest = compactRevision > 0 ? [{ key: reader.range.key, revision: compactRevision }] : [];
+    for await (const batch of reader.read(oldest, (read) => [read])) {
       for (const [, [kv]] of batch) if (kv !== undefined) rows.add(kv, "");
     }
-    for await (const changes of changesOf(past, { firstRevision: compactRevision + 1, lastRevision: revision })) {
+    for await (const changes of changesOf(reader, { firstRevision: compactRevision + 1, lastRevision: revision })) {
       for (const change of changes) rows.add(change, "");
       output.progress(() => `reading the history: revision ${changes[0]!.modRevision} of ${revision}`);
     }

@@ -33,7 +33,7 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
 }
 
 /** The revisions that can be read. */
-export interface Extent {
+export interface HistoryBounds {
   /** Hexadecimal. */
   readonly clusterId: string;
   /** Keys can be read as they were at this revision, and changes are known after it. 0 if nothing was compacted. */
@@ -53,9 +53,9 @@ const VERSIONS = ownMethod("Versions", VersionsRequest, VersionsResponse);
 /** The default of --max-txn-ops. */
 export const TXN_OPERATIONS = 128;
 /** Reads are joined until their answer has about this size. */
-const ANSWER_BYTES = 1024 * 1024;
+const RESPONSE_BYTES = 1024 * 1024;
 
-export class Past {
+export class HistoryReader {
   readonly cluster: Cluster;
   readonly range: KeyRange;
   #readsAtOnce = 4;
@@ -71,7 +71,7 @@ export class Past {
     return (await this.cluster.call(methods.range, { key: this.range.key, countOnly: true })).header!;
   }
 
-  async extent(): Promise<Extent> {
+  async bounds(): Promise<HistoryBounds> {
     const moment = await this.moment(1);
     const { clusterId, revision } = moment?.header ?? (await this.header());
     const compactRevision = moment?.compactRevision ?? (await this.#searchCompactRevision(revision));
@@ -147,10 +147,10 @@ export class Past {
         const kvs = responses.map(({ responseRange }) => responseRange!.kvs[0]);
         found.push(...kvs);
         const sizeBytes = kvs.reduce((sum, kv) => sum + (kv?.key.length ?? 0) + (kv?.value.length ?? 0), 1);
-        const fitting = Math.ceil((some.length * ANSWER_BYTES) / sizeBytes);
+        const fitting = Math.ceil((some.length * RESPONSE_BYTES) / sizeBytes);
         this.#readsAtOnce = Math.min(fitting, 2 * this.#readsAtOnce, this.#readsAtOnceMax);
       } catch (error) {
-        if (some.length === 1 || !isTooMuch(error)) throw error;
+        if (some.length === 1 || !isTxnTooLarge(error)) throw error;
         this.#readsAtOnceMax = this.#readsAtOnce = some.length >> 1;
       }
     }
@@ -172,10 +172,10 @@ export class Past {
  * Connects, checks that the user may read the range, and does the work. If the member that answers keeps no stamps, the first of the
  * other endpoints that does is taken. Rejects with CommandError for a format other than "simple" and "json".
  */
-export async function withPast(
+export async function withHistoryReader(
   session: Session,
   range: KeyRange,
-  work: (past: Past, isJson: boolean) => Promise<void>,
+  work: (reader: HistoryReader, isJson: boolean) => Promise<void>,
 ): Promise<void> {
   const { cluster, printer } = await session.connect();
   const isJson = printer.format === "json";
@@ -184,11 +184,11 @@ export async function withPast(
     throw new CommandError(EXIT.badFeature, `${printer.format} not supported as output format`, { cause });
   }
   await cluster.call(methods.range, { ...range, countOnly: true });
-  const past = new Past(cluster, range);
+  const reader = new HistoryReader(cluster, range);
   const endpoints = session.values.text("endpoints").split(",");
-  if (endpoints.length === 1 || (await past.moment(1)) !== null) return work(past, isJson);
+  if (endpoints.length === 1 || (await reader.moment(1)) !== null) return work(reader, isJson);
   for (const endpoint of endpoints) {
-    const other = new Past((await session.connectTo(endpoint)).cluster, range);
+    const other = new HistoryReader((await session.connectTo(endpoint)).cluster, range);
     try {
       // A member that is down is passed over like one without stamps.
       if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
@@ -196,17 +196,17 @@ export async function withPast(
       other.cluster.close();
     }
   }
-  return work(past, isJson);
+  return work(reader, isJson);
 }
 
 /** A member's error as etcd's table names it. */
-export function refusalOf(error: unknown): ErrorKind | undefined {
+export function errorKindOf(error: unknown): ErrorKind | undefined {
   return error instanceof StoreError && error.cause instanceof RpcError ? kindOf(error.cause) : undefined;
 }
 
 /** Whether a transaction was refused for the number of its operations or for its size, be it by the member or by gRPC. */
-export function isTooMuch(error: unknown): boolean {
-  const kind = refusalOf(error);
+export function isTxnTooLarge(error: unknown): boolean {
+  const kind = errorKindOf(error);
   if (kind !== undefined) return kind === "TooManyOperations" || kind === "RequestTooLarge";
   return error instanceof StoreError && error.cause instanceof RpcError && /larger than max/.test(error.cause.message);
 }

@@ -3,24 +3,24 @@ import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { keptText, quoted } from "../command-line/go-formatting.ts";
 import { sizeText } from "../command-line/result-printer.ts";
-import type { Surroundings } from "../ctl/session.ts";
+import type { CommandIo } from "../ctl/session.ts";
 import { timeText } from "../time/time-arguments.ts";
 
 /** Stored text as one word of a line: as it is, or in quotes with escapes if it has spaces, controls or bytes that are no text. */
-export function word(bytes: Uint8Array | string): string {
+export function displayText(bytes: Uint8Array | string): string {
   const text = typeof bytes === "string" ? bytes : keptText(bytes);
   return /^[\p{L}\p{M}\p{N}\p{P}\p{S}]+$/u.test(text) && !text.startsWith('"') ? text : quoted(text);
 }
 
-const GLIMPSE_BYTES = 40;
+const PREVIEW_BYTES = 40;
 
 /** The beginning of a value. */
-export function glimpse(value: Uint8Array): string {
-  if (value.length <= GLIMPSE_BYTES) return word(value);
-  let end = GLIMPSE_BYTES;
+export function valuePreview(value: Uint8Array): string {
+  if (value.length <= PREVIEW_BYTES) return displayText(value);
+  let end = PREVIEW_BYTES;
   // A character of UTF-8 is not cut in two.
-  while (end > GLIMPSE_BYTES - 3 && (value[end]! & 0xc0) === 0x80) end--;
-  return `${word(value.subarray(0, end))}... (${sizeText(value.length)})`;
+  while (end > PREVIEW_BYTES - 3 && (value[end]! & 0xc0) === 0x80) end--;
+  return `${displayText(value.subarray(0, end))}... (${sizeText(value.length)})`;
 }
 
 /** "1 key", "10,000 keys" */
@@ -38,9 +38,9 @@ function stampCells(stamp: Stamp | undefined): string[] {
   const missing = request === "lease-expiry" ? "-" : UNKNOWN;
   return [
     timeMs > 0 ? timeText(timeMs) : UNKNOWN,
-    user !== "" ? word(user) : address !== "" ? "-" : missing,
-    address !== "" ? word(address) : missing,
-    word(request),
+    user !== "" ? displayText(user) : address !== "" ? "-" : missing,
+    address !== "" ? displayText(address) : missing,
+    displayText(request),
   ];
 }
 
@@ -66,19 +66,19 @@ const PROGRESS_MS = { terminal: 500, log: 10_000 } as const;
 /** The output of one command. Results go to standard output, remarks and progress to standard error. */
 export class Output {
   readonly isJson: boolean;
-  readonly #surroundings: Surroundings;
+  readonly #io: CommandIo;
   readonly #explained = new Set<string>();
   #progressAtMs = performance.now();
   #isProgressShown = false;
 
-  constructor(surroundings: Surroundings, isJson: boolean) {
-    this.#surroundings = surroundings;
+  constructor(io: CommandIo, isJson: boolean) {
+    this.#io = io;
     this.isJson = isJson;
   }
 
   lines(lines: readonly string[]): void {
     this.endProgress();
-    if (lines.length > 0) this.#surroundings.out(Buffer.from(`${lines.join("\n")}\n`));
+    if (lines.length > 0) this.#io.out(Buffer.from(`${lines.join("\n")}\n`));
   }
 
   /** A line each. */
@@ -86,9 +86,9 @@ export class Output {
     this.lines(objects.map((each) => JSON.stringify(each)));
   }
 
-  remark(text: string): void {
+  notice(text: string): void {
     this.endProgress();
-    this.#surroundings.err(`${text}\n`);
+    this.#io.err(`${text}\n`);
   }
 
   /** Notes why a stamp that is shown says "unknown", for {@link explain}. Returns its cells. */
@@ -103,13 +103,13 @@ export class Output {
   }
 
   explain(): void {
-    for (const reason of this.#explained) this.remark(`unknown: ${reason}`);
+    for (const reason of this.#explained) this.notice(`unknown: ${reason}`);
     this.#explained.clear();
   }
 
   /** Call as often as there is news. A terminal gets one line that changes, a log a line now and then, and quick work none. */
   progress(text: () => string): void {
-    const { columns, write } = this.#surroundings.progress;
+    const { columns, write } = this.#io.progress;
     const nowMs = performance.now();
     if (nowMs - this.#progressAtMs < (columns === null ? PROGRESS_MS.log : PROGRESS_MS.terminal)) return;
     this.#progressAtMs = nowMs;
@@ -118,7 +118,7 @@ export class Output {
   }
 
   endProgress(): void {
-    if (this.#isProgressShown) this.#surroundings.progress.write("\r\x1b[K");
+    if (this.#isProgressShown) this.#io.progress.write("\r\x1b[K");
     this.#isProgressShown = false;
   }
 }

@@ -2,17 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { readFlags } from "../command-line/flags.ts";
 import { coveringOf } from "./backup-reader.ts";
-import { endsOf, PERIOD_FLAGS, periodOf, placeOf } from "./time-range.ts";
+import { boundariesOf, PERIOD_FLAGS, periodOf, positionInPeriod } from "./time-range.ts";
 
 const NOON = Date.parse("2026-12-24T12:00:00Z");
-const ends = (...args: string[]) => endsOf(readFlags(PERIOD_FLAGS, args).values, NOON + 3_600_000);
+const boundaries = (...args: string[]) => boundariesOf(readFlags(PERIOD_FLAGS, args).values, NOON + 3_600_000);
 
 /** Seconds after noon, from revision 2 on; null is a write through etcd. One member's clock is behind. */
 const STAMPS = [-9, null, -5, null, 3, -1, null, 10.5, null, 20].map((second, i) => {
   return { revision: i + 2, timeMs: second === null ? 0 : NOON + second * 1000, user: "", address: "", request: "put" };
 });
 
-const past = {
+const reader = {
   async moment(timeMs: number) {
     const revisionBefore = STAMPS.findLast((each) => each.timeMs > 0 && each.timeMs < timeMs)?.revision ?? 0;
     const revisionAfter = STAMPS.find((each) => each.timeMs >= timeMs)?.revision ?? 0;
@@ -22,9 +22,9 @@ const past = {
 };
 
 async function places(...args: string[]): Promise<string> {
-  const period = await periodOf(past, ends(...args), 11);
+  const period = await periodOf(reader, boundaries(...args), 11);
   const signs = { inside: "+", outside: ".", unsure: "?" };
-  return STAMPS.map((stamp) => signs[placeOf(period, stamp.revision, stamp)]).join("");
+  return STAMPS.map((stamp) => signs[positionInPeriod(period, stamp.revision, stamp)]).join("");
 }
 
 test("a revision lies in a period by its own time, or without one by the times around it", async () => {
@@ -41,13 +41,14 @@ test("--until includes the whole of what was typed, and one that is not over yet
   assert.equal(await places("--since=2", "--until=11:59Z"), "++++.+....");
   assert.equal(await places("--since=2", "--until=12:00:10.000Z"), "++++++?...");
   const day = { since: { timeMs: NOON - 36 * 3_600_000 }, until: { timeMs: NOON - 12 * 3_600_000 - 1 } };
-  assert.deepEqual(ends("--since", "2026-12-23Z", "--until", "2026-12-23Z"), day);
-  for (const until of ["now", "today", "2026-12"]) assert.deepEqual(ends("--since", "-6h", "--until", until).until, {});
+  assert.deepEqual(boundaries("--since", "2026-12-23Z", "--until", "2026-12-23Z"), day);
+  for (const until of ["now", "today", "2026-12"])
+    assert.deepEqual(boundaries("--since", "-6h", "--until", until).until, {});
 });
 
 test("a time of day in --until that is yet to come is today's if the period begins after yesterday's", () => {
   const at = (day: number, hour: number): number => new Date(2026, 11, day, hour).getTime();
-  const at3pm = (...args: string[]) => endsOf(readFlags(PERIOD_FLAGS, args).values, at(24, 15));
+  const at3pm = (...args: string[]) => boundariesOf(readFlags(PERIOD_FLAGS, args).values, at(24, 15));
   assert.deepEqual(at3pm("--since=9am", "--until=5pm"), { since: { timeMs: at(24, 9) }, until: {} });
   assert.deepEqual(at3pm("--since=10pm", "--until=4pm"), { since: { timeMs: at(23, 22) }, until: {} });
   assert.deepEqual(at3pm("--since=1h", "--until=17:00").until, {});
@@ -65,7 +66,7 @@ test("a number is a Unix time or a date where the store has no such revision", a
   assert.equal(await places("--since=2", "--until=999999"), "++++++++++");
   await assert.rejects(places(`--since=${seconds + 1}`, `--until=${seconds - 1}`), /ends before it begins/);
   const sinceAt = async (typed: string, revision: number) =>
-    (await periodOf(past, ends("--since", typed), revision)).since;
+    (await periodOf(reader, boundaries("--since", typed), revision)).since;
   assert.deepEqual(await sinceAt(`${seconds}`, seconds + 5000), { revision: seconds });
   assert.deepEqual(await sinceAt(`@${seconds}`, seconds + 5000), { timeMs: NOON });
   assert.deepEqual(await sinceAt(`${seconds}`, 1798265941591001), { timeMs: NOON });
@@ -73,27 +74,27 @@ test("a number is a Unix time or a date where the store has no such revision", a
 
 test("the revisions of a restored cluster can be named, and none beyond 2^53", () => {
   const revision = 1798265941591001;
-  assert.deepEqual(ends(`--revision=${revision}`), { since: { revision }, until: { revision } });
-  assert.deepEqual(ends("--since=7", `--until=${revision}`), { since: { revision: 7 }, until: { revision } });
-  assert.throws(() => ends("--revision=9007199254740993"), /--revision takes/);
+  assert.deepEqual(boundaries(`--revision=${revision}`), { since: { revision }, until: { revision } });
+  assert.deepEqual(boundaries("--since=7", `--until=${revision}`), { since: { revision: 7 }, until: { revision } });
+  assert.throws(() => boundaries("--revision=9007199254740993"), /--revision takes/);
 });
 
 test("periods that cannot be meant are refused", async () => {
-  assert.throws(() => ends(), /say from when on/);
-  assert.throws(() => ends("--since=0200"), /takes a time/);
-  assert.throws(() => ends("--since=1m", "--until=1h"), /ends before it begins/);
-  assert.throws(() => ends("--revision=9-7"), /ends before it begins/);
-  assert.throws(() => ends("--revision=7", "--since=1h"), /takes the place/);
+  assert.throws(() => boundaries(), /say from when on/);
+  assert.throws(() => boundaries("--since=0200"), /takes a time/);
+  assert.throws(() => boundaries("--since=1m", "--until=1h"), /ends before it begins/);
+  assert.throws(() => boundaries("--revision=9-7"), /ends before it begins/);
+  assert.throws(() => boundaries("--revision=7", "--since=1h"), /takes the place/);
   await assert.rejects(places("--since=13"), /yet to come: the store is at 11/);
-  await assert.rejects(periodOf({ moment: async () => null }, ends("--since=1h"), 11), /keeps no times/);
+  await assert.rejects(periodOf({ moment: async () => null }, boundaries("--since=1h"), 11), /keeps no times/);
 });
 
 test("backups are read from the last before the period to the first that has all that is compacted", async () => {
   const backups = [1, 2, 4, 6, 8, 10].map((revision) => ({ revision, timeMs: 0 }));
   const covering = async (compactRevision: number, ...args: string[]): Promise<number[]> => {
-    const period = await periodOf(past, ends(...args), 11);
-    const extent = { clusterId: "", compactRevision, revision: 11 };
-    return coveringOf(backups, { period, extent }).map(({ revision }) => revision);
+    const period = await periodOf(reader, boundaries(...args), 11);
+    const bounds = { clusterId: "", compactRevision, revision: 11 };
+    return coveringOf(backups, { period, bounds }).map(({ revision }) => revision);
   };
   assert.deepEqual(await covering(7, "--since=4"), [2, 4, 6, 8]);
   assert.deepEqual(await covering(11, "--revision=5"), [4, 6]);

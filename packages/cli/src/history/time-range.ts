@@ -2,14 +2,14 @@
  * The part of the history that --since and --until name, by times or by revisions. Both ends belong to it.
  *
  * A time does not cut the revisions in two: some have no time, and members' clocks differ. So a period has the revisions that may lie in
- * it, and {@link placeOf} judges each by its stamp.
+ * it, and {@link positionInPeriod} judges each by its stamp.
  */
 import type { Stamp } from "@quorate/api/messages";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
 import { isLaterToday, pastSpanOf, timeText } from "../time/time-arguments.ts";
-import type { Past } from "./history-reader.ts";
+import type { HistoryReader } from "./history-reader.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
   flag("since", "string", 'from this time or revision on: 02:00, yesterday, "2026-12-24 18:00", 1h, 5120'),
@@ -21,20 +21,20 @@ export const PERIOD_FLAGS: readonly Flag[] = [
 const UNIX_SECONDS_MIN = 1e9;
 
 /** A Unix time (ms) or a revision; the other is missing. */
-interface End {
+interface Boundary {
   readonly timeMs?: number;
   readonly revision?: number;
   /** What the number in `revision` means as a Unix time or a date, if it is a past one. {@link periodOf} decides which was meant. */
-  readonly asTime?: End;
+  readonly asTime?: Boundary;
 }
 
-export interface Ends {
-  readonly since: End;
+export interface Boundaries {
+  readonly since: Boundary;
   /** Empty for now. */
-  readonly until: End;
+  readonly until: Boundary;
 }
 
-export interface Period extends Ends {
+export interface Period extends Boundaries {
   /** No revision outside these two lies in the period. */
   readonly firstRevision: number;
   readonly lastRevision: number;
@@ -44,16 +44,16 @@ export interface Period extends Ends {
 }
 
 /** Throws CommandError. */
-export function endsOf(values: FlagValues, nowMs: number): Ends {
-  const ends = values.isSet("revision") ? endsOfRevisions(values) : endsOfFlags(values, nowMs);
-  if ((ends.since.asTime ?? ends.until.asTime) === undefined) checkOrder(ends);
-  return ends;
+export function boundariesOf(values: FlagValues, nowMs: number): Boundaries {
+  const boundaries = values.isSet("revision") ? boundariesOfRevisions(values) : boundariesOfFlags(values, nowMs);
+  if ((boundaries.since.asTime ?? boundaries.until.asTime) === undefined) checkOrder(boundaries);
+  return boundaries;
 }
 
-function checkOrder(ends: Ends): void {
-  const { since, until } = ends;
+function checkOrder(boundaries: Boundaries): void {
+  const { since, until } = boundaries;
   if ((since.timeMs ?? 0) > (until.timeMs ?? Infinity) || (since.revision ?? 0) > (until.revision ?? Infinity)) {
-    throw badArguments(`${periodText(ends)} ends before it begins`);
+    throw badArguments(`${periodText(boundaries)} ends before it begins`);
   }
 }
 
@@ -62,7 +62,7 @@ function isRevision(text: string): boolean {
   return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
 }
 
-function endsOfRevisions(values: FlagValues): Ends {
+function boundariesOfRevisions(values: FlagValues): Boundaries {
   if (values.isSet("since") || values.isSet("until"))
     throw badArguments("--revision takes the place of --since and --until");
   const [first = "", last = first, ...more] = values.text("revision").split("-");
@@ -72,17 +72,17 @@ function endsOfRevisions(values: FlagValues): Ends {
   return { since: { revision: Number(first) }, until: { revision: Number(last) } };
 }
 
-function endsOfFlags(values: FlagValues, nowMs: number): Ends {
+function boundariesOfFlags(values: FlagValues, nowMs: number): Boundaries {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
-  const until = values.isSet("until") ? endOf("until", values.text("until"), nowMs) : {};
-  const since = endOf("since", values.text("since"), nowMs);
+  const until = values.isSet("until") ? boundaryOf("until", values.text("until"), nowMs) : {};
+  const since = boundaryOf("since", values.text("since"), nowMs);
   // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet. So does "--since 10pm --until 2am" at 01:00.
   const beginsAfterYesterdays = (since.timeMs ?? 0) > (until.timeMs ?? Infinity);
   return { since, until: beginsAfterYesterdays && isLaterToday(values.text("until"), nowMs) ? {} : until };
 }
 
-function endOf(name: "since" | "until", text: string, nowMs: number): End {
-  const asTime = (): End => {
+function boundaryOf(name: "since" | "until", text: string, nowMs: number): Boundary {
+  const asTime = (): Boundary => {
     const { firstMs, lastMs } = pastSpanOf(name, text, nowMs);
     if (name === "since") return { timeMs: firstMs };
     // "now" and "today" are like no --until: they include what members with a faster clock have just written.
@@ -101,22 +101,26 @@ function endOf(name: "since" | "until", text: string, nowMs: number): End {
  * A number that is also a time means that time if the store has not reached the revision, or has jumped far beyond it in a restore.
  * `revision`: the store's.
  */
-function decided({ asTime, ...end }: End, revision: number): End {
+function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
   if (asTime === undefined) return end;
   const isSkipped = end.revision! >= UNIX_SECONDS_MIN && end.revision! * 100 < revision;
   return end.revision! > revision + 1 || isSkipped ? asTime : end;
 }
 
 /** `revision`: the store's. Rejects with CommandError for a revision that is yet to come, and for a time if the member keeps none. */
-export async function periodOf(past: Pick<Past, "moment">, typed: Ends, revision: number): Promise<Period> {
-  const ends = { since: decided(typed.since, revision), until: decided(typed.until, revision) };
-  checkOrder(ends);
-  const { since, until } = ends;
+export async function periodOf(
+  reader: Pick<HistoryReader, "moment">,
+  typed: Boundaries,
+  revision: number,
+): Promise<Period> {
+  const boundaries = { since: decided(typed.since, revision), until: decided(typed.until, revision) };
+  checkOrder(boundaries);
+  const { since, until } = boundaries;
   if ((since.revision ?? 0) > revision + 1) {
     throw new CommandError(EXIT.error, `revision ${since.revision} is yet to come: the store is at ${revision}`);
   }
   const momentOf = async (timeMs: number) => {
-    const moment = await past.moment(timeMs);
+    const moment = await reader.moment(timeMs);
     if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
     const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
     throw new CommandError(EXIT.error, "this member keeps no times: it is etcd's, or of an earlier release", { cause });
@@ -125,7 +129,7 @@ export async function periodOf(past: Pick<Past, "moment">, typed: Ends, revision
   const end = until.timeMs === undefined ? null : await momentOf(until.timeMs + 1);
   const last = end === null ? (until.revision ?? revision) : Math.max(end.revisionBefore, end.revisionAfter - 1);
   return {
-    ...ends,
+    ...boundaries,
     // Revision 1 is the empty store.
     firstRevision: Math.max(2, start?.firstRevisionSince ?? since.revision!),
     lastRevision: Math.min(last, revision),
@@ -135,7 +139,11 @@ export async function periodOf(past: Pick<Past, "moment">, typed: Ends, revision
 }
 
 /** "unsure": the revision has no time, and those around it lie on both sides of an end. */
-export function placeOf(period: Period, revision: number, stamp: Stamp | undefined): "inside" | "outside" | "unsure" {
+export function positionInPeriod(
+  period: Period,
+  revision: number,
+  stamp: Stamp | undefined,
+): "inside" | "outside" | "unsure" {
   const { since, until, firstRevision, lastRevision, firstSureRevision, lastSureRevision } = period;
   if (revision < firstRevision || revision > lastRevision) return "outside";
   const timeMs = stamp?.timeMs ?? 0;
@@ -144,8 +152,8 @@ export function placeOf(period: Period, revision: number, stamp: Stamp | undefin
 }
 
 /** "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7" */
-export function periodText({ since, until }: Ends): string {
-  const text = ({ timeMs, revision }: End): string =>
+export function periodText({ since, until }: Boundaries): string {
+  const text = ({ timeMs, revision }: Boundary): string =>
     timeMs === undefined ? `revision ${revision}` : timeText(timeMs);
   if (until.timeMs === undefined && until.revision === undefined) return `since ${text(since)}`;
   return text(since) === text(until) ? `at ${text(since)}` : `from ${text(since)} to ${text(until)}`;

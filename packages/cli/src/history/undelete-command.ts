@@ -11,12 +11,12 @@ import type { Session } from "../ctl/session.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { readBackups } from "./backup-reader.ts";
 import type { Row } from "./external-sort.ts";
-import { type Past, rangeOfPrefix, withPast } from "./history-reader.ts";
-import { counted, Output, word } from "./output-format.ts";
-import { endsOf, PERIOD_FLAGS } from "./time-range.ts";
-import { LEASED, type Plan, planOf, Tallies, type Wish } from "./undelete-plan.ts";
-import { listKeys, reportJson, showLeft, showPlan } from "./undelete-report.ts";
-import { putBack } from "./undelete-writer.ts";
+import { type HistoryReader, rangeOfPrefix, withHistoryReader } from "./history-reader.ts";
+import { counted, displayText, Output } from "./output-format.ts";
+import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
+import { LEASED, type Plan, planOf, Tallies, type UndeleteOptions } from "./undelete-plan.ts";
+import { listKeys, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
+import { restoreKeys } from "./undelete-writer.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
@@ -50,21 +50,21 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
   ],
   async run(session, operands) {
     const prefix = prefixOf(session.values, operands);
-    const wish = wishOf(session.values);
-    await withPast(session, rangeOfPrefix(prefix), async (past, isJson) => {
-      const output = new Output(session.surroundings, isJson);
-      const plan = await patientPlanOf(
-        past,
-        { ...wish, readBackups: (gap, take) => readBackups(session, gap, take, output) },
+    const options = optionsOf(session.values);
+    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, isJson) => {
+      const output = new Output(session.io, isJson);
+      const plan = await planWithRetries(
+        reader,
+        { ...options, readBackups: (gap, take) => readBackups(session, gap, take, output) },
         output,
       );
       try {
         if (plan.backups === null && session.values.isSet("from"))
-          output.remark("the history reaches back far enough: no backup is read");
-        const subject = `${prefix.length === 0 ? "in the store" : `under ${word(prefix)}`}${wish.by === null ? "" : ` by ${word(wish.by)}`}`;
+          output.notice("the history reaches back far enough: no backup is read");
+        const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
-        if (!isJson) await showPlan(past, plan, subject, output);
-        await finish(session, past, plan, output);
+        if (!isJson) await showPlan(reader, plan, subject, output);
+        await finish(session, reader, plan, output);
       } finally {
         plan.keys.close();
       }
@@ -83,22 +83,22 @@ function prefixOf(values: FlagValues, operands: readonly string[]): Uint8Array {
   return prefix;
 }
 
-function wishOf(values: FlagValues): Omit<Wish, "readBackups"> {
+function optionsOf(values: FlagValues): Omit<UndeleteOptions, "readBackups"> {
   const leased = LEASED.find((each) => each === values.text("leased"));
   if (leased === undefined) throw badArguments(`--leased takes ${LEASED.join(", ")}`);
   for (const name of ["by", "from"])
     if (values.isSet(name) && values.text(name) === "") throw badArguments(`--${name} is empty`);
   const by = values.isSet("by") ? values.text("by") : null;
-  return { ends: endsOf(values, Date.now()), by, leased };
+  return { boundaries: boundariesOf(values, Date.now()), by, leased };
 }
 
 const PLANS_MAX = 3;
 
 /** Begins again if a compaction comes between. */
-async function patientPlanOf(past: Past, wish: Wish, output: Output): Promise<Plan> {
+async function planWithRetries(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await planOf(past, wish, output);
+      return await planOf(reader, options, output);
     } catch (error) {
       output.endProgress();
       if (!(error instanceof CompactedError)) throw error;
@@ -106,33 +106,33 @@ async function patientPlanOf(past: Past, wish: Wish, output: Output): Promise<Pl
         const cause = new Error("a longer prefix has fewer keys to read");
         throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
       }
-      output.remark("a compaction has removed history while it was read: beginning again");
+      output.notice("a compaction has removed history while it was read: beginning again");
     }
   }
 }
 
 /** Asks and puts back. Rejects with CommandError if less was done than the command was asked for. */
-async function finish(session: Session, past: Past, plan: Plan, output: Output): Promise<void> {
+async function finish(session: Session, reader: HistoryReader, plan: Plan, output: Output): Promise<void> {
   let done: Tallies | null = null;
   try {
     const count = plan.tallies.count("put-back");
-    if (output.isJson && count > 0) session.remark(`To put back: ${counted(count)}`);
+    if (output.isJson && count > 0) session.notice(`To put back: ${counted(count)}`);
     if (count > 0 && (await confirmInSession(session))) {
       done = new Tallies();
-      await carryOut(past, plan, done, againText(session.values, plan), output);
+      await applyPlan(reader, plan, done, resumeHint(session.values, plan), output);
     }
   } finally {
     if (output.isJson) output.json([reportJson(plan, done)]);
   }
   if (done !== null && !output.isJson) {
     output.lines([`Put back ${counted(done.count("put-back"))}.`]);
-    await showLeft(past, done, output);
+    await showSkipped(reader, done, output);
   }
   const tooLarge = done?.count("too-large") ?? 0;
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
-  const lack = plan.backups?.lack ?? null;
-  if (lack === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
-  const text = `keys that were deleted up to revision ${lack.revision}, if any, are not back: ${lack.why}`;
+  const uncovered = plan.backups?.uncovered ?? null;
+  if (uncovered === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
+  const text = `keys that were deleted up to revision ${uncovered.revision}, if any, are not back: ${uncovered.why}`;
   throw new CommandError(EXIT.error, text);
 }
 
@@ -140,7 +140,13 @@ const PAUSE_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 /** Counts in `done`. The first signal lets the transactions under way end, so that the count is true; a second ends the process. */
-async function carryOut({ cluster }: Past, plan: Plan, done: Tallies, again: string, output: Output): Promise<void> {
+async function applyPlan(
+  { cluster }: HistoryReader,
+  plan: Plan,
+  done: Tallies,
+  again: string,
+  output: Output,
+): Promise<void> {
   const total = plan.tallies.count("put-back");
   const state = (): string => `${done.count("put-back").toLocaleString("en-US")} of ${counted(total)} are back`;
   let isStopped = false;
@@ -149,17 +155,17 @@ async function carryOut({ cluster }: Past, plan: Plan, done: Tallies, again: str
   };
   for (const signal of SIGNALS) process.once(signal, stop);
   try {
-    await putBack(keysToPutBack(plan), {
+    await restoreKeys(keysToRestore(plan), {
       txn: (request) => cluster.call(methods.txn, request),
       pause: () => pause(cluster.world.timers, PAUSE_MS),
-      settled(row, fate) {
-        done.add(fate, row);
+      settled(row, outcome) {
+        done.add(outcome, row);
         output.progress(state);
       },
       isStopped: () => isStopped,
     });
   } catch (error) {
-    output.remark(`Stopped: ${state()}, perhaps a few more. ${again}`);
+    output.notice(`Stopped: ${state()}, perhaps a few more. ${again}`);
     if (!(error instanceof NoSpaceError)) throw error;
     const cause = new Error(
       "`quorate space` shows what fills the quota. Freeing space compacts the history that has the other keys, so first run\n" +
@@ -170,16 +176,16 @@ async function carryOut({ cluster }: Past, plan: Plan, done: Tallies, again: str
     for (const signal of SIGNALS) process.off(signal, stop);
   }
   if (!isStopped) return;
-  output.remark(`Stopped: ${state()}. ${again}`);
+  output.notice(`Stopped: ${state()}. ${again}`);
   throw new CommandError(EXIT.interrupted, "");
 }
 
-function* keysToPutBack({ keys }: Plan): Generator<Row> {
-  for (const row of keys) if (row.note === "put-back") yield row;
+function* keysToRestore({ keys }: Plan): Generator<Row> {
+  for (const row of keys) if (row.tag === "put-back") yield row;
 }
 
 /** A duration would mean other deletions later on, and a period without an end would take in new ones. */
-function againText(values: FlagValues, { period }: Plan): string {
+function resumeHint(values: FlagValues, { period }: Plan): string {
   if (values.isSet("revision")) return "The same command goes on from there.";
   const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
     shellWord(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),

@@ -12,16 +12,16 @@ import { methods } from "@quorate/client/cluster";
 import type { BackupsRead, Gap } from "./backup-reader.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
-import { byKeyAndRevision, foldedByKey, type Row, SortedRows } from "./external-sort.ts";
-import type { Extent, KeyAt, Past } from "./history-reader.ts";
+import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
+import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
-import { type Ends, type Period, periodOf, placeOf } from "./time-range.ts";
+import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 /** Which keys that had a lease come back. */
 export const LEASED = ["none", "living", "all"] as const;
 
-export interface Wish {
-  readonly ends: Ends;
+export interface UndeleteOptions {
+  readonly boundaries: Boundaries;
   /** A user or an address; null for everybody's deletions. */
   readonly by: string | null;
   readonly leased: (typeof LEASED)[number];
@@ -30,7 +30,14 @@ export interface Wish {
 }
 
 /** What becomes of a deleted key. All but the first are reasons to leave it. */
-export type Fate = "put-back" | "written-since" | "back-already" | "lease-ended" | "leased" | "lock" | "too-large";
+export type KeyOutcome =
+  | "put-back"
+  | "written-since"
+  | "back-already"
+  | "lease-ended"
+  | "leased"
+  | "lock"
+  | "too-large";
 
 /** The keys of one fate. */
 export interface Tally {
@@ -41,21 +48,21 @@ export interface Tally {
 
 const EXAMPLES = 10;
 
-export class Tallies extends Map<Fate, Tally> {
-  add(fate: Fate, { key, modRevision }: Pick<Row, "key" | "modRevision">): void {
-    if (!this.has(fate)) this.set(fate, { count: 0, examples: [] });
-    const tally = this.get(fate)!;
+export class Tallies extends Map<KeyOutcome, Tally> {
+  add(outcome: KeyOutcome, { key, modRevision }: Pick<Row, "key" | "modRevision">): void {
+    if (!this.has(outcome)) this.set(outcome, { count: 0, examples: [] });
+    const tally = this.get(outcome)!;
     if (tally.count++ < EXAMPLES) tally.examples.push({ key: Buffer.from(key), modRevision });
   }
 
-  count(fate: Fate): number {
-    return this.get(fate)?.count ?? 0;
+  count(outcome: KeyOutcome): number {
+    return this.get(outcome)?.count ?? 0;
   }
 }
 
 export interface Plan {
   readonly period: Period;
-  readonly extent: Extent;
+  readonly bounds: HistoryBounds;
   /** Null if the history has the whole period. */
   readonly backups: BackupsRead | null;
   readonly chosen: Deletions;
@@ -65,7 +72,7 @@ export interface Plan {
    * Every key, in the order of creation; the caller closes them. One to put back has its value and the lease that it shall have. One
    * that was written since has the revision of that write.
    */
-  readonly keys: SortedRows<Fate>;
+  readonly keys: ExternalSorter<KeyOutcome>;
   readonly tallies: Tallies;
   /** Sums over the keys to put back. */
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
@@ -75,22 +82,24 @@ export interface Plan {
 type Found = "chosen" | "passed" | "backup";
 
 /** Rejects with CompactedError if a compaction takes what it is reading, with another StoreError, and with CommandError. */
-export async function planOf(past: Past, wish: Wish, output: Output): Promise<Plan> {
-  const found = new SortedRows<Found>(byKeyAndRevision);
-  const keys = new SortedRows<Fate>((a, b) => a.createRevision - b.createRevision || Buffer.compare(a.key, b.key));
+export async function planOf(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
+  const found = new ExternalSorter<Found>(byKeyAndRevision);
+  const keys = new ExternalSorter<KeyOutcome>(
+    (a, b) => a.createRevision - b.createRevision || Buffer.compare(a.key, b.key),
+  );
   try {
-    let extent = await past.extent();
-    const period = await periodOf(past, wish.ends, extent.revision);
+    let bounds = await reader.bounds();
+    const period = await periodOf(reader, options.boundaries, bounds.revision);
     let backups: BackupsRead | null = null;
-    if (period.firstRevision <= Math.min(extent.compactRevision, period.lastRevision)) {
+    if (period.firstRevision <= Math.min(bounds.compactRevision, period.lastRevision)) {
       const take = (record: KeyValue, source: number): void => found.add(record, "backup", source);
-      backups = await wish.readBackups({ range: past.range, period, extent }, take);
+      backups = await options.readBackups({ range: reader.range, period, bounds }, take);
       // That may have taken minutes.
-      extent = await past.extent();
+      bounds = await reader.bounds();
     }
     const plan: Plan = {
       period,
-      extent,
+      bounds,
       backups,
       chosen: new Deletions(),
       unsure: new Deletions(),
@@ -98,8 +107,8 @@ export async function planOf(past: Past, wish: Wish, output: Output): Promise<Pl
       tallies: new Tallies(),
       sums: { sizeBytes: 0, leased: 0, unleased: 0, young: 0 },
     };
-    await readDeletions(past, wish, plan, found, output);
-    await decide(past, wish, plan, candidatesOf(found, plan), output);
+    await readDeletions(reader, options, plan, found, output);
+    await decide(reader, options, plan, candidatesOf(found, plan), output);
     return plan;
   } catch (error) {
     keys.close();
@@ -111,28 +120,28 @@ export async function planOf(past: Past, wish: Wish, output: Output): Promise<Pl
 
 /** Reads beyond the period's end, to know each key's last deletion. */
 async function readDeletions(
-  past: Past,
-  { by }: Wish,
+  reader: HistoryReader,
+  { by }: UndeleteOptions,
   plan: Plan,
-  found: SortedRows<Found>,
+  found: ExternalSorter<Found>,
   output: Output,
 ): Promise<void> {
-  const { period, extent } = plan;
+  const { period, bounds } = plan;
   // Without backups a compaction that has reached the period meanwhile must not pass unnoticed: the read fails, and the next plan knows.
-  const firstRevision = plan.backups === null ? period.firstRevision : extent.compactRevision + 1;
+  const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
   if (period.firstRevision > period.lastRevision) return;
   const isBy = (stamp: Stamp | undefined): boolean => by === null || stamp?.user === by || stamp?.address === by;
   let count = 0;
-  for await (const deletions of changesOf(past, {
+  for await (const deletions of changesOf(reader, {
     firstRevision,
-    lastRevision: extent.revision,
+    lastRevision: bounds.revision,
     isDeletionsOnly: true,
   })) {
-    const stamps = await past.stamps(deletions.map(({ modRevision }) => modRevision));
+    const stamps = await reader.stamps(deletions.map(({ modRevision }) => modRevision));
     for (const deletion of deletions) {
       const { key, modRevision } = deletion;
       const stamp = stamps.get(modRevision);
-      const place = isBy(stamp) ? placeOf(period, modRevision, stamp) : "outside";
+      const place = isBy(stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
       if (place !== "outside") (place === "inside" ? plan.chosen : plan.unsure).add(key, modRevision, stamp);
       found.add(deletion, place === "inside" ? "chosen" : "passed");
     }
@@ -142,7 +151,7 @@ async function readDeletions(
 }
 
 /** The facts about one key that the plan has gathered from history and backups. */
-interface Trace {
+interface KeyFacts {
   /** Its last deletion in the history, and whether any was chosen. */
   deletion?: Row<Found>;
   isChosen?: boolean;
@@ -152,11 +161,11 @@ interface Trace {
 }
 
 /** The last deletion of a key that has a chosen one, or the last version that the backups have of a key that may have been deleted. */
-function* candidatesOf(found: SortedRows<Found>, { extent, backups }: Plan): Generator<Row<Found>> {
-  const traces = foldedByKey<Found, Trace>(found, (trace = {}, row) => {
-    if (row.note !== "backup") return { deletion: row, isChosen: trace.isChosen === true || row.note === "chosen" };
+function* candidatesOf(found: ExternalSorter<Found>, { bounds, backups }: Plan): Generator<Row<Found>> {
+  const traces = foldedByKey<Found, KeyFacts>(found, (trace = {}, row) => {
+    if (row.tag !== "backup") return { deletion: row, isChosen: trace.isChosen === true || row.tag === "chosen" };
     // The history knows better what has happened after the compaction.
-    if (row.modRevision > extent.compactRevision) return trace;
+    if (row.modRevision > bounds.compactRevision) return trace;
     return row.createRevision === 0 ? { ...trace, savedDeletion: trace.savedDeletion ?? row } : { saved: row };
   });
   for (const { deletion, isChosen, saved, savedDeletion } of traces) {
@@ -170,41 +179,41 @@ function* candidatesOf(found: SortedRows<Found>, { extent, backups }: Plan): Gen
 }
 
 async function decide(
-  past: Past,
-  wish: Wish,
+  reader: HistoryReader,
+  options: UndeleteOptions,
   plan: Plan,
   candidates: Iterable<Row<Found>>,
   output: Output,
 ): Promise<void> {
-  const { keys, tallies, sums, period, extent } = plan;
-  const leases = new Leases(past);
-  const readsOf = ({ key, note, modRevision }: Row<Found>): KeyAt[] => {
-    const now = { key, revision: extent.revision };
-    return note === "chosen" ? [now, { key, revision: modRevision - 1 }] : [now];
+  const { keys, tallies, sums, period, bounds } = plan;
+  const leases = new Leases(reader);
+  const readsOf = ({ key, tag, modRevision }: Row<Found>): KeyAt[] => {
+    const now = { key, revision: bounds.revision };
+    return tag === "chosen" ? [now, { key, revision: modRevision - 1 }] : [now];
   };
-  const leave = (fate: Fate, row: Omit<Row, "note" | "source">): void => {
-    keys.add({ ...row, value: row.value.subarray(0, 0) }, fate);
-    tallies.add(fate, row);
+  const skip = (outcome: KeyOutcome, row: Omit<Row, "tag" | "source">): void => {
+    keys.add({ ...row, value: row.value.subarray(0, 0) }, outcome);
+    tallies.add(outcome, row);
   };
   let count = 0;
-  for await (const batch of past.read(candidates, readsOf)) {
-    await leases.learn(batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : [])));
+  for await (const batch of reader.read(candidates, readsOf)) {
+    await leases.lookUp(batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : [])));
     for (const [row, [now, before = row]] of batch) {
-      if (row.note === "passed") leave("written-since", now ?? row);
+      if (row.tag === "passed") skip("written-since", now ?? row);
       // The transaction that deleted the key has also made it, or the backup's key was never deleted.
       else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
-      else if (now !== undefined) leave(fateOfPresent(now, before), now);
+      else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
       else {
-        const isLiving = leases.isLiving(before.lease);
-        const fate = fateOfAbsent(before, isLiving, wish.leased);
-        if (fate !== "put-back") {
-          leave(fate, before);
+        const isAlive = leases.isAlive(before.lease);
+        const outcome = outcomeOfMissingKey(before, isAlive, options.leased);
+        if (outcome !== "put-back") {
+          skip(outcome, before);
           continue;
         }
-        keys.add({ ...before, lease: isLiving ? before.lease : 0n }, fate, row.source);
-        tallies.add(fate, before);
+        keys.add({ ...before, lease: isAlive ? before.lease : 0n }, outcome, row.source);
+        tallies.add(outcome, before);
         sums.sizeBytes += before.key.length + before.value.length;
-        if (before.lease !== 0n) sums[isLiving ? "leased" : "unleased"]++;
+        if (before.lease !== 0n) sums[isAlive ? "leased" : "unleased"]++;
         if (before.createRevision >= period.firstSureRevision && row.source === 0) sums.young++;
         if (row.source > 0) plan.backups!.read[row.source - 1]!.keyCount++;
       }
@@ -214,7 +223,7 @@ async function decide(
   }
 }
 
-export function fateOfPresent(now: Pick<Row, "value">, before: Pick<Row, "value">): Fate {
+export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {
   return Buffer.compare(now.value, before.value) === 0 ? "back-already" : "written-since";
 }
 
@@ -222,9 +231,13 @@ export function fateOfPresent(now: Pick<Row, "value">, before: Pick<Row, "value"
  * A key with a lease stands for a running program. If it came back without the lease it would stay for ever. A place in the line of a
  * lock or an election, whose name ends with its lease, would block all others for as long as a program lives that no longer waits there.
  */
-function fateOfAbsent({ key, lease }: Pick<Row, "key" | "lease">, isLiving: boolean, leased: Wish["leased"]): Fate {
+function outcomeOfMissingKey(
+  { key, lease }: Pick<Row, "key" | "lease">,
+  isAlive: boolean,
+  leased: UndeleteOptions["leased"],
+): KeyOutcome {
   if (lease === 0n || leased === "all") return "put-back";
-  if (!isLiving) return "lease-ended";
+  if (!isAlive) return "lease-ended";
   const name = Buffer.from(key).toString("latin1");
   if ([name, name.replace(/-\d+$/, "")].some((each) => each.endsWith(`/${lease.toString(16)}`))) return "lock";
   return leased === "living" ? "put-back" : "leased";
@@ -233,22 +246,22 @@ function fateOfAbsent({ key, lease }: Pick<Row, "key" | "lease">, isLiving: bool
 const LEASES_REMEMBERED = 10_000;
 
 class Leases {
-  readonly #past: Past;
-  readonly #isLiving = new Map<bigint, boolean>();
+  readonly #reader: HistoryReader;
+  readonly #isAlive = new Map<bigint, boolean>();
 
-  constructor(past: Past) {
-    this.#past = past;
+  constructor(reader: HistoryReader) {
+    this.#reader = reader;
   }
 
-  async learn(ids: readonly bigint[]): Promise<void> {
-    if (this.#isLiving.size > LEASES_REMEMBERED) this.#isLiving.clear();
-    const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#isLiving.has(id));
-    const answers = await Promise.all(unknown.map((ID) => this.#past.cluster.call(methods.leaseTimeToLive, { ID })));
-    for (const [i, { TTL }] of answers.entries()) this.#isLiving.set(unknown[i]!, TTL >= 0);
+  async lookUp(ids: readonly bigint[]): Promise<void> {
+    if (this.#isAlive.size > LEASES_REMEMBERED) this.#isAlive.clear();
+    const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#isAlive.has(id));
+    const answers = await Promise.all(unknown.map((ID) => this.#reader.cluster.call(methods.leaseTimeToLive, { ID })));
+    for (const [i, { TTL }] of answers.entries()) this.#isAlive.set(unknown[i]!, TTL >= 0);
   }
 
   /** For the ids that were learnt last. */
-  isLiving(id: bigint): boolean {
-    return this.#isLiving.get(id) === true;
+  isAlive(id: bigint): boolean {
+    return this.#isAlive.get(id) === true;
   }
 }

@@ -2,13 +2,13 @@
 import { sizeText } from "../command-line/result-printer.ts";
 import { timeText } from "../time/time-arguments.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
-import type { Past } from "./history-reader.ts";
-import { bytesJson, Columns, counted, type Output, STAMP_HEADINGS, stampJson, word } from "./output-format.ts";
+import type { HistoryReader } from "./history-reader.ts";
+import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
 import { periodText } from "./time-range.ts";
-import type { Fate, Plan, Tallies } from "./undelete-plan.ts";
+import type { KeyOutcome, Plan, Tallies } from "./undelete-plan.ts";
 
 /** Why keys are left, behind their number. */
-const REASONS: Readonly<Record<Exclude<Fate, "put-back">, string>> = {
+const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   "written-since": "that somebody has written since",
   "back-already": "back already, with the same value",
   "lease-ended": "whose lease has ended (--leased all puts such keys back without one, for ever)",
@@ -21,7 +21,7 @@ const RUNS_SHOWN = 20;
 const LISTED_AT_ONCE = 1000;
 
 /** `subject`: "under app/ by deploy". */
-export async function showPlan(past: Past, plan: Plan, subject: string, output: Output): Promise<void> {
+export async function showPlan(reader: HistoryReader, plan: Plan, subject: string, output: Output): Promise<void> {
   const { chosen, unsure, backups, period, tallies } = plan;
   const what = `${subject} ${periodText(period)}`;
   if (chosen.keyCount > 0) output.lines([`Deleted ${what}:`, ...runLines(chosen, output), ""]);
@@ -31,10 +31,10 @@ export async function showPlan(past: Past, plan: Plan, subject: string, output: 
     const heading = "These deletions have no time, so they stay. --revision takes them back:";
     output.lines([heading, ...runLines(unsure, output), ""]);
   }
-  if (backups !== null) output.lines([...(await compactionLines(past, plan)), ""]);
-  await showLeft(past, tallies, output);
+  if (backups !== null) output.lines([...(await compactionLines(reader, plan)), ""]);
+  await showSkipped(reader, tallies, output);
   output.explain();
-  if (tallies.count("put-back") > 0) output.lines(putBackLines(plan));
+  if (tallies.count("put-back") > 0) output.lines(restoreLines(plan));
   else if (tallies.size > 0 || backups !== null) output.lines(["Nothing to put back."]);
 }
 
@@ -44,22 +44,27 @@ function runLines(deletions: Deletions, output: Output): string[] {
     const [time, ...caller] = output.cellsOf(stamp);
     const end = lastTimeMs === 0 || timeText(lastTimeMs) === time ? "" : ` to ${timeText(lastTimeMs).slice(11)}`;
     const revisions = firstRevision === lastRevision ? `${firstRevision}` : `${firstRevision}-${lastRevision}`;
-    return [revisions, time + end, ...caller, keyCount.toLocaleString("en-US"), word(firstKey)];
+    return [revisions, time + end, ...caller, keyCount.toLocaleString("en-US"), displayText(firstKey)];
   });
   const others = deletions.keyCount - runs.reduce((sum, { keyCount }) => sum + keyCount, 0);
   const lines = new Columns(["REVISION", ...STAMP_HEADINGS, "KEYS", "FIRST KEY"]).lines(rows);
   return indented(others === 0 ? lines : [...lines, `and ${counted(others)} in smaller deletions`]);
 }
 
-async function compactionLines(past: Past, { extent, backups }: Plan): Promise<string[]> {
-  const { compactRevision } = extent;
-  const timeMs = (await past.stamps([compactRevision])).get(compactRevision)?.timeMs ?? 0;
+async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan): Promise<string[]> {
+  const { compactRevision } = bounds;
+  const timeMs = (await reader.stamps([compactRevision])).get(compactRevision)?.timeMs ?? 0;
   const when = timeMs === 0 ? "" : ` (${timeText(timeMs)})`;
-  const { read, lack } = backups!;
+  const { read, uncovered } = backups!;
   const gone = `The history up to revision ${compactRevision}${when} is compacted: what was deleted until then, and by whom, is gone from it.`;
-  if (read.length === 0) return [gone, `No backup was read: ${lack!.why}.`];
+  if (read.length === 0) return [gone, `No backup was read: ${uncovered!.why}.`];
   const rows = read.map(({ name, timeMs, revision, keyCount }) => {
-    return [word(name), timeMs === 0 ? "unknown" : timeText(timeMs), `${revision}`, keyCount.toLocaleString("en-US")];
+    return [
+      displayText(name),
+      timeMs === 0 ? "unknown" : timeText(timeMs),
+      `${revision}`,
+      keyCount.toLocaleString("en-US"),
+    ];
   });
   const caveats = [
     "A key from a backup may be older than what was deleted, and may have been deleted on purpose before --since or after --until.",
@@ -68,30 +73,30 @@ async function compactionLines(past: Past, { extent, backups }: Plan): Promise<s
   return [
     gone,
     ...indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows)),
-    ...(lack === null ? [] : [`What was deleted up to revision ${lack.revision} is in no backup.`]),
+    ...(uncovered === null ? [] : [`What was deleted up to revision ${uncovered.revision} is in no backup.`]),
     ...caveats.slice(read.some(({ keyCount }) => keyCount > 0) ? 0 : 1),
   ];
 }
 
 /** The keys that are not put back, by their reasons. */
-export async function showLeft(past: Past, tallies: Tallies, output: Output): Promise<void> {
-  for (const [fate, reason] of Object.entries(REASONS)) {
-    const tally = tallies.get(fate as Fate);
+export async function showSkipped(reader: HistoryReader, tallies: Tallies, output: Output): Promise<void> {
+  for (const [outcome, reason] of Object.entries(REASONS)) {
+    const tally = tallies.get(outcome as KeyOutcome);
     if (tally === undefined) continue;
     const { count, examples } = tally;
     const heading = `Left alone: ${counted(count)} ${reason}`;
-    if (fate === "back-already") {
+    if (outcome === "back-already") {
       output.lines([heading]);
       continue;
     }
-    let lines = examples.map(({ key }) => word(key));
-    if (fate === "written-since") {
-      const stamps = await past.stamps(examples.map(({ modRevision }) => modRevision));
+    let lines = examples.map(({ key }) => displayText(key));
+    if (outcome === "written-since") {
+      const stamps = await reader.stamps(examples.map(({ modRevision }) => modRevision));
       lines = new Columns(["REVISION", ...STAMP_HEADINGS, "KEY"]).lines(
         examples.map(({ key, modRevision }) => [
           `${modRevision}`,
           ...output.cellsOf(stamps.get(modRevision)),
-          word(key),
+          displayText(key),
         ]),
       );
     }
@@ -100,7 +105,7 @@ export async function showLeft(past: Past, tallies: Tallies, output: Output): Pr
   }
 }
 
-function putBackLines({ tallies, sums, backups }: Plan): string[] {
+function restoreLines({ tallies, sums, backups }: Plan): string[] {
   const parts: [number, string][] = [
     [backups?.read.reduce((sum, { keyCount }) => sum + keyCount, 0) ?? 0, "from backups"],
     [sums.young, "created after --since"],
@@ -116,11 +121,14 @@ function putBackLines({ tallies, sums, backups }: Plan): string[] {
 /** A line for every key, with its fate. */
 export function listKeys({ keys, backups }: Plan, output: Output): void {
   let lines: string[] = [];
-  for (const { key, note, source } of keys) {
+  for (const { key, tag, source } of keys) {
     const backup = backups?.read[source - 1]?.name;
-    const from = backup === undefined ? "" : `  from ${word(backup)}`;
-    const json = { ...bytesJson("key", key), fate: note, backup };
-    if (lines.push(output.isJson ? JSON.stringify(json) : `${note.padEnd(13)}  ${word(key)}${from}`) < LISTED_AT_ONCE)
+    const from = backup === undefined ? "" : `  from ${displayText(backup)}`;
+    const json = { ...bytesJson("key", key), fate: tag, backup };
+    if (
+      lines.push(output.isJson ? JSON.stringify(json) : `${tag.padEnd(13)}  ${displayText(key)}${from}`) <
+      LISTED_AT_ONCE
+    )
       continue;
     output.lines(lines);
     lines = [];
@@ -129,15 +137,15 @@ export function listKeys({ keys, backups }: Plan, output: Output): void {
 }
 
 /** `done`: null if nothing was tried. */
-export function reportJson({ chosen, unsure, backups, extent, tallies }: Plan, done: Tallies | null): object {
+export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, done: Tallies | null): object {
   const runJson = ({ firstRevision, lastRevision, stamp, keyCount, firstKey }: DeletionRun): object => {
     return { firstRevision, lastRevision, ...stampJson(stamp), keys: keyCount, ...bytesJson("firstKey", firstKey) };
   };
-  const counts = (of: Tallies): object => Object.fromEntries([...of].map(([fate, { count }]) => [fate, count]));
+  const counts = (of: Tallies): object => Object.fromEntries([...of].map(([outcome, { count }]) => [outcome, count]));
   return {
     deletions: chosen.largest().map(runJson),
     deletionsWithoutTime: unsure.largest().map(runJson),
-    compactedUpTo: backups === null ? null : extent.compactRevision,
+    compactedUpTo: backups === null ? null : bounds.compactRevision,
     backups: (backups?.read ?? []).map(({ name, revision, keyCount }) => ({ name, revision, keys: keyCount })),
     plan: counts(tallies),
     done: done === null ? null : counts(done),

@@ -5,7 +5,7 @@ import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StoreError, UnknownOutcomeError } from "@quorate/client";
 import { RpcError } from "@quorate/rpc";
 import type { Row } from "./external-sort.ts";
-import { putBack, type Target } from "./undelete-writer.ts";
+import { restoreKeys, type Target } from "./undelete-writer.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
@@ -25,12 +25,12 @@ function refusal(kind: ErrorKind): StoreError {
 const lost = (): StoreError => new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
 
 /** A store that carries out the transactions of a wave when all of them have come. */
-class Bench implements Target {
+class FakeStore implements Target {
   readonly keys = new Map<string, Pick<KeyValue, "value" | "createRevision" | "modRevision">>();
   readonly fates: Record<string, number> = {};
   waveCount = 0;
   /** The order in which a wave is carried out. */
-  arrange = (wave: (() => void)[]): (() => void)[] => wave;
+  arrange = (round: (() => void)[]): (() => void)[] => round;
   /** Carries one transaction out, or throws. */
   serve = (request: TxnRequest): TxnResponse => this.apply(request);
   isStopped = (): boolean => false;
@@ -70,8 +70,8 @@ class Bench implements Target {
 
   async pause(): Promise<void> {}
 
-  settled(_row: Row, fate: string): void {
-    this.fates[fate] = (this.fates[fate] ?? 0) + 1;
+  settled(_row: Row, outcome: string): void {
+    this.fates[outcome] = (this.fates[outcome] ?? 0) + 1;
   }
 
   assertInOrder(rows: readonly Row[]): void {
@@ -84,33 +84,33 @@ class Bench implements Target {
 }
 
 test("a thousand keys take a dozen waves, and each has a create revision of its own", async () => {
-  const [bench, rows] = [new Bench(), rowsOf(1000)];
-  await putBack(rows, bench);
+  const [bench, rows] = [new FakeStore(), rowsOf(1000)];
+  await restoreKeys(rows, bench);
   bench.assertInOrder(rows);
   assert.deepEqual([bench.fates, bench.waveCount], [{ "put-back": 1000 }, 11]);
 });
 
 test("the order holds although transactions overtake each other", async () => {
-  const [bench, rows] = [new Bench(), rowsOf(200)];
-  bench.arrange = (wave) => (bench.waveCount % 3 === 0 ? wave.reverse() : wave);
-  await putBack(rows, bench);
+  const [bench, rows] = [new FakeStore(), rowsOf(200)];
+  bench.arrange = (round) => (bench.waveCount % 3 === 0 ? round.reverse() : round);
+  await restoreKeys(rows, bench);
   bench.assertInOrder(rows);
 });
 
 test("keys that somebody writes meanwhile keep their values, and those that were created with them come back", async () => {
-  const [bench, rows] = [new Bench(), rowsOf(300, (i) => 1 + Math.floor(i / 50))];
-  bench.arrange = (wave) => {
-    if (bench.waveCount !== 2) return wave;
+  const [bench, rows] = [new FakeStore(), rowsOf(300, (i) => 1 + Math.floor(i / 50))];
+  bench.arrange = (round) => {
+    if (bench.waveCount !== 2) return round;
     for (const i of [70, 99]) bench.write(rows[i]!.key, Buffer.from("new"));
     bench.write(rows[200]!.key, rows[200]!.value);
-    return wave;
+    return round;
   };
-  await putBack(rows, bench);
+  await restoreKeys(rows, bench);
   assert.deepEqual(bench.fates, { "put-back": 297, "written-since": 2, "back-already": 1 });
 });
 
 test("requests and answers that are lost cost neither a key nor the order, and each key is counted once", async () => {
-  const [bench, rows] = [new Bench(), rowsOf(200)];
+  const [bench, rows] = [new FakeStore(), rowsOf(200)];
   let count = 0;
   bench.serve = (request) => {
     if (++count % 13 === 0) throw lost();
@@ -118,14 +118,14 @@ test("requests and answers that are lost cost neither a key nor the order, and e
     if (count % 7 === 0) throw lost();
     return response;
   };
-  await putBack(rows, bench);
+  await restoreKeys(rows, bench);
   bench.assertInOrder(rows);
   assert.deepEqual(bench.fates, { "put-back": 200 });
 });
 
 test("a member's limits and a lease that has ended cost only the keys that they are about", async () => {
   for (const operationsMax of [1, 5]) {
-    const [bench, rows] = [new Bench(), rowsOf(100, () => 1)];
+    const [bench, rows] = [new FakeStore(), rowsOf(100, () => 1)];
     rows[20] = { ...rows[20]!, lease: 7n };
     rows[40] = { ...rows[40]!, value: Buffer.alloc(2000) };
     bench.serve = (request) => {
@@ -134,21 +134,21 @@ test("a member's limits and a lease that has ended cost only the keys that they 
       if (request.success.some(({ requestPut }) => requestPut!.lease !== 0n)) throw refusal("LeaseNotFound");
       return bench.apply(request);
     };
-    await putBack(rows, bench);
+    await restoreKeys(rows, bench);
     assert.deepEqual(bench.fates, { "put-back": 98, "lease-ended": 1, "too-large": 1 });
   }
 });
 
 test("a full quota, a cluster that stays silent and a stop end the work with a true count", async () => {
   for (const error of [refusal("NoSpace"), lost(), null]) {
-    const [bench, rows] = [new Bench(), rowsOf(100)];
+    const [bench, rows] = [new FakeStore(), rowsOf(100)];
     bench.isStopped = () => error === null && bench.keys.size >= 15;
     bench.serve = (request) => {
       if (bench.keys.size === 15) throw error;
       return bench.apply(request);
     };
     assert.equal(
-      await putBack(rows, bench).then(
+      await restoreKeys(rows, bench).then(
         () => null,
         (thrown) => thrown,
       ),

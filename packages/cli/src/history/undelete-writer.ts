@@ -16,8 +16,8 @@ import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StoreError, UnknownOutcomeError } from "@quorate/client";
 import type { Row } from "./external-sort.ts";
-import { isTooMuch, refusalOf, TXN_OPERATIONS } from "./history-reader.ts";
-import { type Fate, fateOfPresent } from "./undelete-plan.ts";
+import { errorKindOf, isTxnTooLarge, TXN_OPERATIONS } from "./history-reader.ts";
+import { type KeyOutcome, outcomeOfExistingKey } from "./undelete-plan.ts";
 
 export interface Target {
   /** Rejects with StoreError. */
@@ -25,17 +25,17 @@ export interface Target {
   /** Waits before a failed wave is sent again. */
   pause(): Promise<void>;
   /** Told once for each key. With "written-since" the row has the revision of that write. */
-  settled(row: Row, fate: Fate): void;
+  settled(row: Row, outcome: KeyOutcome): void;
   /** Asked before each wave. */
   isStopped(): boolean;
 }
 
-const WAVE_TRANSACTIONS_MAX = 256;
-const WAVE_BYTES = 4 * 1024 * 1024;
+const ROUND_TRANSACTIONS_MAX = 256;
+const ROUND_BYTES = 4 * 1024 * 1024;
 /** A third of the default of --max-request-bytes, because a key is sent twice. */
 const TRANSACTION_BYTES = 512 * 1024;
 /** So many waves in succession may get no answer at all. An election takes fewer. */
-const SILENT_WAVES_MAX = 5;
+const FAILED_ROUNDS_MAX = 5;
 
 /** The keys of one transaction. */
 interface Batch {
@@ -45,17 +45,17 @@ interface Batch {
 }
 
 /** `rows` are in the order of creation. Rejects with StoreError when no more can be done; a key that was not settled may be back then. */
-export async function putBack(rows: Iterable<Row>, target: Target): Promise<void> {
-  await new Waves(rows, target).run();
+export async function restoreKeys(rows: Iterable<Row>, target: Target): Promise<void> {
+  await new PipelinedWriter(rows, target).run();
 }
 
-class Waves {
+class PipelinedWriter {
   readonly #target: Target;
   readonly #rows: Iterator<Row>;
   #next: Row | undefined;
   /** These come before the rows that were not sent yet. */
-  #again: Batch[] = [];
-  #waveSize = 1;
+  #retries: Batch[] = [];
+  #roundSize = 1;
   /** One condition is that on the transaction before. */
   #batchRowsMax = TXN_OPERATIONS - 1;
   /** The newest revision that an answer has had. */
@@ -68,37 +68,37 @@ class Waves {
   }
 
   async run(): Promise<void> {
-    for (let silentWaves = 0; !this.#target.isStopped(); ) {
-      const wave = this.#nextWave();
-      if (wave.length === 0) return;
-      const requests = wave.map((batch, i) => requestOf(batch, wave[i - 1], this.#revision));
+    for (let failedRounds = 0; !this.#target.isStopped(); ) {
+      const round = this.#nextRound();
+      if (round.length === 0) return;
+      const requests = round.map((batch, i) => requestOf(batch, round[i - 1], this.#revision));
       const outcomes = await Promise.allSettled(requests.map((request) => this.#target.txn(request)));
       const left = outcomes.map((outcome, i) =>
         outcome.status === "fulfilled"
-          ? this.#answered(wave[i]!, outcome.value, i === 0)
-          : this.#failed(wave[i]!, outcome.reason, i === 0),
+          ? this.#responded(round[i]!, outcome.value, i === 0)
+          : this.#failed(round[i]!, outcome.reason, i === 0),
       );
       const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason as unknown] : []));
-      const lasting = errors.find((error) => !isPassing(error) && !isAboutKeys(error));
-      if (lasting !== undefined) throw lasting;
-      silentWaves = errors.length === wave.length && errors.every(isPassing) ? silentWaves + 1 : 0;
-      if (silentWaves === SILENT_WAVES_MAX) throw errors[0];
-      if (errors.some(isPassing)) await this.#target.pause();
+      const permanent = errors.find((error) => !isTransient(error) && !isKeySpecific(error));
+      if (permanent !== undefined) throw permanent;
+      failedRounds = errors.length === round.length && errors.every(isTransient) ? failedRounds + 1 : 0;
+      if (failedRounds === FAILED_ROUNDS_MAX) throw errors[0];
+      if (errors.some(isTransient)) await this.#target.pause();
       const doneCount = left.findIndex((batches) => batches.length > 0);
-      this.#waveSize = doneCount < 0 ? Math.min(2 * this.#waveSize, WAVE_TRANSACTIONS_MAX) : Math.max(1, doneCount);
-      this.#again = [...left.flat(), ...this.#again];
+      this.#roundSize = doneCount < 0 ? Math.min(2 * this.#roundSize, ROUND_TRANSACTIONS_MAX) : Math.max(1, doneCount);
+      this.#retries = [...left.flat(), ...this.#retries];
     }
   }
 
-  #nextWave(): Batch[] {
-    const wave: Batch[] = [];
-    for (let sizeBytes = 0; wave.length < this.#waveSize && sizeBytes < WAVE_BYTES; ) {
-      const batch = this.#again.shift() ?? this.#nextBatch();
+  #nextRound(): Batch[] {
+    const round: Batch[] = [];
+    for (let sizeBytes = 0; round.length < this.#roundSize && sizeBytes < ROUND_BYTES; ) {
+      const batch = this.#retries.shift() ?? this.#nextBatch();
       if (batch.rows.length === 0) break;
-      wave.push(batch);
+      round.push(batch);
       for (const row of batch.rows) sizeBytes += sizeOf(row);
     }
-    return wave;
+    return round;
   }
 
   #nextBatch(): Batch {
@@ -113,7 +113,7 @@ class Waves {
   }
 
   /** Returns what has to be sent again, as does the next method. `isFirst`: it had no condition on another transaction. */
-  #answered(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
+  #responded(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
     const { rows, isInDoubt } = batch;
     this.#revision = Math.max(this.#revision, header!.revision);
     if (succeeded) {
@@ -123,23 +123,23 @@ class Waves {
     if (rows.length > 1) return isFirst ? halvesOf(batch) : [batch];
     const present = responses[0]!.responseRange!.kvs[0];
     if (present === undefined) return [batch];
-    const fate = fateOfPresent(present, rows[0]!);
-    const isOwn = isInDoubt && fate === "back-already";
-    this.#target.settled({ ...rows[0]!, modRevision: present.modRevision }, isOwn ? "put-back" : fate);
+    const outcome = outcomeOfExistingKey(present, rows[0]!);
+    const isOwn = isInDoubt && outcome === "back-already";
+    this.#target.settled({ ...rows[0]!, modRevision: present.modRevision }, isOwn ? "put-back" : outcome);
     return [];
   }
 
   #failed(batch: Batch, error: unknown, isFirst: boolean): Batch[] {
     const { rows } = batch;
     if (error instanceof UnknownOutcomeError) batch.isInDoubt = true;
-    if (!isAboutKeys(error)) return [batch];
+    if (!isKeySpecific(error)) return [batch];
     if (rows.length > 1) {
-      if (isTooMuch(error)) this.#batchRowsMax = Math.min(this.#batchRowsMax, rows.length >> 1);
+      if (isTxnTooLarge(error)) this.#batchRowsMax = Math.min(this.#batchRowsMax, rows.length >> 1);
       return halvesOf(batch);
     }
     // As the first of a wave it is smaller by a condition.
-    if (isTooMuch(error) && !isFirst) return [batch];
-    this.#target.settled(rows[0]!, isTooMuch(error) ? "too-large" : "lease-ended");
+    if (isTxnTooLarge(error) && !isFirst) return [batch];
+    this.#target.settled(rows[0]!, isTxnTooLarge(error) ? "too-large" : "lease-ended");
     return [];
   }
 }
@@ -171,11 +171,11 @@ function sizeOf({ key, value }: Row): number {
   return key.length + value.length;
 }
 
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError);
 }
 
 /** Other keys may get through. */
-function isAboutKeys(error: unknown): boolean {
-  return isTooMuch(error) || refusalOf(error) === "LeaseNotFound";
+function isKeySpecific(error: unknown): boolean {
+  return isTxnTooLarge(error) || errorKindOf(error) === "LeaseNotFound";
 }

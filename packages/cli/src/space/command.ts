@@ -8,7 +8,7 @@ import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
 import { free } from "./free-command.ts";
-import { votersOf, weigh } from "./member-usage.ts";
+import { usageByPrefix, votersOf } from "./member-usage.ts";
 import { reportJson, reportText, voterText } from "./usage-report.ts";
 
 const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, history and growth. It goes down by itself to where the weight is.
@@ -62,32 +62,32 @@ export const space: CtlCommand = {
     if (!isFreeing) {
       const misplaced = FREE_FLAGS.find(({ name }) => values.isSet(name));
       if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
-      return show(session, bytesOf(prefix ?? ""), sinceMs).catch(forRootAlone);
+      return show(session, bytesOf(prefix ?? ""), sinceMs).catch(explainRootOnly);
     }
     // Perhaps a shell variable that is not set.
     if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
     if ((prefix === undefined) !== values.isTrue("history")) {
       throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
     }
-    return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs).catch(forRootAlone);
+    return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs).catch(explainRootOnly);
   },
 };
 
 /** The usual advice, to grant a permission, would not help. */
-function forRootAlone(error: unknown): never {
+function explainRootOnly(error: unknown): never {
   if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
   throw new CommandError(EXIT.error, "permission denied: quorate space is for users with the role root");
 }
 
 async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
   const connection = await session.connect();
-  const report = await weigh(session, prefix, sinceMs);
+  const report = await usageByPrefix(session, prefix, sinceMs);
   if (report === null) {
     const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
-    session.surroundings.err(lines.join(""));
+    session.io.err(lines.join(""));
     const problem = "no member that answers can tell what fills it: they are etcd's, or of an earlier release";
     throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
   }
   connection.print({ simple: () => [reportText(report, sinceMs)], json: () => JSON.stringify(reportJson(report)) });
-  session.remark('\n"quorate space PREFIX" looks closer, and "quorate space --help" says how to free space.');
+  session.notice('\n"quorate space PREFIX" looks closer, and "quorate space --help" says how to free space.');
 }

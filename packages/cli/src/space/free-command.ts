@@ -14,9 +14,16 @@ import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prom
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { sizeText } from "../command-line/result-printer.ts";
 import { textOf } from "../ctl/command.ts";
-import { at } from "../ctl/commands/endpoint.ts";
+import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Connection, Session } from "../ctl/session.ts";
-import { ask, longWork, type Told, type Voter, votersOf, weigh } from "./member-usage.ts";
+import {
+  longCallLimits,
+  usageByPrefix,
+  type Voter,
+  type VoterStatus,
+  voterStatusAt,
+  votersOf,
+} from "./member-usage.ts";
 import { keysText, nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
@@ -25,36 +32,36 @@ const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
 /** For so long after an alarm has ended, a member may not have heard of it, or may still count with the room that it had before. */
 const SETTLING_MS = 2000;
-const GO_ON = '"quorate space free --history" goes on without deleting keys';
+const RESUME_HINT = '"quorate space free --history" goes on without deleting keys';
 
 /** `prefix` is not empty; null frees the history alone. `sinceMs`: from when the tables measure growth. */
 export async function free(session: Session, prefix: Uint8Array | null, sinceMs: number): Promise<void> {
   const connection = await session.connect();
-  const { out, err } = session.surroundings;
+  const { out, err } = session.io;
   // This refuses a format before anything is changed.
   if (connection.printer.format !== "json") connection.print({ simple: () => [], json: () => "" });
-  const say = (text: string): void =>
+  const printLine = (text: string): void =>
     connection.printer.format === "json" ? err(`${text}\n`) : out(Buffer.from(`${text}\n`));
   const end = (result: object): void => connection.print({ simple: () => [], json: () => JSON.stringify(result) });
 
   const plan = await planOf(session, prefix, sinceMs);
-  say(plan.text);
+  printLine(plan.text);
   if (!(await confirmInSession(session))) return end({ isDone: false, keyCount: plan.keyCount });
 
   const { keyCount, revision } = await deleteKeys(session, prefix);
-  if (prefix !== null) say(`Deleted ${keysText(keyCount)}.`);
-  const { voters, writesWork } = await giveBack(session, revision, say).catch((error: unknown) => {
+  if (prefix !== null) printLine(`Deleted ${keysText(keyCount)}.`);
+  const { voters, writesWork } = await reclaimSpace(session, revision, printLine).catch((error: unknown) => {
     if (!(error instanceof StoreError)) throw error;
-    throw new CommandError(EXIT.error, `${textOf(error)}. ${GO_ON}`, { cause: error });
+    throw new CommandError(EXIT.error, `${textOf(error)}. ${RESUME_HINT}`, { cause: error });
   });
-  for (const voter of voters) say(`  ${voterText(voter)}`);
+  for (const voter of voters) printLine(`  ${voterText(voter)}`);
   end({ isDone: true, keyCount, compactRevision: revision, writesWork, members: voters.map(voterJson) });
-  if (writesWork) return say("Writes work.");
-  const left = await weigh(session, NO_BYTES, sinceMs);
-  if (left !== null) say(`\n${reportText(left, sinceMs)}`);
-  const cramped = voters.find(({ told }) => (told?.usage?.volumeMissingBytes ?? 0) > 0);
-  if (cramped !== undefined) {
-    const needs = `${sizeText(cramped.told!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(cramped.name))}`;
+  if (writesWork) return printLine("Writes work.");
+  const left = await usageByPrefix(session, NO_BYTES, sinceMs);
+  if (left !== null) printLine(`\n${reportText(left, sinceMs)}`);
+  const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  if (lowOnDisk !== undefined) {
+    const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
     const remedy =
       'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
     throw new CommandError(EXIT.error, `writes are still refused: ${needs}. ${remedy}`);
@@ -70,7 +77,7 @@ async function planOf(
   sinceMs: number,
 ): Promise<{ text: string; keyCount: number }> {
   const connection = await session.connect();
-  const report = await weigh(session, prefix ?? NO_BYTES, sinceMs);
+  const report = await usageByPrefix(session, prefix ?? NO_BYTES, sinceMs);
   // Only root may ask for either. Another user might delete the keys, and then be refused the compaction.
   if (report === null) await connection.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
@@ -81,8 +88,9 @@ async function planOf(
   ];
   if (prefix === null) return { text: `No key is deleted.\n${stepsText(steps)}`, keyCount: 0 };
   const counting = { key: prefix, rangeEnd: prefixEnd(prefix), countOnly: true };
-  const keyCount = report?.total?.keyCount ?? (await connection.call(methods.range, counting, longWork(session))).count;
-  if (keyCount === 0) throw new CommandError(EXIT.error, `no key begins with ${nameText(prefix)}. ${GO_ON}`);
+  const keyCount =
+    report?.total?.keyCount ?? (await connection.call(methods.range, counting, longCallLimits(session))).count;
+  if (keyCount === 0) throw new CommandError(EXIT.error, `no key begins with ${nameText(prefix)}. ${RESUME_HINT}`);
   const size = report === null ? "" : `, ${sizeText(report.total!.liveBytes)}`;
   const deletion = `Delete all keys that begin with ${nameText(prefix)}: ${keysText(keyCount)}${size}.`;
   return { text: `${report === null ? "" : `${tableText(report)}\n`}${stepsText([deletion, ...steps])}`, keyCount };
@@ -99,36 +107,36 @@ async function deleteKeys(
     return { keyCount: 0, revision: header!.revision };
   }
   const request = { key: prefix, rangeEnd: prefixEnd(prefix) };
-  const { deleted, header } = await connection.call(methods.deleteRange, request, longWork(session));
+  const { deleted, header } = await connection.call(methods.deleteRange, request, longCallLimits(session));
   return { keyCount: deleted, revision: header!.revision };
 }
 
 /** All steps from the compaction on. Rejects with StoreError. */
-async function giveBack(
+async function reclaimSpace(
   session: Session,
   revision: number,
-  say: (text: string) => void,
+  printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const connection = await session.connect();
   // A physical compaction waits for a commit, which a full volume may have no space for. The voters are waited for below.
-  const isCramped = (await votersOf(session)).some(({ told }) => (told?.usage?.volumeMissingBytes ?? 0) > 0);
-  await compact(session, connection, revision, !isCramped);
-  say(`Compacted at revision ${revision}.`);
+  const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  await compact(session, connection, revision, !isLowOnDisk);
+  printLine(`Compacted at revision ${revision}.`);
   const voters: Voter[] = [];
   // One after the other: a member of etcd's serves nobody while it is defragmented.
-  for (const voter of await votersOf(session)) voters.push(await shrunk(session, voter, revision, say));
-  const answering = voters.flatMap(({ told }) => told ?? []);
+  for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
+  const reachable = voters.flatMap(({ state }) => state ?? []);
   const { alarms } = await connection.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
-  if (raised.length > 0 && answering.some(({ usage }) => usage?.hasRoom === false))
+  if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
     return { voters, writesWork: false };
   // A member that is still full raises its alarm again at the next write.
   for (const { memberID, alarm } of raised)
     await connection.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm });
   const untilMs = performance.now() + SETTLING_MS;
   for (;;) {
-    let writesWork = await takesWrites(connection);
-    for (const { endpoint } of answering) writesWork &&= await at(session, endpoint, takesWrites);
+    let writesWork = await acceptsWrites(connection);
+    for (const { endpoint } of reachable) writesWork &&= await withEndpoint(session, endpoint, acceptsWrites);
     if (writesWork || performance.now() > untilMs) return { voters, writesWork };
     await sleep(POLL_MS);
   }
@@ -136,55 +144,64 @@ async function giveBack(
 
 /** If `physical`, resolves when the member that is asked has removed the records, also if the compaction was somebody else's. */
 async function compact(session: Session, member: Connection, revision: number, physical: boolean): Promise<void> {
-  await member.call(methods.compact, { revision, physical }, longWork(session)).catch((error: unknown) => {
+  await member.call(methods.compact, { revision, physical }, longCallLimits(session)).catch((error: unknown) => {
     if (!(error instanceof CompactedError)) throw error;
   });
 }
 
 /** The voter once it has given back the space of the compaction, or when the time for that is up. */
-async function shrunk(session: Session, voter: Voter, revision: number, say: (text: string) => void): Promise<Voter> {
-  let { told } = voter;
-  if (told === null) return voter;
-  const { endpoint } = told;
-  if (told.usage === null) {
-    await at(session, endpoint, async (member) => {
+async function awaitReclaim(
+  session: Session,
+  voter: Voter,
+  revision: number,
+  printLine: (text: string) => void,
+): Promise<Voter> {
+  let { state } = voter;
+  if (state === null) return voter;
+  const { endpoint } = state;
+  if (state.usage === null) {
+    await withEndpoint(session, endpoint, async (member) => {
       await compact(session, member, revision, true);
-      await member.call(methods.defragment, {}, longWork(session));
+      await member.call(methods.defragment, {}, longCallLimits(session));
     });
-    say(`Defragmented ${nameText(Buffer.from(voter.name))}.`);
-    return { ...voter, told: await ask(session, endpoint) };
+    printLine(`Defragmented ${nameText(Buffer.from(voter.name))}.`);
+    return { ...voter, state: await voterStatusAt(session, endpoint) };
   }
-  const limitMs = longWork(session).timeoutMs ?? parseDurationMs(session.values.text("command-timeout"))!;
+  const limitMs = longCallLimits(session).timeoutMs ?? parseDurationMs(session.values.text("command-timeout"))!;
   const untilMs = performance.now() + limitMs;
   // A member whose database is damaged carries out no compaction, and says so among its errors.
-  const isDamaged = told.status.errors.some((text) => damageIn(text) !== undefined);
-  while (told?.usage && (told.usage.isCompacting || told.usage.compactRevision < revision)) {
-    if (isDamaged || performance.now() > untilMs) break;
+  const isCorrupt = state.status.errors.some((text) => damageIn(text) !== undefined);
+  while (state?.usage && (state.usage.isCompacting || state.usage.compactRevision < revision)) {
+    if (isCorrupt || performance.now() > untilMs) break;
     await sleep(POLL_MS);
-    told = await ask(session, endpoint);
+    state = await voterStatusAt(session, endpoint);
   }
-  return { ...voter, told: await withVolumeFreed(session, told, untilMs) };
+  return { ...voter, state: await withVolumeFreed(session, state, untilMs) };
 }
 
 /** Asks a member until its volume has room again, or it gives no more space back. */
-async function withVolumeFreed(session: Session, first: Told | null, untilMs: number): Promise<Told | null> {
-  let told = first;
+async function withVolumeFreed(
+  session: Session,
+  first: VoterStatus | null,
+  untilMs: number,
+): Promise<VoterStatus | null> {
+  let state = first;
   let changedMs = performance.now();
-  while (told?.usage && told.usage.volumeMissingBytes > 0) {
-    const { dbSize, dbSizeInUse } = told.status;
-    const patienceMs = dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
-    if (performance.now() > Math.min(untilMs, changedMs + patienceMs)) break;
+  while (state?.usage && state.usage.volumeMissingBytes > 0) {
+    const { dbSize, dbSizeInUse } = state.status;
+    const timeoutMs = dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
+    if (performance.now() > Math.min(untilMs, changedMs + timeoutMs)) break;
     await sleep(POLL_MS);
-    told = await ask(session, told.endpoint);
-    if (told !== null && told.status.dbSize < dbSize) changedMs = performance.now();
+    state = await voterStatusAt(session, state.endpoint);
+    if (state !== null && state.status.dbSize < dbSize) changedMs = performance.now();
   }
-  return told;
+  return state;
 }
 
 const PROBED_KEY = Buffer.from("health");
 
 /** Asks without changing a key: quota and alarm judge a transaction by its put, also if the put's condition (a version below 0) never holds. */
-async function takesWrites(member: Connection): Promise<boolean> {
+async function acceptsWrites(member: Connection): Promise<boolean> {
   const never = { key: PROBED_KEY, target: CompareTarget.VERSION, result: CompareResult.LESS, version: 0 };
   try {
     await member.call(methods.txn, { compare: [never], success: [{ requestPut: { key: PROBED_KEY } }] });

@@ -8,7 +8,7 @@ import {
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
 import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
-import { at, endpointsOf } from "../ctl/commands/endpoint.ts";
+import { endpointsOf, withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Connection, Session } from "../ctl/session.ts";
 
 const USAGE: Method<SpaceUsageRequest, SpaceUsageResponse> = {
@@ -29,11 +29,11 @@ const BY_PREFIX: Method<SpaceByPrefixRequest, SpaceByPrefixResponse> = {
 };
 
 /** Weighing, deleting, compacting or defragmenting gigabytes takes minutes at most. */
-const LONG_WORK_MS = 600_000;
+const LONG_CALL_TIMEOUT_MS = 600_000;
 
 /** The time limit of a step that grows with the database: --command-timeout, if that was given. */
-export function longWork({ values }: Session): CallLimits {
-  return values.isSet("command-timeout") ? {} : { timeoutMs: LONG_WORK_MS };
+export function longCallLimits({ values }: Session): CallLimits {
+  return values.isSet("command-timeout") ? {} : { timeoutMs: LONG_CALL_TIMEOUT_MS };
 }
 
 /** Learners take no writes, and so raise no alarm. */
@@ -41,10 +41,10 @@ export interface Voter {
   readonly id: bigint;
   readonly name: string;
   /** Null if it does not answer. */
-  readonly told: Told | null;
+  readonly state: VoterStatus | null;
 }
 
-export interface Told {
+export interface VoterStatus {
   readonly endpoint: string;
   readonly status: StatusResponse;
   /** Null: it is etcd's or of an earlier release. */
@@ -59,17 +59,17 @@ export async function votersOf(session: Session): Promise<Voter[]> {
     ...voters.flatMap(({ clientURLs }) => clientURLs),
     ...(await endpointsOf(session, false)),
   ]);
-  const answers = await Promise.all([...endpoints].map((endpoint) => ask(session, endpoint)));
+  const answers = await Promise.all([...endpoints].map((endpoint) => voterStatusAt(session, endpoint)));
   return voters.map(({ ID: id, name }) => ({
     id,
     name: name || `member ${id.toString(16)}`,
-    told: answers.find((told) => told?.status.header?.memberId === id) ?? null,
+    told: answers.find((state) => state?.status.header?.memberId === id) ?? null,
   }));
 }
 
 /** Null if the endpoint does not answer, or not to us. */
-export function ask(session: Session, endpoint: string): Promise<Told | null> {
-  return at(session, endpoint, async (member) => ({
+export function voterStatusAt(session: Session, endpoint: string): Promise<VoterStatus | null> {
+  return withEndpoint(session, endpoint, async (member) => ({
     endpoint,
     status: await member.call(methods.status, {}),
     usage: await usageOf(member),
@@ -81,38 +81,36 @@ export function ask(session: Session, endpoint: string): Promise<Told | null> {
 }
 
 /** What fills a prefix, by any member that can tell; null if none can. Rejects with StoreError. */
-export async function weigh(
+export async function usageByPrefix(
   session: Session,
   prefix: Uint8Array,
   sinceMs: number,
 ): Promise<SpaceByPrefixResponse | null> {
-  const weighAt = (member: Connection): Promise<SpaceByPrefixResponse | null> =>
-    member.call(BY_PREFIX, { prefix, sinceMs }, longWork(session)).catch(unlessUnknown);
+  const usageAt = (member: Connection): Promise<SpaceByPrefixResponse | null> =>
+    member.call(BY_PREFIX, { prefix, sinceMs }, longCallLimits(session)).catch(nullIfUnimplemented);
   const connection = await session.connect();
   // A cluster that does not serve is not waited for with the long time limit.
   const { members } = await connection.call(methods.memberList, { linearizable: true });
-  const report = await weighAt(connection);
+  const report = await usageAt(connection);
   const isOfMember = members.some(({ ID }) => ID === report?.header?.memberId);
   if (report !== null) return isOfMember ? report : withVotersLimits(session, report);
-  const able = (await votersOf(session)).find(({ told }) => told !== null && told.usage !== null);
-  return able === undefined ? null : at(session, able.told!.endpoint, weighAt);
+  const able = (await votersOf(session)).find(({ state }) => state !== null && state.usage !== null);
+  return able === undefined ? null : withEndpoint(session, able.state!.endpoint, usageAt);
 }
 
 /** An observer has all the keys, but no limits of its own. */
 async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
-  const [usage] = (await votersOf(session)).flatMap(({ told }) => told?.usage ?? []);
+  const [usage] = (await votersOf(session)).flatMap(({ state }) => state?.usage ?? []);
   if (usage !== undefined) return { ...report, usage };
-  session.surroundings.err(
-    "The limits are unknown: an observer has none of its own, and no voter answers from here.\n",
-  );
+  session.io.err("The limits are unknown: an observer has none of its own, and no voter answers from here.\n");
   return report;
 }
 
 function usageOf(member: Connection): Promise<SpaceUsageResponse | null> {
-  return member.call(USAGE, {}).catch(unlessUnknown);
+  return member.call(USAGE, {}).catch(nullIfUnimplemented);
 }
 
-function unlessUnknown(error: unknown): null {
+function nullIfUnimplemented(error: unknown): null {
   if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
   throw error;
 }

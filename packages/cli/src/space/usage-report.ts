@@ -2,7 +2,7 @@
 import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
 import { quoted } from "../command-line/go-formatting.ts";
 import { sizeText } from "../command-line/result-printer.ts";
-import { forScreen } from "../ctl/terminal.ts";
+import { escapeForTerminal } from "../ctl/terminal.ts";
 import { timeText } from "../time/time-arguments.ts";
 import type { Voter } from "./member-usage.ts";
 
@@ -15,15 +15,15 @@ const SHOWN_SHARE = 0.02;
 const ROWS_MAX = 24;
 const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
 
-/** `askedMs`: the time from which growth was to be measured. */
-export function reportText(report: SpaceByPrefixResponse, askedMs: number): string {
+/** `requestedMs`: the time from which growth was to be measured. */
+export function reportText(report: SpaceByPrefixResponse, requestedMs: number): string {
   const usage = report.usage!;
   const from = usage.compactRevision > 0 ? `, from revision ${usage.compactRevision} on` : "";
   const shortened = usage.compactsForSpace ? "; the oldest goes by itself" : "";
   return [
     `Live     ${shareText(usage.liveBytes, usage.quotaBytes)}`,
     `History  ${shareText(usage.historyBytes, usage.historyLimitBytes)}${from}${shortened}`,
-    `Growth   ${sinceText(report, askedMs)}`,
+    `Growth   ${sinceText(report, requestedMs)}`,
     "",
     tableText(report),
   ].join("\n");
@@ -88,10 +88,10 @@ function usageJson({
 }
 
 /** One line, without its end. */
-export function voterText({ name, told }: Voter): string {
+export function voterText({ name, state }: Voter): string {
   const shown = nameText(Buffer.from(name));
-  if (told === null) return `${shown} does not answer`;
-  const { usage, status } = told;
+  if (state === null) return `${shown} does not answer`;
+  const { usage, status } = state;
   if (usage === null) {
     const quota = status.dbSizeQuota > 0 ? ` of ${sizeText(status.dbSizeQuota)}` : "";
     return `${shown}: database ${sizeText(status.dbSize)}${quota}, ${sizeText(status.dbSizeInUse)} in use`;
@@ -99,14 +99,14 @@ export function voterText({ name, told }: Voter): string {
   return `${shown}: live ${shareText(usage.liveBytes, usage.quotaBytes)}, history ${shareText(usage.historyBytes, usage.historyLimitBytes)}`;
 }
 
-export function voterJson({ id, name, told }: Voter): object {
-  const sizes = told === null ? {} : { dbSizeBytes: told.status.dbSize, ...(told.usage && usageJson(told.usage)) };
-  return { id: id.toString(16), name, isAnswering: told !== null, ...sizes };
+export function voterJson({ id, name, state }: Voter): object {
+  const sizes = state === null ? {} : { dbSizeBytes: state.status.dbSize, ...(state.usage && usageJson(state.usage)) };
+  return { id: id.toString(16), name, isAnswering: state !== null, ...sizes };
 }
 
 /** A key or prefix on one line: as it is if it is plain text, else in quotes. */
 export function nameText(name: Uint8Array): string {
-  const text = forScreen(name);
+  const text = escapeForTerminal(name);
   return /^[^\s"\\]+$/.test(text) ? text : quoted(name);
 }
 
@@ -119,9 +119,9 @@ function shareText(bytes: number, limitBytes: number): string {
   return `${sizeText(bytes)} of ${sizeText(limitBytes)} (${Math.round((100 * bytes) / limitBytes)} %)`;
 }
 
-function sinceText({ sinceMs, sinceRevision }: SpaceByPrefixResponse, askedMs: number): string {
+function sinceText({ sinceMs, sinceRevision }: SpaceByPrefixResponse, requestedMs: number): string {
   if (sinceMs === 0) return `since revision ${sinceRevision}, whose time is not known`;
-  return `since ${timeText(sinceMs)}${sinceMs === askedMs ? "" : ", where the history begins"}`;
+  return `since ${timeText(sinceMs)}${sinceMs === requestedMs ? "" : ", where the history begins"}`;
 }
 
 interface Tree {

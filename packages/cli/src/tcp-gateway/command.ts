@@ -5,16 +5,16 @@ import {
   type Command,
   CommandError,
   type CommandGroup,
+  commandList,
   EXIT,
+  type HelpFormatter,
   helpFlagOf,
-  listOf,
-  type Manner,
   type Output,
   runCommand,
   TERMINAL,
 } from "../command-line/command-tree.ts";
 import { type FlagValues, flag, flagUsages } from "../command-line/flags.ts";
-import { answersShell } from "../completion/candidates.ts";
+import { handleCompletionRequest } from "../completion/candidates.ts";
 
 /** What etcd takes for a --retry-delay of 0. */
 const RETRY_DELAY_OF_ZERO_MS = 5 * 60_000;
@@ -61,8 +61,8 @@ const ROOT: CommandGroup = { name: "gateway", summary: "A TCP proxy in front of 
 
 /** Resolves with the exit code, unless the gateway starts: 0 after help, 1 if the start is refused. */
 export function gateway(args: readonly string[], output: Output = TERMINAL): Promise<number> {
-  if (answersShell(ROOT, [], args, output)) return Promise.resolve(EXIT.ok);
-  return runCommand({ root: ROOT, path: "quorate gateway", globalFlags: [], manner: MANNER }, args, output);
+  if (handleCompletionRequest(ROOT, [], args, output)) return Promise.resolve(EXIT.ok);
+  return runCommand({ root: ROOT, path: "quorate gateway", globalFlags: [], formatter: FORMATTER }, args, output);
 }
 
 function listenAddressOf(text: string): { listenHost: string; listenPort: number } {
@@ -88,11 +88,11 @@ function retryDelayMsOf(values: FlagValues): number {
   return delayMs === 0 ? RETRY_DELAY_OF_ZERO_MS : Math.max(delayMs, RETRY_DELAY_MS_MIN);
 }
 
-const MANNER: Manner = {
+const FORMATTER: HelpFormatter = {
   commandHelp: ({ name, description, flags = [] }, path) =>
     `${description}\n\nUsage:\n  ${path} [flags]\n\nFlags:\n${flagUsages([...flags, helpFlagOf(name)])}`,
   groupHelp: ({ summary, commands }, path) =>
-    `${summary}\n\nUsage:\n  ${path} [command]\n\nAvailable Commands:\n${listOf(commands)}\n` +
+    `${summary}\n\nUsage:\n  ${path} [command]\n\nAvailable Commands:\n${commandList(commands)}\n` +
     `Use "${path} [command] --help" for more information about a command.\n`,
   usage: (page) => page,
   refused: (message, help) => `Error: ${message}\n${help}`,

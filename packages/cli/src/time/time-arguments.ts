@@ -44,15 +44,15 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
  * | a date, a time of day, or both | see {@link calendarSpanOf} |
  */
 export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeSpan {
-  const typed = normalised(text);
+  const typed = normalized(text);
   const span = mayMeanMonths(text)
     ? MONTHS_OR_MINUTES
     : (relativeSpanOf(typed, nowMs) ?? unixSpanOf(typed) ?? calendarSpanOf(typed, nowMs));
   if (span === null || typeof span === "string") {
     const cause = span ?? CAUSES.find(([pattern]) => pattern.test(typed))?.[1];
     const examples = 'such as 02:00, yesterday, "2026-12-24 18:00" or 1h';
-    const refusal = `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`;
-    throw badArguments(cause === undefined ? refusal : `${refusal}: ${cause}`);
+    const message = `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`;
+    throw badArguments(cause === undefined ? message : `${message}: ${cause}`);
   }
   if (span.firstMs > nowMs) {
     throw badArguments(`--${flagName} ${timeText(span.firstMs)} is yet to come: it is ${timeText(nowMs)}`);
@@ -69,7 +69,7 @@ export function pastTimeOf(flagName: string, text: string, nowMs: number): numbe
 /** Whether `text` is a time of day that comes later today, which {@link pastSpanOf} therefore takes for yesterday's. */
 export function isLaterToday(text: string, nowMs: number): boolean {
   const today = calendarSpanOf("today", nowMs) as TimeSpan;
-  const span = calendarSpanOf(normalised(text), today.lastMs);
+  const span = calendarSpanOf(normalized(text), today.lastMs);
   return span !== null && typeof span !== "string" && span.firstMs > nowMs && span.firstMs <= today.lastMs;
 }
 
@@ -91,7 +91,7 @@ export function durationOf(typed: string): number | null {
   return Math.round(parts.reduce((sum, ms) => sum + ms));
 }
 
-function normalised(text: string): string {
+function normalized(text: string): string {
   return text.trim().toLowerCase().replace(/\s+/g, " ").replaceAll("\u2212", "-");
 }
 

@@ -4,7 +4,7 @@ import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
-import { type Answers, Asker } from "./traffic-collector.ts";
+import { TrafficCollector, type TrafficReports } from "./traffic-collector.ts";
 import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "./traffic-tables.ts";
 
 const DESCRIPTION = `Shows which clients, methods and prefixes keep the members busy, the heaviest first.
@@ -47,26 +47,26 @@ export const topCommand: CtlCommand = {
     flag("once", "bool", "print once, also at a terminal", "false"),
   ],
   async run(session, operands) {
-    const { values, surroundings } = session;
+    const { values, io } = session;
     if (operands.length > 0) throw badArguments("top takes no operands; a time goes behind --since");
-    const wishes = { sort: sortOf(values.text("sort")), limit: Number(values.whole("limit")) };
-    if (wishes.limit < 0) throw badArguments("--limit takes a number of rows");
+    const options = { sort: sortOf(values.text("sort")), limit: Number(values.integer("limit")) };
+    if (options.limit < 0) throw badArguments("--limit takes a number of rows");
     const nowMs = Date.now();
     const sinceMs = values.isSet("since") ? pastTimeOf("since", values.text("since"), nowMs) : null;
     const { printer, cluster } = await session.connect();
-    const asker = new Asker(session);
+    const collector = new TrafficCollector(session);
     try {
-      const isLive = surroundings.isConversation && sinceMs === null && !values.isTrue("once");
-      if (isLive && printer.format === "simple") return await follow(session, asker, wishes);
+      const isLive = io.isInteractive && sinceMs === null && !values.isTrue("once");
+      if (isLive && printer.format === "simple") return await follow(session, collector, options);
       const lastMs = sinceMs === null ? NOW_MS : nowMs - sinceMs;
-      const askedMs = Date.now();
-      const answers = await asker.ask(lastMs, cluster.timeoutMs);
-      const columns = surroundings.isConversation ? process.stdout.columns || Infinity : Infinity;
-      const view = { ...wishes, limit: wishes.limit || ROWS_DEFAULT, nowMs: askedMs, lastMs, columns };
-      printer.print({ simple: () => [textOf(answers, view)], json: () => jsonOf(answers, view) });
-      checkWhole(answers);
+      const requestedMs = Date.now();
+      const reports = await collector.ask(lastMs, cluster.timeoutMs);
+      const columns = io.isInteractive ? process.stdout.columns || Infinity : Infinity;
+      const view = { ...options, limit: options.limit || ROWS_DEFAULT, nowMs: requestedMs, lastMs, columns };
+      printer.print({ simple: () => [textOf(reports, view)], json: () => jsonOf(reports, view) });
+      checkComplete(reports);
     } finally {
-      asker.close();
+      collector.close();
     }
   },
 };
@@ -78,22 +78,28 @@ function sortOf(name: string): View["sort"] {
 }
 
 /** A script has to learn that sums lack a member that may have had calls to tell of. Observers may stand where they cannot be asked. */
-function checkWhole({ told, missing }: Answers): void {
-  const silent = missing.filter(({ keepsNone, isObserver }) => !keepsNone && !isObserver).map(({ name }) => name);
-  if (silent.length > 0) throw new CommandError(EXIT.error, `the calls at ${silent.join(", ")} are missing`);
-  if (told.length === 0) throw new CommandError(EXIT.error, "no member keeps a record of its calls");
+function checkComplete({ received, missing }: TrafficReports): void {
+  const unreachable = missing
+    .filter(({ hasNoStatistics: keepsNone, isObserver }) => !keepsNone && !isObserver)
+    .map(({ name }) => name);
+  if (unreachable.length > 0) throw new CommandError(EXIT.error, `the calls at ${unreachable.join(", ")} are missing`);
+  if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps a record of its calls");
 }
 
 /** Draws the screen again and again. It changes no mode of the terminal, so Ctrl-C may end the process at any moment. */
-async function follow(session: Session, asker: Asker, wishes: Pick<View, "limit" | "sort">): Promise<never> {
-  const { out, progress } = session.surroundings;
+async function follow(
+  session: Session,
+  collector: TrafficCollector,
+  options: Pick<View, "limit" | "sort">,
+): Promise<never> {
+  const { out, progress } = session.io;
   for (;;) {
     const nowMs = Date.now();
-    const answers = await asker.ask(NOW_MS, REFRESH_MS);
-    const freeLines = (process.stdout.rows || 24) - FRAME_LINES - answers.missing.length - 1;
-    const limit = wishes.limit || Math.max(2, Math.floor(freeLines / TABLE_COUNT));
-    const text = textOf(answers, {
-      ...wishes,
+    const reports = await collector.ask(NOW_MS, REFRESH_MS);
+    const freeLines = (process.stdout.rows || 24) - FRAME_LINES - reports.missing.length - 1;
+    const limit = options.limit || Math.max(2, Math.floor(freeLines / TABLE_COUNT));
+    const text = textOf(reports, {
+      ...options,
       limit,
       nowMs,
       lastMs: NOW_MS,

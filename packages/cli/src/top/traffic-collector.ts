@@ -6,7 +6,7 @@ import { type ClusterReport, observersOf, type SelfReport, shortened } from "@qu
 import { quoted } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { inFlags } from "../ctl/connection-options.ts";
+import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Connection, Session } from "../ctl/session.ts";
 
 const TOP: Method<TopRequest, TopResponse> = {
@@ -26,34 +26,34 @@ const REPORT: Method<ReportRequest, ReportResponse> = {
 };
 
 /** A member or an observer. */
-type Asked = Pick<Member, "ID" | "name" | "clientURLs">;
+type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 
 /** What the members have said. Their names are printable. */
-export interface Answers {
-  readonly told: readonly { readonly name: string; readonly top: TopResponse }[];
-  /** `why` goes on behind the name. `keepsNone`: it runs, but has no record. */
+export interface TrafficReports {
+  readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
+  /** `why` goes on behind the name. `hasNoStatistics`: it runs, but has no record. */
   readonly missing: readonly {
     readonly name: string;
     readonly why: string;
-    readonly keepsNone: boolean;
+    readonly hasNoStatistics: boolean;
     readonly isObserver?: boolean;
   }[];
 }
 
 /** Keeps its connections from one round to the next, so that a user logs in once. */
-export class Asker {
+export class TrafficCollector {
   readonly #session: Session;
   /** By the URLs of their members. */
   readonly #connections = new Map<string, Connection>();
   #members: readonly Member[] = [];
-  #observers: readonly Asked[] = [];
+  #observers: readonly Target[] = [];
 
   constructor(session: Session) {
     this.#session = session;
   }
 
   /** Rejects with StoreError if no member has ever told who the members are, and with CommandError if the user is not root. */
-  async ask(lastMs: number, timeoutMs: number): Promise<Answers> {
+  async ask(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
     let reachedId: bigint | undefined;
     try {
@@ -64,19 +64,19 @@ export class Asker {
     } catch (error) {
       if (this.#members.length === 0) throw error;
     }
-    const answers = await Promise.all(
+    const reports = await Promise.all(
       [...this.#members, ...this.#observers].map(async (member, i) => {
         const name = member.name === "" ? member.ID.toString(16) : quoted(member.name).slice(1, -1);
         const isObserver = i >= this.#members.length;
         return {
           name,
           isObserver,
-          ...(await this.#askOne(member, member.ID === reachedId ? given : null, lastMs, timeoutMs)),
+          ...(await this.#collectFrom(member, member.ID === reachedId ? given : null, lastMs, timeoutMs)),
         };
       }),
     );
-    answers.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return { told: answers.filter((each) => "top" in each), missing: answers.filter((each) => "why" in each) };
+    reports.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return { received: reports.filter((each) => "top" in each), missing: reports.filter((each) => "why" in each) };
   }
 
   close(): void {
@@ -84,7 +84,7 @@ export class Asker {
   }
 
   /** Every member knows the observers. An observer knows only itself, and asks the members. etcd knows none. */
-  async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Asked[]> {
+  async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
       JSON.parse((await given.call(REPORT, { ofCluster }, { timeoutMs })).json);
     try {
@@ -105,18 +105,18 @@ export class Asker {
   }
 
   /** `given` has led to this member before, perhaps through a tunnel from which its own URLs cannot be reached. */
-  async #askOne(
-    { ID, clientURLs }: Asked,
+  async #collectFrom(
+    { ID, clientURLs }: Target,
     given: Connection | null,
     lastMs: number,
     timeoutMs: number,
-  ): Promise<{ top: TopResponse } | { why: string; keepsNone: boolean }> {
-    if (clientURLs.length === 0) return { why: "has not started yet", keepsNone: true };
+  ): Promise<{ top: TopResponse } | { why: string; hasNoStatistics: boolean }> {
+    if (clientURLs.length === 0) return { why: "has not started yet", hasNoStatistics: true };
     try {
       let top = await given?.call(TOP, { lastMs }, { timeoutMs });
       if (top?.header?.memberId !== ID) top = await (await this.#to(clientURLs)).call(TOP, { lastMs }, { timeoutMs });
       if (top.header?.memberId === ID) return { top };
-      return { why: "cannot be reached: another member answers at its address", keepsNone: false };
+      return { why: "cannot be reached: another member answers at its address", hasNoStatistics: false };
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof CommandError)) throw error;
       if (error.cause instanceof RpcError && kindOf(error.cause) === "PermissionDenied") {
@@ -124,8 +124,8 @@ export class Asker {
         throw new CommandError(EXIT.error, text);
       }
       return error.code === "UNIMPLEMENTED"
-        ? { why: "keeps no record: it is etcd, or an earlier release of Quorate", keepsNone: true }
-        : { why: `does not answer: ${quoted(inFlags(error.message)).slice(1, -1)}`, keepsNone: false };
+        ? { why: "keeps no record: it is etcd, or an earlier release of Quorate", hasNoStatistics: true }
+        : { why: `does not answer: ${quoted(withFlagNames(error.message)).slice(1, -1)}`, hasNoStatistics: false };
     }
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { summedUsage, type TopResponse, Usage } from "@quorate/api/messages";
 import { timeText } from "../time/time-arguments.ts";
-import type { Answers } from "./traffic-collector.ts";
+import type { TrafficReports } from "./traffic-collector.ts";
 import { jsonOf, textOf, type View } from "./traffic-tables.ts";
 
 function topOf(knownMs: number, ...given: Partial<Usage>[]): TopResponse {
@@ -29,12 +29,12 @@ const puts = {
   calls: 900,
   changes: 900,
 };
-const ANSWERS: Answers = {
-  told: [
+const ANSWERS: TrafficReports = {
+  received: [
     { name: "m1", top: topOf(9e6, reads, puts) },
     { name: "m2", top: topOf(60_000, { ...reads, calls: 200 }) },
   ],
-  missing: [{ name: "m3", why: "does not answer", keepsNone: false }],
+  missing: [{ name: "m3", why: "does not answer", hasNoStatistics: false }],
 };
 const VIEW: View = { nowMs: 1e12, lastMs: 3_600_000, limit: 1, sort: undefined, columns: Infinity };
 

@@ -11,7 +11,7 @@ import {
 } from "@quorate/api/messages";
 import { sizeText } from "../command-line/result-printer.ts";
 import { timeText } from "../time/time-arguments.ts";
-import type { Answers } from "./traffic-collector.ts";
+import type { TrafficReports } from "./traffic-collector.ts";
 
 /** The columns of figures, by the names that --sort takes. */
 export const FIGURES = {
@@ -45,8 +45,8 @@ interface Row extends Usage {
   readonly members: readonly string[];
 }
 
-function rowsOf({ told }: Answers, table: UsageTable, { limit, sort }: View): Row[] {
-  const all = told.flatMap(({ name, top }) => top[table].map((row) => ({ name, row, id: usageIdOf(row, table) })));
+function rowsOf({ received }: TrafficReports, table: UsageTable, { limit, sort }: View): Row[] {
+  const all = received.flatMap(({ name, top }) => top[table].map((row) => ({ name, row, id: usageIdOf(row, table) })));
   all.sort((a, b) => b.row.calls - a.row.calls);
   const rows = all.map(({ row }) => row);
   return summedUsage(rows, table, limit, sort).map((sum) => {
@@ -60,38 +60,38 @@ function isOthers(row: Usage, table: UsageTable): boolean {
 }
 
 /** Times are Unix times in ms. */
-export function jsonOf(answers: Answers, view: View): string {
+export function jsonOf(reports: TrafficReports, view: View): string {
   const { nowMs } = view;
-  const members = answers.told.map(({ name, top }) => ({
+  const members = reports.received.map(({ name, top }) => ({
     name,
     fromMs: nowMs - top.coveredMs,
     knownFromMs: nowMs - top.knownMs,
   }));
-  const missing = answers.missing.map(({ name, why }) => ({ name, why }));
+  const missing = reports.missing.map(({ name, why }) => ({ name, why }));
   const tables = TABLES.map((table) => {
     const shown = [...USAGE_TABLES[table], ...Object.values(FIGURES), "members"] as const;
-    return [table, rowsOf(answers, table, view).map((row) => Object.fromEntries(shown.map((key) => [key, row[key]])))];
+    return [table, rowsOf(reports, table, view).map((row) => Object.fromEntries(shown.map((key) => [key, row[key]])))];
   });
   return JSON.stringify({ untilMs: nowMs, members, missing, ...Object.fromEntries(tables) });
 }
 
-export function textOf(answers: Answers, view: View): string {
+export function textOf(reports: TrafficReports, view: View): string {
   const { nowMs, lastMs } = view;
-  const { told, missing } = answers;
+  const { received, missing } = reports;
   const lines: string[] = [];
-  if (told.length > 0) {
-    const coveredMs = Math.max(...told.map(({ top }) => top.coveredMs));
-    const names = told.map(({ name }) => name).join(", ");
+  if (received.length > 0) {
+    const coveredMs = Math.max(...received.map(({ top }) => top.coveredMs));
+    const names = received.map(({ name }) => name).join(", ");
     lines.push(`Calls at ${names} since ${timeText(nowMs - coveredMs)} (${durationText(coveredMs)})`);
   }
-  for (const { name, top } of told.filter(({ top }) => top.knownMs < lastMs)) {
+  for (const { name, top } of received.filter(({ top }) => top.knownMs < lastMs)) {
     lines.push(
       `${name} knows nothing before ${timeText(nowMs - top.knownMs)}: a record begins with each start, and is kept for two days.`,
     );
   }
   for (const { name, why } of missing) lines.push(`${name} ${why}`);
   for (const table of TABLES) {
-    const rows = rowsOf(answers, table, view);
+    const rows = rowsOf(reports, table, view);
     if (rows.length > 0) lines.push("", ...linesOf(rows, table, view));
   }
   return `${lines.join("\n")}\n`;

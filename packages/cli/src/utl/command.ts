@@ -6,17 +6,17 @@ import { VERSIONS } from "@quorate/server/offline";
 import {
   type Command,
   type CommandGroup,
+  commandList,
   EXIT,
   HELP_COMMAND,
+  type HelpFormatter,
   helpFlagOf,
-  listOf,
-  type Manner,
   type Output,
   runCommand,
   TERMINAL,
 } from "../command-line/command-tree.ts";
 import { type Flag, flag, flagUsages, WRITE_OUT } from "../command-line/flags.ts";
-import { answersShell } from "../completion/candidates.ts";
+import { handleCompletionRequest } from "../completion/candidates.ts";
 import { completion } from "../completion/shell-scripts.ts";
 import {
   defrag,
@@ -65,12 +65,12 @@ const ROOT: CommandGroup = {
 
 /** Resolves with the exit code, which is that of etcdutl. `output` gets the pages of help and the errors. */
 export function utl(args: readonly string[], output: Output = TERMINAL): Promise<number> {
-  if (answersShell(ROOT, GLOBAL_FLAGS, args, output)) return Promise.resolve(EXIT.ok);
-  return runCommand({ root: ROOT, path: PATH, globalFlags: GLOBAL_FLAGS, manner: UTL_MANNER }, args, output);
+  if (handleCompletionRequest(ROOT, GLOBAL_FLAGS, args, output)) return Promise.resolve(EXIT.ok);
+  return runCommand({ root: ROOT, path: PATH, globalFlags: GLOBAL_FLAGS, formatter: UTL_FORMATTER }, args, output);
 }
 
 /** How `quorate utl` describes its commands and refuses arguments: in the words of etcdutl. */
-export const UTL_MANNER: Manner = {
+export const UTL_FORMATTER: HelpFormatter = {
   commandHelp(command, path, globalFlags) {
     const operands = command.operands === undefined ? "" : ` ${command.operands}`;
     const flags = command.hidesFlags === true ? "" : " [flags]";
@@ -79,7 +79,7 @@ export const UTL_MANNER: Manner = {
   },
 
   groupHelp(group, path, globalFlags, isRoot) {
-    const listed = listOf(isRoot ? [...group.commands, HELP_COMMAND] : group.commands);
+    const listed = commandList(isRoot ? [...group.commands, HELP_COMMAND] : group.commands);
     const flags = isRoot
       ? `Flags:\n${flagUsages([helpFlagOf(group.name), ...globalFlags])}`
       : `Flags:\n${flagUsages([helpFlagOf(group.name)])}\nGlobal Flags:\n${flagUsages(globalFlags)}`;

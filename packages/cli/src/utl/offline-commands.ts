@@ -62,7 +62,7 @@ export const snapshotRestore: Command = {
     if (operands.length !== 1) {
       throw new CommandError(EXIT.badArguments, "snapshot restore requires exactly one argument");
     }
-    const bump = values.whole("bump-revision");
+    const bump = values.integer("bump-revision");
     if (bump > 0n !== values.isTrue("mark-compacted")) {
       throw new CommandError(EXIT.badArguments, "--mark-compacted required if --revision-bump > 0");
     }
@@ -140,7 +140,7 @@ export const hashkv: Command = {
     const printer = printerOf(values);
     const found = await hashWithin({
       path: operands[0]!,
-      revision: Number(values.whole("rev")),
+      revision: Number(values.integer("rev")),
       timeoutMs: timeoutOf(values),
       log: consoleLog(TERMINAL.stderr),
     });
@@ -160,13 +160,13 @@ async function hashWithin(options: Parameters<typeof keysHashOf>[0]): ReturnType
   try {
     return await keysHashOf(options);
   } catch (error) {
-    const text = REFUSALS.get((error as { kind?: string }).kind ?? "");
+    const text = ETCD_MESSAGES.get((error as { kind?: string }).kind ?? "");
     if (text === undefined) throw error;
     throw new CommandError(EXIT.error, text, { cause: error });
   }
 }
 
-const REFUSALS: ReadonlyMap<string, string> = new Map([
+const ETCD_MESSAGES: ReadonlyMap<string, string> = new Map([
   ["Compacted", "mvcc: required revision has been compacted"],
   ["FutureRevision", "mvcc: required revision is a future revision"],
 ]);
@@ -222,18 +222,18 @@ export const migrate: Command = {
 
 /** "3.6.0" of "3.6". Throws CommandError. */
 function targetVersionOf(text: string): string {
-  const refuse = (problem: string): never => {
+  const reject = (problem: string): never => {
     throw new CommandError(EXIT.badArguments, problem);
   };
   const parts = text.split(".");
-  if (parts.length !== 2) return refuse(`wrong target version format, expected "X.Y", got ${JSON.stringify(text)}`);
+  if (parts.length !== 2) return reject(`wrong target version format, expected "X.Y", got ${JSON.stringify(text)}`);
   const bad = parts.find((part) => !/^(?:0|[1-9]\d{0,8})$/.test(part));
   if (bad !== undefined) {
-    return refuse(`failed to parse target version: strconv.ParseInt: parsing ${JSON.stringify(bad)}: invalid syntax`);
+    return reject(`failed to parse target version: strconv.ParseInt: parsing ${JSON.stringify(bad)}: invalid syntax`);
   }
   const [major, minor] = parts.map(Number) as [number, number];
   if (major < 3 || (major === 3 && minor < 5)) {
-    return refuse(`target version ${JSON.stringify(text)} not supported. Minimal "3.5"`);
+    return reject(`target version ${JSON.stringify(text)} not supported. Minimal "3.5"`);
   }
   return `${text}.0`;
 }

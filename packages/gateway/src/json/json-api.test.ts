@@ -20,7 +20,7 @@ const KEEP_ALIVE = "/v3/lease/keepalive";
 const NO_SERVICES = {} as Services;
 
 /** The API in front of services that keep their calls for the test to answer. */
-class Bench implements CallOwner {
+class Fixture implements CallOwner {
   readonly world = new ManualPlatform();
   /** What the hooks are told of. */
   readonly observed: string[] = [];
@@ -115,39 +115,39 @@ function send(call: ServerCall, cancelReason: string): boolean {
 }
 
 test("a unary call is answered with one object", () => {
-  const bench = new Bench();
-  const exchange = bench.post(RANGE, '{"key":"Zm9v"} and more');
-  respond(bench.call, 1);
-  assert.deepEqual(bench.messages, ["foo"]);
+  const fixture = new Fixture();
+  const exchange = fixture.post(RANGE, '{"key":"Zm9v"} and more');
+  respond(fixture.call, 1);
+  assert.deepEqual(fixture.messages, ["foo"]);
   assert.equal(exchange.status, 200);
   assert.equal(exchange.headers["grpc-metadata-content-type"], "application/grpc");
   assert.equal(exchange.text, '{"kvs":[{"key":"aw==","value":"aw=="}],"count":"1"}');
-  assert.deepEqual(bench.observed, ["/etcdserverpb.KV/Range", "received 5", "sent 10", "ended 0"]);
+  assert.deepEqual(fixture.observed, ["/etcdserverpb.KV/Range", "received 5", "sent 10", "ended 0"]);
 });
 
 test("an error decides the HTTP status, and a wrong token names what was wanted", () => {
-  const bench = new Bench();
-  const exchange = bench.post(RANGE, "");
-  bench.call.fail(16, "invalid\r\ntoken");
+  const fixture = new Fixture();
+  const exchange = fixture.post(RANGE, "");
+  fixture.call.fail(16, "invalid\r\ntoken");
   assert.equal(exchange.status, 401);
   assert.equal(exchange.headers["www-authenticate"], "invalid??token");
   assert.equal(exchange.text, '{"code":16,"message":"invalid\\r\\ntoken"}');
 });
 
 test("requests that reach no method are refused", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   const refusals = [
-    [bench.open(RANGE, { method: "GET" }), 501, 12],
-    [bench.open("/v3/kv/nothing"), 404, 5],
-    [bench.open("/v3beta/kv/nothing"), 404, 5],
-    [bench.open(`${RANGE}/`), 404, 5],
-    [bench.post(RANGE, '{"key":'), 400, 3],
-    [bench.post(RANGE, '{"key":1}'), 400, 3],
-    [bench.post(RANGE, "{}", { "grpc-timeout": "5s" }), 400, 3],
-    [bench.post(RANGE, "{}", { "grpc-timeout": "99999999999999999999S" }), 400, 3],
-    [bench.post(RANGE, "{}", { "grpc-timeout": "-1S" }), 504, 4],
+    [fixture.open(RANGE, { method: "GET" }), 501, 12],
+    [fixture.open("/v3/kv/nothing"), 404, 5],
+    [fixture.open("/v3beta/kv/nothing"), 404, 5],
+    [fixture.open(`${RANGE}/`), 404, 5],
+    [fixture.post(RANGE, '{"key":'), 400, 3],
+    [fixture.post(RANGE, '{"key":1}'), 400, 3],
+    [fixture.post(RANGE, "{}", { "grpc-timeout": "5s" }), 400, 3],
+    [fixture.post(RANGE, "{}", { "grpc-timeout": "99999999999999999999S" }), 400, 3],
+    [fixture.post(RANGE, "{}", { "grpc-timeout": "-1S" }), 504, 4],
     [
-      bench.open(RANGE, {
+      fixture.open(RANGE, {
         headers: { "x-http-method-override": "get", "content-type": "application/x-www-form-urlencoded" },
       }),
       501,
@@ -159,26 +159,26 @@ test("requests that reach no method are refused", () => {
     assert.equal((JSON.parse(exchange.text) as { code: number }).code, code);
     assert.equal(exchange.headers["content-type"], "application/json");
   }
-  assert.equal(bench.open("/v3/%zz").status, 400);
-  assert.equal(bench.calls.length, 0);
-  assert.deepEqual(bench.observed, []);
+  assert.equal(fixture.open("/v3/%zz").status, 400);
+  assert.equal(fixture.calls.length, 0);
+  assert.deepEqual(fixture.observed, []);
 });
 
 test("JSON may begin with a byte order mark, and has to be in UTF-8", () => {
-  const bench = new Bench();
-  bench.post(RANGE, '\ufeff{"key":"aw=="}');
-  assert.deepEqual(bench.messages, ["k"]);
+  const fixture = new Fixture();
+  fixture.post(RANGE, '\ufeff{"key":"aw=="}');
+  assert.deepEqual(fixture.messages, ["k"]);
   const body = '{"key":"aw=="}';
   const utf16 = [`\ufeff${body}`, body].map((text) => Buffer.from(text, "utf16le"));
   for (const bytes of [...utf16, ...utf16.map((each) => Buffer.from(each).swap16())]) {
-    const { status, text } = bench.open(RANGE).upload(bytes).uploaded();
+    const { status, text } = fixture.open(RANGE).upload(bytes).uploaded();
     assert.deepEqual([status, /in UTF-16 or UTF-32; save or send it in UTF-8/.test(text)], [400, true]);
   }
 });
 
 test("binary metadata has to be base64, whoever it is for", () => {
-  const bench = new Bench();
-  const asked = (name: string, value: string): string => bench.post(RANGE, "{}", { [name]: value }).text;
+  const fixture = new Fixture();
+  const requested = (name: string, value: string): string => fixture.post(RANGE, "{}", { [name]: value }).text;
   for (const [value, at] of [
     ["!", 0],
     ["YWI*", 3],
@@ -191,17 +191,18 @@ test("binary metadata has to be base64, whoever it is for", () => {
     ["YQ==, ?", 0],
   ] as const) {
     const error = `invalid binary header Grpc-Metadata-X-Bin: illegal base64 data at input byte ${at}`;
-    assert.match(asked("grpc-metadata-x-bin", value), new RegExp(error), value);
+    assert.match(requested("grpc-metadata-x-bin", value), new RegExp(error), value);
   }
-  for (const value of ["", "YQ", "YQ==", "YWJj", "+/+/"]) assert.equal(asked("grpc-metadata-x-bin", value), "", value);
-  for (const name of ["grpc-metadata-x", "x-bin", "grpc-metadata-a!-bin"]) assert.equal(asked(name, "!"), "", name);
+  for (const value of ["", "YQ", "YQ==", "YWJj", "+/+/"])
+    assert.equal(requested("grpc-metadata-x-bin", value), "", value);
+  for (const name of ["grpc-metadata-x", "x-bin", "grpc-metadata-a!-bin"]) assert.equal(requested(name, "!"), "", name);
 });
 
 test("a path may be written in other ways", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   for (const path of ["/v3/kv%2Frange", "/v3/kv/%72ange", "/v3beta/kv/range", "/v3beta/kv%2frange"])
-    bench.post(path, "");
-  assert.equal(bench.calls.length, 4);
+    fixture.post(path, "");
+  assert.equal(fixture.calls.length, 4);
   const redirects = [
     ["/v3?a=b", "/v3/?a=b"],
     ["/v3//kv/range?a=b", "/v3/kv/range?a=b"],
@@ -211,158 +212,158 @@ test("a path may be written in other ways", () => {
     ["/v3/../..//evil.example/", "/evil.example/"],
   ] as const;
   for (const [path, location] of redirects) {
-    const { status, headers } = bench.open(path);
+    const { status, headers } = fixture.open(path);
     assert.deepEqual([status, headers.location], [307, location]);
   }
 });
 
 test("headers become metadata as in etcd's gateway", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   const headers = {
     authorization: "Bearer t",
     "grpc-metadata-hasleader": "true",
     "grpc-metadata-x": "\u00e4",
     accept: "a/b",
   };
-  bench.post(RANGE, "", { ...headers, "grpc-metadata-b-bin": "AAE=", token: "t" });
-  const { call } = bench;
+  fixture.post(RANGE, "", { ...headers, "grpc-metadata-b-bin": "AAE=", token: "t" });
+  const { call } = fixture;
   assert.equal(call.metadata("authorization"), "Bearer t");
   assert.equal(call.metadata("hasleader"), "true");
   assert.equal(call.metadata("grpcgateway-accept"), "a/b");
   assert.equal(call.metadata("x"), undefined);
   assert.equal(call.metadata("token"), undefined);
   assert.deepEqual(call.metadataBytes("b-bin"), Buffer.of(0, 1));
-  bench.post(RANGE, "", { "grpc-metadata-authorization": "t" });
-  assert.equal(bench.call.metadata("authorization"), "t");
+  fixture.post(RANGE, "", { "grpc-metadata-authorization": "t" });
+  assert.equal(fixture.call.metadata("authorization"), "t");
 });
 
 test("a request that is too large is refused, in protobuf as by gRPC and in JSON before all of it has come", () => {
-  const bench = new Bench(4);
-  const large = bench.post(RANGE, '{"key":"Zm9vZm9v"}');
+  const fixture = new Fixture(4);
+  const large = fixture.post(RANGE, '{"key":"Zm9vZm9v"}');
   assert.equal(large.text, '{"code":8,"message":"grpc: received message larger than max (8 vs. 4)"}');
-  const endless = bench.open(RANGE).upload(" ".repeat(600_000));
+  const endless = fixture.open(RANGE).upload(" ".repeat(600_000));
   assert.equal(endless.status, 0);
   assert.equal(endless.upload(" ".repeat(600_000)).status, 429);
-  const stream = bench.open(KEEP_ALIVE).upload(`{"ID":"1"}{"x":"${" ".repeat(1_100_000)}`);
+  const stream = fixture.open(KEEP_ALIVE).upload(`{"ID":"1"}{"x":"${" ".repeat(1_100_000)}`);
   assert.equal(stream.status, 429);
-  assert.deepEqual(bench.messages, [1n]);
+  assert.deepEqual(fixture.messages, [1n]);
 });
 
 test("a stream answers each message while the request is still open", () => {
-  const bench = new Bench();
-  const exchange = bench.open(KEEP_ALIVE).upload('{"ID":"1"}{"ID"').upload(':"2"}');
-  assert.deepEqual(bench.messages, [1n, 2n]);
+  const fixture = new Fixture();
+  const exchange = fixture.open(KEEP_ALIVE).upload('{"ID":"1"}{"ID"').upload(':"2"}');
+  assert.deepEqual(fixture.messages, [1n, 2n]);
   for (const ID of [1n, 2n]) {
     const bytes = LeaseKeepAliveResponse.encode({ ID });
-    bench.call.send(bytes, 0, bytes.length);
+    fixture.call.send(bytes, 0, bytes.length);
   }
   assert.equal(exchange.text, '{"result":{"ID":"1"}}\n{"result":{"ID":"2"}}\n');
   exchange.uploaded();
-  assert.deepEqual(bench.messages, [1n, 2n, "end"]);
-  bench.call.fail(14, "no leader");
+  assert.deepEqual(fixture.messages, [1n, 2n, "end"]);
+  fixture.call.fail(14, "no leader");
   assert.equal(exchange.status, 200);
   assert.match(exchange.text, /\n\{"error":\{"code":14,"message":"no leader"\}\}\n$/);
   assert.ok(exchange.isEnded);
 });
 
 test("a stream that fails before its first message has the error's status", () => {
-  const bench = new Bench();
-  const exchange = bench.post(WATCH, "{}");
-  bench.call.fail(3, "no");
+  const fixture = new Fixture();
+  const exchange = fixture.post(WATCH, "{}");
+  fixture.call.fail(3, "no");
   assert.equal(exchange.status, 400);
   assert.equal(exchange.text, '{"error":{"code":3,"message":"no"}}\n');
 });
 
 test("what is malformed ends a stream, but behind a first message only the request", () => {
-  const bench = new Bench();
-  assert.equal(bench.post(KEEP_ALIVE, "x").status, 400);
-  assert.deepEqual(bench.messages, []);
-  const exchange = bench.open(KEEP_ALIVE).upload('{} x {"ID":"1"}').upload("{}").uploaded();
-  assert.deepEqual(bench.messages, [0n, "end"]);
+  const fixture = new Fixture();
+  assert.equal(fixture.post(KEEP_ALIVE, "x").status, 400);
+  assert.deepEqual(fixture.messages, []);
+  const exchange = fixture.open(KEEP_ALIVE).upload('{} x {"ID":"1"}').upload("{}").uploaded();
+  assert.deepEqual(fixture.messages, [0n, "end"]);
   assert.ok(exchange.isOpen);
 });
 
 test("a deadline ends the call, and only calls with one have a timer", () => {
-  const bench = new Bench();
-  bench.post(RANGE, "");
-  assert.equal(bench.world.timerCount, 0);
-  const unary = bench.post(RANGE, "", { "grpc-timeout": "300m" });
-  const stream = bench.post(WATCH, "{}", { "grpc-timeout": "1S" });
-  send(bench.call, "a");
-  bench.world.pass(299);
+  const fixture = new Fixture();
+  fixture.post(RANGE, "");
+  assert.equal(fixture.world.timerCount, 0);
+  const unary = fixture.post(RANGE, "", { "grpc-timeout": "300m" });
+  const stream = fixture.post(WATCH, "{}", { "grpc-timeout": "1S" });
+  send(fixture.call, "a");
+  fixture.world.pass(299);
   assert.ok(unary.isOpen);
-  bench.world.pass(701);
+  fixture.world.pass(701);
   assert.equal(unary.text, '{"code":4,"message":"context deadline exceeded"}');
   assert.match(stream.text, /\{"error":\{"code":4,"message":"context deadline exceeded"\}\}\n$/);
-  assert.deepEqual(bench.reasons, ["deadline", "deadline"]);
-  bench.post(RANGE, "", { "grpc-timeout": "1H" });
-  respond(bench.call, 0);
-  assert.equal(bench.world.timerCount, 0);
+  assert.deepEqual(fixture.reasons, ["deadline", "deadline"]);
+  fixture.post(RANGE, "", { "grpc-timeout": "1H" });
+  respond(fixture.call, 0);
+  assert.equal(fixture.world.timerCount, 0);
 });
 
 test("a client that closes its side ends its watch and its place in the queue for a lock, and still gets other answers", () => {
-  const bench = new Bench();
-  const range = bench.post(RANGE, "{}");
+  const fixture = new Fixture();
+  const range = fixture.post(RANGE, "{}");
   range.closeSide();
-  respond(bench.call, 0);
+  respond(fixture.call, 0);
   assert.equal(range.status, 200);
-  const watch = bench.post(WATCH, "{}");
+  const watch = fixture.post(WATCH, "{}");
   watch.closeSide();
   assert.ok(!watch.isOpen);
-  const lock = bench.post("/v3/lock/lock", "{}");
-  assert.deepEqual(bench.reasons, ["cancelled"]);
+  const lock = fixture.post("/v3/lock/lock", "{}");
+  assert.deepEqual(fixture.reasons, ["cancelled"]);
   lock.closeSide();
-  assert.deepEqual(bench.reasons, ["cancelled", "cancelled"]);
+  assert.deepEqual(fixture.reasons, ["cancelled", "cancelled"]);
   assert.deepEqual([lock.status, lock.text], [499, '{"code":1,"message":"context canceled"}']);
 });
 
 test("a client that goes away cancels its call", () => {
-  const bench = new Bench();
-  bench.post(WATCH, "{}").leave();
-  assert.deepEqual(bench.reasons, ["cancelled"]);
-  assert.equal(bench.call.isOpen, false);
-  bench.open(RANGE).upload("{").leave();
-  assert.deepEqual(bench.observed, ["/etcdserverpb.Watch/Watch", "received 0", "ended 1"]);
+  const fixture = new Fixture();
+  fixture.post(WATCH, "{}").leave();
+  assert.deepEqual(fixture.reasons, ["cancelled"]);
+  assert.equal(fixture.call.isOpen, false);
+  fixture.open(RANGE).upload("{").leave();
+  assert.deepEqual(fixture.observed, ["/etcdserverpb.Watch/Watch", "received 0", "ended 1"]);
 });
 
 test("a client that does not read slows its stream down, and can send no more messages", () => {
-  const bench = new Bench();
-  const exchange = bench.open(WATCH);
+  const fixture = new Fixture();
+  const exchange = fixture.open(WATCH);
   exchange.isReading = false;
   let count = 1;
-  while (send(bench.call, "x".repeat(1000))) count++;
+  while (send(fixture.call, "x".repeat(1000))) count++;
   assert.ok(count < 100);
   assert.ok(exchange.isBodyPaused);
-  assert.equal(bench.drains, 0);
+  assert.equal(fixture.drains, 0);
   exchange.read();
-  assert.equal(bench.drains, 1);
+  assert.equal(fixture.drains, 1);
   assert.equal(exchange.isBodyPaused, false);
 });
 
 test("a service that waits for a short queue is told when the client has read it", () => {
-  const bench = new Bench();
-  const exchange = bench.open(WATCH);
+  const fixture = new Fixture();
+  const exchange = fixture.open(WATCH);
   exchange.isReading = false;
-  assert.ok(send(bench.call, "a"));
-  bench.call.awaitDrain();
-  bench.call.awaitDrain();
-  bench.world.pass(1000);
-  assert.equal(bench.drains, 0);
+  assert.ok(send(fixture.call, "a"));
+  fixture.call.awaitDrain();
+  fixture.call.awaitDrain();
+  fixture.world.pass(1000);
+  assert.equal(fixture.drains, 0);
   exchange.read();
-  bench.world.pass(50);
-  assert.equal(bench.drains, 1);
-  assert.equal(bench.world.timerCount, 0);
+  fixture.world.pass(50);
+  assert.equal(fixture.drains, 1);
+  assert.equal(fixture.world.timerCount, 0);
 });
 
 test("a long answer leaves as fast as its client reads and its source has it", () => {
-  const bench = new Bench();
-  const exchange = bench.post(RANGE, "");
+  const fixture = new Fixture();
+  const exchange = fixture.post(RANGE, "");
   const kvs = Array.from({ length: 3000 }, () => ({ key: KEY, value: Buffer.alloc(100, 1) }));
   const bytes = RangeResponse.encode({ kvs, count: 3000 });
   let at = 0;
   let isReady = false;
   let releases = 0;
-  bench.call.respondFrom(bytes.length, {
+  fixture.call.respondFrom(bytes.length, {
     read(maxBytes) {
       if (!isReady) return null;
       const piece = bytes.subarray(at, at + maxBytes);
@@ -371,29 +372,29 @@ test("a long answer leaves as fast as its client reads and its source has it", (
     },
     released: () => releases++,
   });
-  bench.world.turn();
+  fixture.world.turn();
   assert.equal(at, 0);
   isReady = true;
-  bench.call.resume();
-  bench.world.turn();
+  fixture.call.resume();
+  fixture.world.turn();
   assert.equal(releases, 1);
   assert.ok(exchange.isEnded);
   assert.deepEqual(RangeResponse.decode(bytes).kvs.length, (JSON.parse(exchange.text) as { kvs: [] }).kvs.length);
 });
 
 test("a long answer that is cut off or not wanted any more releases its source once", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   let releases = 0;
   const source = { read: () => null, released: () => releases++ };
-  const cut = bench.post(RANGE, "");
-  bench.call.respondFrom(10, source);
-  bench.call.cutOff();
-  bench.call.cutOff();
+  const cut = fixture.post(RANGE, "");
+  fixture.call.respondFrom(10, source);
+  fixture.call.cutOff();
+  fixture.call.cutOff();
   assert.ok(cut.isCutOff);
-  bench.post(RANGE, "");
-  const { call } = bench;
+  fixture.post(RANGE, "");
+  const { call } = fixture;
   call.respondFrom(10, source);
-  bench.post(RANGE, "").leave();
-  bench.call.respondFrom(10, source);
+  fixture.post(RANGE, "").leave();
+  fixture.call.respondFrom(10, source);
   assert.equal(releases, 2);
 });

@@ -3,8 +3,8 @@
 import { assert } from "@quorate/platform";
 import { type HttpExchange, type HttpRequest, StatusCode } from "@quorate/rpc";
 import type { GatewayContext } from "../context.ts";
-import { asksForWebSocket, SocketExchange } from "../websocket/socket-exchange.ts";
-import { JsonCall, refuse } from "./json-call.ts";
+import { isWebSocketUpgrade, SocketExchange } from "../websocket/socket-exchange.ts";
+import { JsonCall, reject } from "./json-call.ts";
 import {
   binaryMetadataProblem,
   cleanPathOf,
@@ -13,38 +13,38 @@ import {
   routeOf,
   timeoutOf,
 } from "./routes-and-headers.ts";
-import { SharedParts } from "./shared-resources.ts";
+import { SharedResources } from "./shared-resources.ts";
 
 const FORM = "application/x-www-form-urlencoded";
 /** The most calls whose clients have gone and whose work goes on. */
 const HELD_SLOTS_MAX = 10_000;
 
 export class JsonApi {
-  readonly #shared: SharedParts;
+  readonly #shared: SharedResources;
 
   constructor(context: GatewayContext) {
-    this.#shared = new SharedParts(context);
+    this.#shared = new SharedResources(context);
   }
 
   /** `path`: without the query, which the API does not use. */
   handle(exchange: HttpExchange, path: string): void {
     const route = routeOf(path);
-    if (asksForWebSocket(exchange.request)) return this.#handleWebSocket(exchange, path);
+    if (isWebSocketUpgrade(exchange.request)) return this.#handleWebSocket(exchange, path);
     if (route === undefined) return this.#handleUnknown(exchange, path);
     const { request } = exchange;
-    if (methodOf(request) !== "POST") return refuse(exchange, StatusCode.Unimplemented, "Method Not Allowed");
+    if (methodOf(request) !== "POST") return reject(exchange, StatusCode.Unimplemented, "Method Not Allowed");
     const timeoutMs = timeoutOf(request);
     if (Number.isNaN(timeoutMs)) {
-      return refuse(
+      return reject(
         exchange,
         StatusCode.InvalidArgument,
         `invalid grpc-timeout: ${request.header("grpc-timeout") ?? ""}`,
       );
     }
     const problem = binaryMetadataProblem(request);
-    if (problem !== null) return refuse(exchange, StatusCode.InvalidArgument, problem);
+    if (problem !== null) return reject(exchange, StatusCode.InvalidArgument, problem);
     if (this.#shared.heldSlots >= HELD_SLOTS_MAX) {
-      return refuse(exchange, StatusCode.Unavailable, "too many cancelled calls have not come to their end");
+      return reject(exchange, StatusCode.Unavailable, "too many cancelled calls have not come to their end");
     }
     const method = this.#shared.context.methods.get(route.path);
     assert(method !== undefined, "every route leads to a method");
@@ -67,7 +67,7 @@ export class JsonApi {
     const clean = cleanPathOf(decoded);
     if (clean !== decoded) exchange.respond(307, { location: locationOf(clean, exchange.request.target) }, "");
     else if (routeOf(decoded) !== undefined) this.handle(exchange, decoded);
-    else refuse(exchange, StatusCode.NotFound, "Not Found");
+    else reject(exchange, StatusCode.NotFound, "Not Found");
   }
 }
 

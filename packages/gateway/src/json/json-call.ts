@@ -26,20 +26,20 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import type { ArrivingBody } from "../body-buffers.ts";
+import type { IncomingBody } from "../body-buffers.ts";
 import { httpStatusOf } from "../context.ts";
-import { MessageStream, type RequestOwner, SingleMessage } from "./request-body.ts";
+import { MessageStream, type RequestListener, SingleMessage } from "./request-body.ts";
 import { metadataBytesOf, metadataOf, type Route } from "./routes-and-headers.ts";
-import type { Queued, SharedParts } from "./shared-resources.ts";
+import type { Queued, SharedResources } from "./shared-resources.ts";
 import { jsonOf, LongJson, lineOf, protobufOf, sharedLineOf } from "./transcoding.ts";
 
 const JSON_TYPE = { "content-type": "application/json" } as const;
 /** Sent with answers that come from the method. Its errors have the content type alone, as in etcd. */
-const ANSWER_HEADERS = { ...JSON_TYPE, "grpc-metadata-content-type": "application/grpc" } as const;
+const RESPONSE_HEADERS = { ...JSON_TYPE, "grpc-metadata-content-type": "application/grpc" } as const;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
 
 export class JsonCall
-  implements ServerCall, ObservedCall, ExchangeOwner, RequestOwner, Queued, InboxSource, ArrivingBody
+  implements ServerCall, ObservedCall, ExchangeOwner, RequestListener, Queued, InboxSource, IncomingBody
 {
   readonly path: string;
   readonly connection: ServerPeer;
@@ -60,20 +60,20 @@ export class JsonCall
   readonly #exchange: HttpExchange;
   readonly #route: Route;
   readonly #method: Method;
-  readonly #shared: SharedParts;
+  readonly #shared: SharedResources;
   readonly #body: SingleMessage | MessageStream;
-  #answerHeaders: HeaderFields = ANSWER_HEADERS;
+  #responseHeaders: HeaderFields = RESPONSE_HEADERS;
   /** Null unless the client streams and the stream was opened. */
   #inbox: Inbox | null = null;
   /** The client has sent all that counts. */
   #isRequestEnded = false;
-  #longAnswer: LongAnswer | null = null;
+  #chunkedResponse: ChunkedResponse | null = null;
   #timer: Timer | null = null;
   /** The method was called, or a stream was opened. */
   #isCalled = false;
   #hasMessage = false;
   #hasBegun = false;
-  #isAnswered = false;
+  #hasResponded = false;
   /** The exchange will say when the client has read. */
   #isQueueFull = false;
   /** {@link ShortQueues} will say it. */
@@ -81,7 +81,7 @@ export class JsonCall
   #holdsSlot = false;
 
   /** `timeoutMs`: Infinity for none. */
-  constructor(exchange: HttpExchange, route: Route, method: Method, timeoutMs: number, shared: SharedParts) {
+  constructor(exchange: HttpExchange, route: Route, method: Method, timeoutMs: number, shared: SharedResources) {
     this.path = route.path;
     this.connection = exchange.connection;
     this.deadlineMs =
@@ -104,7 +104,7 @@ export class JsonCall
   }
 
   get isOpen(): boolean {
-    return !this.#isAnswered && this.#exchange.isOpen;
+    return !this.#hasResponded && this.#exchange.isOpen;
   }
   get queuedBytes(): number {
     return this.#exchange.queuedBytes;
@@ -156,12 +156,12 @@ export class JsonCall
 
   inboxGrows(bytes: number): boolean {
     this.#exchange.pauseBody();
-    this.#shared.bodyRoom.moved(this, bytes);
+    this.#shared.bodyMemory.moved(this, bytes);
     return this.isOpen;
   }
 
   inboxEmptied(): void {
-    this.#shared.bodyRoom.release(this);
+    this.#shared.bodyMemory.release(this);
     if (this.isOpen && !this.#isQueueFull) this.#exchange.resumeBody();
   }
 
@@ -177,15 +177,15 @@ export class JsonCall
       this.owner?.cancelled(this, "cancelled");
       return;
     }
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#body.release();
-    refuse(this.#exchange, code, message);
+    reject(this.#exchange, code, message);
   }
 
   /** The client has gone. */
   cancelled(): void {
-    if (this.#isAnswered) return;
-    this.#answered(StatusCode.Canceled);
+    if (this.#hasResponded) return;
+    this.#responded(StatusCode.Canceled);
     this.owner?.cancelled(this, "cancelled");
   }
 
@@ -236,40 +236,40 @@ export class JsonCall
 
   /** The header leaves with the first message, because a failure before that still decides the HTTP status. */
   sendHeader(name: string, value: string): void {
-    if (this.#answerHeaders === ANSWER_HEADERS) this.#answerHeaders = { ...ANSWER_HEADERS, [name]: value };
+    if (this.#responseHeaders === RESPONSE_HEADERS) this.#responseHeaders = { ...RESPONSE_HEADERS, [name]: value };
   }
 
   respond(buffer: Uint8Array, start: number, end: number): void {
     if (!this.isOpen) return;
     this.#sent(end - start, buffer, start);
-    this.#answered(StatusCode.Ok);
-    this.#exchange.respond(200, this.#answerHeaders, jsonOf(this.#route.response, buffer, start, end));
+    this.#responded(StatusCode.Ok);
+    this.#exchange.respond(200, this.#responseHeaders, jsonOf(this.#route.response, buffer, start, end));
   }
 
   respondFrom(totalBytes: number, source: BodySource): void {
-    if (!this.isOpen || !this.#shared.answerMemory.take(source.heldBytes ?? 0)) {
+    if (!this.isOpen || !this.#shared.responseMemory.take(source.heldBytes ?? 0)) {
       source.released?.();
       this.fail(StatusCode.Unavailable, "too many answers are waiting to be read");
       return;
     }
     this.#sent(totalBytes);
-    this.#answered(StatusCode.Ok);
-    this.#exchange.begin(200, this.#answerHeaders);
+    this.#responded(StatusCode.Ok);
+    this.#exchange.begin(200, this.#responseHeaders);
     const json = new LongJson(this.#route.response, totalBytes);
-    this.#longAnswer = new LongAnswer(this.#exchange, totalBytes, source, json, this.#shared);
-    this.#longAnswer.resume();
+    this.#chunkedResponse = new ChunkedResponse(this.#exchange, totalBytes, source, json, this.#shared);
+    this.#chunkedResponse.resume();
   }
 
   resume(): void {
-    this.#longAnswer?.resume();
+    this.#chunkedResponse?.resume();
   }
 
   /** What has begun is left incomplete. Otherwise there is an error that makes clients ask again. */
   cutOff(): void {
-    if (this.#longAnswer !== null) return this.#longAnswer.cutOff();
+    if (this.#chunkedResponse !== null) return this.#chunkedResponse.cutOff();
     if (!this.#hasBegun) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
     if (!this.isOpen) return;
-    this.#answered(StatusCode.Unavailable);
+    this.#responded(StatusCode.Unavailable);
     this.#exchange.cutOff();
   }
 
@@ -301,7 +301,7 @@ export class JsonCall
     if (this.#isQueueFull || this.#isAwaited || this.queuedBytes === 0) return;
     this.#isAwaited = true;
     this.awaitedBytes = this.queuedBytes;
-    this.#shared.shortQueues.wait(this);
+    this.#shared.drainPoller.wait(this);
   }
 
   queueRead(): void {
@@ -310,7 +310,7 @@ export class JsonCall
   }
 
   drained(): void {
-    if (this.#isAnswered) return;
+    if (this.#hasResponded) return;
     const wasFull = this.#isQueueFull;
     this.#isQueueFull = false;
     if (wasFull && this.#inbox?.isBuffering !== true) this.#exchange.resumeBody();
@@ -319,17 +319,17 @@ export class JsonCall
 
   end(): void {
     if (!this.isOpen) return;
-    this.#answered(StatusCode.Ok);
+    this.#responded(StatusCode.Ok);
     if (!this.#hasBegun) this.#exchange.begin(200, {});
     this.#exchange.end();
   }
 
   fail(code: number, message: string): void {
     if (!this.isOpen) return;
-    this.#answered(code, message);
+    this.#responded(code, message);
     if (message.startsWith(BEHIND))
       this.#exchange.commonHeaders = { ...this.#exchange.commonHeaders, "retry-after": "1" };
-    if (this.#method.kind === "unary") return refuse(this.#exchange, code, message);
+    if (this.#method.kind === "unary") return reject(this.#exchange, code, message);
     if (!this.#hasBegun) this.#exchange.begin(httpStatusOf(code), JSON_TYPE);
     this.#exchange.send(`{"error":${statusText(code, message)}}\n`);
     this.#exchange.end();
@@ -342,19 +342,19 @@ export class JsonCall
   releaseSlot(): void {
     if (!this.#holdsSlot) return;
     this.#holdsSlot = false;
-    if (this.#isAnswered) this.#shared.heldSlots--;
+    if (this.#hasResponded) this.#shared.heldSlots--;
   }
 
   /** A client that does not read gets to send no more messages either, whose answers would have to be queued. */
   #sendLine(line: Uint8Array): boolean {
-    if (!this.#hasBegun) this.#exchange.begin(200, this.#answerHeaders);
+    if (!this.#hasBegun) this.#exchange.begin(200, this.#responseHeaders);
     this.#hasBegun = true;
-    const mayGoOn = this.#exchange.send(line);
-    if (!mayGoOn && !this.#isQueueFull) {
+    const hasCapacity = this.#exchange.send(line);
+    if (!hasCapacity && !this.#isQueueFull) {
       this.#isQueueFull = true;
       this.#exchange.pauseBody();
     }
-    return mayGoOn;
+    return hasCapacity;
   }
 
   #sent(bytes: number, buffer?: Uint8Array, start?: number): void {
@@ -362,8 +362,8 @@ export class JsonCall
     this.#shared.context.hooks?.messageSent?.(this.path, bytes, this, buffer, start);
   }
 
-  #answered(code: number, message = ""): void {
-    this.#isAnswered = true;
+  #responded(code: number, message = ""): void {
+    this.#hasResponded = true;
     this.#timer?.cancel();
     this.#body.release();
     this.#inbox?.close();
@@ -382,20 +382,20 @@ const PIECE_BYTES = 64 * 1024;
  *
  * The answers of all clients take turns, so that many long ones do not hold up the event loop.
  */
-class LongAnswer implements ExchangeOwner, Reader {
+class ChunkedResponse implements ExchangeOwner, Reader {
   readonly #exchange: HttpExchange;
   readonly #source: BodySource;
   readonly #json: LongJson;
-  readonly #shared: SharedParts;
+  readonly #shared: SharedResources;
   #leftBytes: number;
   /** The answer waits for its turn. */
-  #isInLine = false;
+  #isQueued = false;
   /** The source has returned null, and must not be read until it says so. */
   #isSourceWaiting = false;
   #isOver = false;
 
   /** The answer has been begun, and there is room for what `source` holds. */
-  constructor(exchange: HttpExchange, totalBytes: number, source: BodySource, json: LongJson, shared: SharedParts) {
+  constructor(exchange: HttpExchange, totalBytes: number, source: BodySource, json: LongJson, shared: SharedResources) {
     this.#exchange = exchange;
     this.#source = source;
     this.#json = json;
@@ -411,13 +411,13 @@ class LongAnswer implements ExchangeOwner, Reader {
   }
 
   drained(): void {
-    if (this.#isInLine || this.#isSourceWaiting || this.#isOver) return;
-    this.#isInLine = true;
+    if (this.#isQueued || this.#isSourceWaiting || this.#isOver) return;
+    this.#isQueued = true;
     this.#shared.turns.wait(this);
   }
 
   readOn(): void {
-    this.#isInLine = false;
+    this.#isQueued = false;
     if (this.#isOver) return;
     this.#isSourceWaiting = true;
     const piece = this.#source.read(Math.min(PIECE_BYTES, this.#leftBytes));
@@ -425,11 +425,11 @@ class LongAnswer implements ExchangeOwner, Reader {
     this.#isSourceWaiting = false;
     this.#leftBytes -= piece.length;
     const text = this.#json.add(piece);
-    const mayGoOn = text.length === 0 || this.#exchange.send(text);
+    const hasCapacity = text.length === 0 || this.#exchange.send(text);
     if (this.#leftBytes === 0) {
       this.#finish();
       this.#exchange.end();
-    } else if (mayGoOn) this.drained();
+    } else if (hasCapacity) this.drained();
   }
 
   cancelled(): void {
@@ -446,7 +446,7 @@ class LongAnswer implements ExchangeOwner, Reader {
   #finish(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#shared.answerMemory.release(this.#source.heldBytes ?? 0);
+    this.#shared.responseMemory.release(this.#source.heldBytes ?? 0);
     this.#source.released?.();
   }
 }
@@ -459,7 +459,7 @@ function statusText(code: number, message: string): string {
 }
 
 /** Answers with this error alone. */
-export function refuse(exchange: HttpExchange, code: number, message: string): void {
+export function reject(exchange: HttpExchange, code: number, message: string): void {
   const headers: HeaderFields =
     code === UNAUTHENTICATED ? { ...JSON_TYPE, "www-authenticate": message.replace(/[^\x20-\x7e]/g, "?") } : JSON_TYPE;
   exchange.respond(httpStatusOf(code), headers, statusText(code, message));

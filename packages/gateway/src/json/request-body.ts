@@ -1,11 +1,11 @@
 /** Reads the JSON messages in the body of a request, and passes them to its call. */
 import { type BodyReader, StatusCode } from "@quorate/rpc";
-import { type ArrivingBody, BodyBytes } from "../body-buffers.ts";
-import type { SharedParts } from "./shared-resources.ts";
-import { isMarkByte } from "./transcoding.ts";
+import { BodyBuffer, type IncomingBody } from "../body-buffers.ts";
+import type { SharedResources } from "./shared-resources.ts";
+import { isByteOrderMarkByte } from "./transcoding.ts";
 
 /** The call that the messages are for. */
-export interface RequestOwner {
+export interface RequestListener {
   readonly isOpen: boolean;
   /** Whether more messages of a stream are wanted. */
   readonly isReading: boolean;
@@ -18,11 +18,11 @@ export interface RequestOwner {
 }
 
 /** The body of a call while it arrives, which shares its room with all others. */
-abstract class ArrivingMessages implements ArrivingBody {
-  protected readonly call: RequestOwner;
-  protected readonly shared: SharedParts;
+abstract class IncomingMessages implements IncomingBody {
+  protected readonly call: RequestListener;
+  protected readonly shared: SharedResources;
 
-  constructor(call: RequestOwner, shared: SharedParts) {
+  constructor(call: RequestListener, shared: SharedResources) {
     this.call = call;
     this.shared = shared;
   }
@@ -41,30 +41,30 @@ abstract class ArrivingMessages implements ArrivingBody {
 }
 
 /** The body of a call with one message. Text that follows its first JSON value is ignored, as in etcd. */
-export class SingleMessage extends ArrivingMessages implements BodyReader {
-  readonly #text: BodyBytes = new BodyBytes(this.shared.maxTextBytes);
+export class SingleMessage extends IncomingMessages implements BodyReader {
+  readonly #text: BodyBuffer = new BodyBuffer(this.shared.maxTextBytes);
 
   received(bytes: Buffer): void {
     if (!this.call.isOpen || this.isTooLong(this.#text.length + bytes.length)) return;
     this.#text.add(bytes);
-    this.shared.bodyRoom.moved(this, this.#text.memoryBytes);
+    this.shared.bodyMemory.moved(this, this.#text.memoryBytes);
   }
 
   ended(): void {
-    this.shared.bodyRoom.release(this);
+    this.shared.bodyMemory.release(this);
     const text = this.#text.take();
     if (this.call.isOpen) this.call.messageReceived(text);
   }
 
   /** Forgets what has arrived. */
   release(): void {
-    this.shared.bodyRoom.release(this);
+    this.shared.bodyMemory.release(this);
     this.#text.take();
   }
 }
 
 /** The body of a call with any number of messages, each of which is passed on when it is complete. */
-export class MessageStream extends ArrivingMessages implements BodyReader {
+export class MessageStream extends IncomingMessages implements BodyReader {
   readonly #messages: MessageSplitter = new MessageSplitter(this.shared.maxTextBytes);
 
   received(bytes: Buffer): void {
@@ -75,14 +75,14 @@ export class MessageStream extends ArrivingMessages implements BodyReader {
       if (message === null) break;
       this.call.messageReceived(message);
     }
-    const { bodyRoom } = this.shared;
+    const { bodyMemory: bodyRoom } = this.shared;
     if (!this.call.isReading) this.release();
     else if (messages.heldBytes === 0) bodyRoom.release(this);
     else if (!this.isTooLong(messages.heldBytes)) bodyRoom.moved(this, messages.memoryBytes);
   }
 
   ended(): void {
-    this.shared.bodyRoom.release(this);
+    this.shared.bodyMemory.release(this);
     const rest = this.#messages.rest();
     if (rest !== null && this.call.isReading) this.call.messageReceived(rest);
     this.call.requestEnded();
@@ -90,7 +90,7 @@ export class MessageStream extends ArrivingMessages implements BodyReader {
 
   /** Forgets what has arrived of a message that is not complete. */
   release(): void {
-    this.shared.bodyRoom.release(this);
+    this.shared.bodyMemory.release(this);
     this.#messages.rest();
   }
 }
@@ -115,7 +115,7 @@ const CLOSE_BRACE = 0x7d;
  */
 export class MessageSplitter {
   /** The message whose end has not arrived. */
-  readonly #held: BodyBytes;
+  readonly #held: BodyBuffer;
   #bytes: Buffer = Buffer.alloc(0);
   #at = 0;
   #depth = 0;
@@ -124,7 +124,7 @@ export class MessageSplitter {
 
   /** `maxBytes`: the longest message that the caller accepts. */
   constructor(maxBytes: number) {
-    this.#held = new BodyBytes(maxBytes);
+    this.#held = new BodyBuffer(maxBytes);
   }
 
   /** Bytes of the message whose end has not arrived. */
@@ -163,7 +163,8 @@ export class MessageSplitter {
 
   #skipWhitespace(): void {
     const bytes = this.#bytes;
-    while (this.#at < bytes.length && (isWhitespace(bytes[this.#at]!) || isMarkByte(bytes[this.#at]!))) this.#at++;
+    while (this.#at < bytes.length && (isWhitespace(bytes[this.#at]!) || isByteOrderMarkByte(bytes[this.#at]!)))
+      this.#at++;
   }
 
   /** Moves behind the end of the message, and returns true; or to the end of the piece if the message goes on. */

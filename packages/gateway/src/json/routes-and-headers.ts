@@ -135,7 +135,7 @@ export function binaryMetadataProblem(request: HttpRequest): string | null {
     if (!binaryNamePattern.test(name)) continue;
     // The header may have come more than once.
     for (const value of request.header(name)!.split(", ")) {
-      const at = misfitIn(value);
+      const at = invalidBase64Offset(value);
       if (at < 0) continue;
       const shown = name.replace(/(?:^|-)[a-z]/g, (first) => first.toUpperCase());
       return `invalid binary header ${shown}: illegal base64 data at input byte ${at}`;
@@ -145,7 +145,7 @@ export function binaryMetadataProblem(request: HttpRequest): string | null {
 }
 
 /** Where etcd would say that `value` stops being base64, with padding or without; -1 if all of it is. */
-function misfitIn(value: string): number {
+function invalidBase64Offset(value: string): number {
   const { length } = value;
   const at = value.search(/[^A-Za-z0-9+/]/);
   if (at < 0) return length % 4 === 1 ? length - 1 : -1;

@@ -2,35 +2,35 @@
 
 import type { Timers } from "@quorate/platform";
 import type { ReadingTurns } from "@quorate/rpc";
-import { BodyRoom } from "../body-buffers.ts";
+import { BodyMemoryLimiter } from "../body-buffers.ts";
 import { type GatewayContext, turnsOf } from "../context.ts";
 
 const MIB = 1024 * 1024;
 
-export class SharedParts {
+export class SharedResources {
   readonly context: GatewayContext;
   readonly turns: ReadingTurns;
-  readonly shortQueues: ShortQueues;
+  readonly drainPoller: DrainPoller;
   /** The longest JSON text of one message. Base64 and the names of fields make it longer than the message itself. */
   readonly maxTextBytes: number;
   /** For texts of requests whose end has not arrived. */
-  readonly bodyRoom: BodyRoom;
+  readonly bodyMemory: BodyMemoryLimiter;
   /** What the sources of long answers hold until they are read. */
-  readonly answerMemory: Memory = new Memory(1024 * MIB);
+  readonly responseMemory: MemoryBudget = new MemoryBudget(1024 * MIB);
   /** Calls whose clients have gone, but whose work goes on: {@link ServerCall.holdSlot}. */
   heldSlots = 0;
 
   constructor(context: GatewayContext) {
     this.context = context;
     this.turns = turnsOf(context);
-    this.shortQueues = new ShortQueues(context.timers);
+    this.drainPoller = new DrainPoller(context.timers);
     this.maxTextBytes = 4 * context.maxMessageBytes + MIB;
-    this.bodyRoom = new BodyRoom(Math.max(512 * MIB, 4 * this.maxTextBytes));
+    this.bodyMemory = new BodyMemoryLimiter(Math.max(512 * MIB, 4 * this.maxTextBytes));
   }
 }
 
 /** Counts bytes that are held, up to a limit. */
-export class Memory {
+export class MemoryBudget {
   readonly #limitBytes: number;
   #usedBytes = 0;
 
@@ -60,7 +60,7 @@ export interface Queued {
   queueRead(): void;
 }
 
-const LOOK_AGAIN_MS = 50;
+const POLL_MS = 50;
 
 /**
  * Tells calls that their client has read what was queued, also if that was little. An exchange says so only after a queue that was
@@ -68,7 +68,7 @@ const LOOK_AGAIN_MS = 50;
  *
  * Most queues are empty in the next turn. The others are looked at again from time to time, all with one timer.
  */
-export class ShortQueues {
+export class DrainPoller {
   readonly #timers: Timers;
   /** Calls that wait since this turn. */
   #new: Queued[] = [];
@@ -83,23 +83,23 @@ export class ShortQueues {
   /** Calls `call.queueRead` once, unless the call ends before. Must not be called again until then. */
   wait(call: Queued): void {
     this.#new.push(call);
-    if (this.#new.length === 1) this.#timers.nextTurn(this.#lookAtNew);
+    if (this.#new.length === 1) this.#timers.nextTurn(this.#pollNew);
   }
 
-  readonly #lookAtNew = (): void => {
+  readonly #pollNew = (): void => {
     const calls = this.#new;
     this.#new = [];
-    this.#look(calls);
+    this.#poll(calls);
   };
 
-  readonly #lookAtSlow = (): void => {
+  readonly #pollSlow = (): void => {
     const calls = this.#slow;
     this.#slow = [];
     this.#isTimed = false;
-    this.#look(calls);
+    this.#poll(calls);
   };
 
-  #look(calls: readonly Queued[]): void {
+  #poll(calls: readonly Queued[]): void {
     for (const call of calls) {
       if (!call.isOpen) continue;
       if (call.queuedBytes * 2 <= call.awaitedBytes) call.queueRead();
@@ -107,6 +107,6 @@ export class ShortQueues {
     }
     if (this.#slow.length === 0 || this.#isTimed) return;
     this.#isTimed = true;
-    this.#timers.after(LOOK_AGAIN_MS, this.#lookAtSlow);
+    this.#timers.after(POLL_MS, this.#pollSlow);
   }
 }

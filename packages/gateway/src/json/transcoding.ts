@@ -2,25 +2,25 @@
 import { JsonPieces, JsonReader, JsonWriter, MalformedJson, type MessageType, SharedJson } from "@quorate/api/messages";
 
 /** etcd escapes `<`, `>` and `&` in the lines of streams, and not in other answers. */
-const ANSWERS = { escapesHtml: false };
-const LINES = { escapesHtml: true };
+const UNARY_OPTIONS = { escapesHtml: false };
+const STREAM_OPTIONS = { escapesHtml: true };
 
 // The first three hold nothing between calls, and the last only what others hold too.
 const reader = new JsonReader();
-const answerWriter = new JsonWriter(ANSWERS);
-const lineWriter = new JsonWriter(LINES);
-const sharedJson = new SharedJson(LINES);
+const unaryWriter = new JsonWriter(UNARY_OPTIONS);
+const lineWriter = new JsonWriter(STREAM_OPTIONS);
+const sharedJson = new SharedJson(STREAM_OPTIONS);
 
 /** The message in `text` as protobuf, which belongs to the caller. Throws MalformedJson. */
 export function protobufOf(type: MessageType<object>, text: Buffer): Uint8Array {
-  return reader.read(type, unmarked(text));
+  return reader.read(type, withoutByteOrderMark(text));
 }
 
 /** The answer of a unary call, which belongs to the caller. */
 export function jsonOf(type: MessageType<object>, buffer: Uint8Array, start: number, end: number): Uint8Array {
-  answerWriter.reset();
-  answerWriter.message(type, buffer, start, end);
-  return answerWriter.copy();
+  unaryWriter.reset();
+  unaryWriter.message(type, buffer, start, end);
+  return unaryWriter.copy();
 }
 
 /** The line for a message of a stream. Borrowed until the next call of this function or {@link sharedLineOf}. */
@@ -54,7 +54,7 @@ export class LongJson {
   readonly #pieces: JsonPieces;
 
   constructor(type: MessageType<object>, totalBytes: number) {
-    this.#pieces = new JsonPieces(type, totalBytes, ANSWERS);
+    this.#pieces = new JsonPieces(type, totalBytes, UNARY_OPTIONS);
   }
 
   /** Takes the next piece of the message, and returns what it adds to the JSON. Both are borrowed until the next call. */
@@ -72,7 +72,7 @@ const NOT_UTF8 = "the JSON is in UTF-16 or UTF-32; save or send it in UTF-8";
  *
  * Returns `text` without the mark. Throws {@link MalformedJson} if it is not in UTF-8.
  */
-function unmarked(text: Buffer): Buffer {
+function withoutByteOrderMark(text: Buffer): Buffer {
   const [first, second] = text;
   if (first === MARK_0 && second === MARK_1 && text[2] === MARK_2) return text.subarray(3);
   const isMarkedUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
@@ -82,6 +82,6 @@ function unmarked(text: Buffer): Buffer {
 }
 
 /** Whether it is one of the mark's bytes. None of them can begin a message. */
-export function isMarkByte(byte: number): boolean {
+export function isByteOrderMarkByte(byte: number): boolean {
   return byte === MARK_0 || byte === MARK_1 || byte === MARK_2;
 }

@@ -5,12 +5,12 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import { RangeRequest, RangeResponse, WatchRequest } from "@quorate/api/messages";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
 import { FakeExchange } from "../testing/fake-exchange.ts";
-import { Logins } from "./basic-auth.ts";
+import { BasicAuthServices } from "./basic-auth.ts";
 import { KeyRequest } from "./key-request.ts";
 
 const RANGE = { path: "Range", request: RangeRequest, response: RangeResponse };
 
-interface Asked extends RunningCall {
+interface ListQuery extends RunningCall {
   readonly method: string;
   readonly token: string | undefined;
   readonly request: unknown;
@@ -21,9 +21,9 @@ interface Asked extends RunningCall {
 
 /** Services that remember their calls. */
 class Script implements Services {
-  readonly calls: Asked[] = [];
+  readonly calls: ListQuery[] = [];
 
-  get last(): Asked {
+  get last(): ListQuery {
     return this.calls.at(-1)!;
   }
 
@@ -42,9 +42,9 @@ class Script implements Services {
     path: string,
     request: unknown,
     done: (failure: CallFailure | null, response: object | null) => void,
-  ): Asked {
+  ): ListQuery {
     assert.equal(origin.metadata("authorization"), undefined, "no service sees the password as a token");
-    const call: Asked = {
+    const call: ListQuery = {
       method: path.slice(path.lastIndexOf("/") + 1),
       token: origin.metadata("token"),
       request,
@@ -67,9 +67,14 @@ function client(password: string): KeyRequest {
   return new KeyRequest(new FakeExchange("GET", "/kv/a", { headers }));
 }
 
-function setUp(): { script: Script; told: string[]; ask: (password?: string) => RunningCall; logins: Logins } {
+function setUp(): {
+  script: Script;
+  told: string[];
+  ask: (password?: string) => RunningCall;
+  logins: BasicAuthServices;
+} {
   const script = new Script();
-  const logins = new Logins(script, { below: () => 3 });
+  const logins = new BasicAuthServices(script, { below: () => 3 });
   const told: string[] = [];
   const ask = (password = "x"): RunningCall =>
     logins.unary(client(password), RANGE, {}, (failure) => told.push(failure?.message ?? "ok"));

@@ -44,7 +44,7 @@ interface Login {
   call: RunningCall | null;
 }
 
-export class Logins implements Services {
+export class BasicAuthServices implements Services {
   readonly #services: Services;
   readonly #key: Uint8Array;
   /** By digest. The one that was used last is at the end. */
@@ -65,10 +65,10 @@ export class Logins implements Services {
     const credentials = credentialsOf(origin.metadata("authorization") ?? "");
     if (credentials === null) return this.#services.unary(origin, method, request, done);
     const call = new SteppedCall();
-    this.#withToken(origin, credentials, call, done, (named, refused) => {
-      call.goOn(
+    this.#withToken(origin, credentials, call, done, (named, retriesLogin) => {
+      call.resume(
         this.#services.unary(named, method, request, (failure, response) => {
-          if (failure === null || !refused(failure)) done(failure, response);
+          if (failure === null || !retriesLogin(failure)) done(failure, response);
         }),
       );
     });
@@ -87,13 +87,13 @@ export class Logins implements Services {
     const call = new SteppedCall();
     const fail = (failure: CallFailure | null): void => reader.ended(failure);
     // A stream may tell of an invalid token in the middle of its answer, so the token is tried before.
-    this.#withToken(origin, credentials, call, fail, (named, refused) => {
-      call.goOn(
+    this.#withToken(origin, credentials, call, fail, (named, retriesLogin) => {
+      call.resume(
         this.#services.unary(named, TRY_TOKEN, {}, (failure) => {
           // A learner tries no tokens. It opens only lists, which begin with a Range that has tried this one.
           const isTried = failure === null || failure.message === ERRORS.NotSupportedForLearner.message;
-          if (isTried) call.goOn(this.#services.open(named, path, type, requests, reader));
-          else if (!refused(failure)) fail(failure);
+          if (isTried) call.resume(this.#services.open(named, path, type, requests, reader));
+          else if (!retriesLogin(failure)) fail(failure);
         }),
       );
     });
@@ -101,7 +101,7 @@ export class Logins implements Services {
   }
 
   /**
-   * Calls `run` with an origin that has a token. `run` shows its failure to `refused`, which returns true if that was due to the
+   * Calls `run` with an origin that has a token. `run` shows its failure to `retriesLogin`, which returns true if that was due to the
    * token: then `run` is called again, with a new one. `fail` is called if the log-in fails.
    */
   #withToken(
@@ -109,7 +109,7 @@ export class Logins implements Services {
     credentials: Credentials,
     call: SteppedCall,
     fail: (failure: CallFailure, nothing: null) => void,
-    run: (named: CallOrigin, refused: (failure: CallFailure) => boolean) => void,
+    run: (named: CallOrigin, retriesLogin: (failure: CallFailure) => boolean) => void,
   ): void {
     const digest = this.#digestOf(credentials);
     const logIn = (): void => {
@@ -117,7 +117,7 @@ export class Logins implements Services {
         if (failure !== null) fail(failure, null);
         else run(withToken(origin, token), () => false);
       });
-      call.goOn(running);
+      call.resume(running);
     };
     const token = this.#tokens.get(digest);
     if (token === undefined) return logIn();
@@ -136,11 +136,11 @@ export class Logins implements Services {
       login = { waiting: new Set(), call: null };
       this.#running.set(digest, login);
       const { waiting } = login;
-      login.call = this.#services.unary(withToken(origin, null), AUTHENTICATE, credentials, (failure, answer) => {
+      login.call = this.#services.unary(withToken(origin, null), AUTHENTICATE, credentials, (failure, response) => {
         this.#running.delete(digest);
         const isOff = failure?.message === ERRORS.AuthNotEnabled.message;
-        if (failure === null) this.#remember(digest, answer!.token);
-        for (const reader of waiting) reader(isOff ? null : failure, answer?.token ?? null);
+        if (failure === null) this.#remember(digest, response!.token);
+        for (const reader of waiting) reader(isOff ? null : failure, response?.token ?? null);
       });
     }
     const { waiting, call } = login;
@@ -178,7 +178,7 @@ class SteppedCall implements RunningCall {
   #isAbandoned = false;
   #isPaused = false;
 
-  goOn(next: RunningCall): void {
+  resume(next: RunningCall): void {
     this.#current = next;
     if (this.#isAbandoned) next.abandon();
     else if (this.#isPaused) next.pause();

@@ -20,12 +20,12 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
   if (!isBounded(request)) return request;
   const { assumedUser, connection, deadlineMs, exchange, parameters, peerCommonName } = request;
   // A number alone means seconds, as in `ttl` and `timeout`.
-  const askedAge = parameters.get("max-age")?.replace(/^\s*([\d.]+)\s*$/, "$1s");
-  const askedMs = askedAge === undefined ? undefined : checked("max-age", parseMaxAge(askedAge));
-  const ageMs = stricter.maxAgeMs ?? askedMs;
+  const requestedAge = parameters.get("max-age")?.replace(/^\s*([\d.]+)\s*$/, "$1s");
+  const requestedMs = requestedAge === undefined ? undefined : checked("max-age", parseMaxAge(requestedAge));
+  const ageMs = stricter.maxAgeMs ?? requestedMs;
   const age = ageMs === undefined ? undefined : `${Math.floor(ageMs)}ms`;
-  const askedRevision = checked("min-revision", parseMinRevision(parameters.get("min-revision") ?? "0"));
-  const revision = `${Math.max(askedRevision, stricter.minRevision ?? 0)}`;
+  const requestedRevision = checked("min-revision", parseMinRevision(parameters.get("min-revision") ?? "0"));
+  const revision = `${Math.max(requestedRevision, stricter.minRevision ?? 0)}`;
   return {
     assumedUser,
     connection,
@@ -41,7 +41,7 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
 }
 
 /** What the link to a next page needs so that no leader is asked for it either. Another member may be the one that gets it. */
-export function alikeQuery(request: KeyRequest, revision: number): string {
+export function consistencyQuery(request: KeyRequest, revision: number): string {
   if (isBounded(request)) return `&min-revision=${revision}`;
   return request.parameters.has("serializable") ? "&serializable" : "";
 }

@@ -9,7 +9,7 @@ import { StatusCode } from "@quorate/rpc";
 import type { CallFailure, RunningCall, StreamReader } from "../context.ts";
 import { boundedOrigin } from "./bounded-staleness.ts";
 import type { KeyRequest, KeySpan } from "./key-request.ts";
-import { Portions, takeApart, type ViewContext } from "./streaming-reads.ts";
+import { ElementBatcher, splitRepeatedField, type ViewContext } from "./streaming-reads.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
 /** Number of the field `events` in WatchResponse. */
@@ -27,10 +27,10 @@ export interface Change {
   readonly isLastOfRevision: boolean;
 }
 
-export interface ChangesReader {
+export interface ChangeListener {
   /** The watch has begun, and the client may read all of these keys. */
   begun(): void;
-  /** Returns false if no more can be taken until `goOn` is called. */
+  /** Returns false if no more can be taken until `resume` is called. */
   changed(changes: readonly Change[]): boolean;
   /** Everything up to this revision has been passed on. */
   progressed(revision: number): void;
@@ -40,13 +40,13 @@ export interface ChangesReader {
   ended(failure: CallFailure | null): void;
 }
 
-export class Changes implements StreamReader {
+export class ChangeStream implements StreamReader {
   /** A member that is cut off sees no changes, so the client had better ask another one. With `max-age` it has said when. */
   readonly requiresLeader: boolean;
   readonly requiresRights = true;
-  readonly #reader: ChangesReader;
+  readonly #reader: ChangeListener;
   readonly #call: RunningCall;
-  readonly #portions: Portions;
+  readonly #batcher: ElementBatcher;
   /** The message under way ends in the middle of a revision. */
   #isFragment = false;
   /** The last event that was read. It is held until the next one shows whether its revision goes on. */
@@ -56,28 +56,28 @@ export class Changes implements StreamReader {
     { services, turns }: ViewContext,
     request: KeyRequest,
     { key, rangeEnd, after, withPrevious }: WatchedKeys,
-    reader: ChangesReader,
+    reader: ChangeListener,
   ) {
     this.requiresLeader = !request.parameters.has("max-age");
     this.#reader = reader;
-    this.#portions = new Portions(turns, (events, isEnd) => this.#pass(events, isEnd));
+    this.#batcher = new ElementBatcher(turns, (events, isEnd) => this.#pass(events, isEnd));
     const startRevision = after + 1;
     const createRequest = { key, rangeEnd, startRevision, prevKv: withPrevious, progressNotify: true, fragment: true };
     this.#call = services.open(boundedOrigin(request), WATCH, WatchRequest, [{ createRequest }], this);
   }
 
   abandon(): void {
-    this.#portions.stop();
+    this.#batcher.stop();
     this.#call.abandon();
   }
 
   /** Call when more can be taken again, after `changed` has returned false. */
-  goOn(): void {
-    this.#portions.goOn();
+  resume(): void {
+    this.#batcher.resume();
   }
 
   received(message: Buffer): void {
-    const { rest, elements } = takeApart(message, EVENTS);
+    const { rest, elements } = splitRepeatedField(message, EVENTS);
     const response = WatchResponse.decode(rest);
     if (response.canceled) {
       this.abandon();
@@ -87,12 +87,12 @@ export class Changes implements StreamReader {
     else if (elements.length === 0) this.#reader.progressed(response.header!.revision);
     else {
       this.#isFragment = response.fragment;
-      this.#portions.begin(this.#call, elements);
+      this.#batcher.begin(this.#call, elements);
     }
   }
 
   ended(failure: CallFailure | null): void {
-    this.#portions.stop();
+    this.#batcher.stop();
     this.#reader.ended(failure);
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { FakeExchange } from "../testing/fake-exchange.ts";
-import { answerFailure, answerProblem, mayBeDone, problemOf } from "./error-responses.ts";
+import { isOutcomeUnknown, problemOf, respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { KeyRequest } from "./key-request.ts";
 
 test("every refusal of a service has a status, and none has etcd's name in its text", () => {
@@ -16,7 +16,7 @@ test("every refusal of a service has a status, and none has etcd's name in its t
 test("whoever could not be answered in time may ask again, and hears that a change may have been made", () => {
   for (const kind of ["Timeout", "NoLeader", "ContextDeadlineExceeded"] as const) {
     const exchange = new FakeExchange("PUT", "/kv/a");
-    answerFailure(new KeyRequest(exchange), ERRORS[kind]);
+    respondWithFailure(new KeyRequest(exchange), ERRORS[kind]);
     assert.deepEqual([exchange.status, exchange.headers["retry-after"]], [503, "1"]);
     assert.match(exchange.text, /may have been made nevertheless/);
   }
@@ -28,7 +28,7 @@ test("a change that came at a bad time can be asked for again, and was not made"
     ["LeaseNotFound", /the ttl had passed/],
   ] as const) {
     const { status, headers, error } = problemOf(ERRORS[kind]);
-    assert.deepEqual([status, headers, mayBeDone(ERRORS[kind])], [503, { "retry-after": "1" }, false]);
+    assert.deepEqual([status, headers, isOutcomeUnknown(ERRORS[kind])], [503, { "retry-after": "1" }, false]);
     assert.match(error, text);
   }
 });
@@ -37,7 +37,7 @@ test("an error is a line of text, or an object for those who ask for JSON", () =
   const problem = { status: 400, error: "no", hint: 'say "yes"' };
   const [text, json] = ["*/*", "application/json"].map((accept) => {
     const exchange = new FakeExchange("GET", "/kv/a", { headers: { accept } });
-    answerProblem(exchange, problem);
+    respondWithProblem(exchange, problem);
     return exchange.text;
   });
   assert.equal(text, 'no; say "yes"\n');
@@ -47,7 +47,7 @@ test("an error is a line of text, or an object for those who ask for JSON", () =
 test("an EventSource is told to ask again, because it gives up on every error", () => {
   const statusFor = (method: string, kind: ErrorKind): number => {
     const exchange = new FakeExchange(method, "/kv/a?watch", { headers: { accept: "text/event-stream" } });
-    answerFailure(new KeyRequest(exchange), ERRORS[kind]);
+    respondWithFailure(new KeyRequest(exchange), ERRORS[kind]);
     if (exchange.status === 200) assert.match(exchange.text, /^: .+\nretry: \d+\n\n$/);
     return exchange.status;
   };
@@ -59,7 +59,7 @@ test("an EventSource is told to ask again, because it gives up on every error", 
 test("only programs are challenged for a password", () => {
   const challenged = (headers: Record<string, string>): boolean => {
     const exchange = new FakeExchange("GET", "/kv/a", { headers });
-    answerFailure(new KeyRequest(exchange), ERRORS.UserEmpty);
+    respondWithFailure(new KeyRequest(exchange), ERRORS.UserEmpty);
     return exchange.headers["www-authenticate"] !== undefined;
   };
   assert.equal(challenged({ "user-agent": "curl/8" }), true);

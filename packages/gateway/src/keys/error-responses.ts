@@ -26,10 +26,10 @@ export class BadRequest extends Refusal {
   }
 }
 
-export function answerProblem(exchange: HttpExchange, problem: Problem): void {
+export function respondWithProblem(exchange: HttpExchange, problem: Problem): void {
   const { status, error, hint, headers } = problem;
   const { request } = exchange;
-  if (status === 503 && isEventSource(request)) return answerEventSource(exchange, problem);
+  if (status === 503 && isEventSource(request)) return respondToEventSource(exchange, problem);
   const wantsJson = prefersJson(exchange);
   const body = wantsJson ? JSON.stringify({ error, hint }) : hint === undefined ? error : `${error}; ${hint}`;
   const always = {
@@ -45,7 +45,7 @@ export function answerProblem(exchange: HttpExchange, problem: Problem): void {
  * An EventSource gives up for good on every status but 200, and asks again when a stream ends. So what passes by itself is told in
  * a stream that ends at once.
  */
-function answerEventSource(exchange: HttpExchange, { error, headers }: Problem): void {
+function respondToEventSource(exchange: HttpExchange, { error, headers }: Problem): void {
   exchange.respond(200, { ...headers, ...EVENT_STREAM }, `: ${error}\nretry: ${RETRY_MS}\n\n`);
 }
 
@@ -54,30 +54,30 @@ function isEventSource(request: HttpRequest): boolean {
 }
 
 /** Answers with what a service has refused. */
-export function answerFailure(request: KeyRequest, failure: CallFailure): void {
-  answerProblem(request.exchange, problemOf(failure, request));
+export function respondWithFailure(request: KeyRequest, failure: CallFailure): void {
+  respondWithProblem(request.exchange, problemOf(failure, request));
 }
 
 /** Time for the client to read the last line, and between two looks at whether it has. */
-const PATIENCE_MS = 10_000;
-const LOOK_MS = 50;
+const DRAIN_TIMEOUT_MS = 10_000;
+const DRAIN_POLL_MS = 50;
 
 /**
  * Ends lines of JSON in the middle. The last one says why, with `error` and `hint` as every error has them. Then the answer is cut
  * off, so that a client which does not look at it notices all the same that lines are missing.
  */
-export function breakOff(timers: Timers, request: KeyRequest, failure: CallFailure): void {
+export function abortWithError(timers: Timers, request: KeyRequest, failure: CallFailure): void {
   const { exchange } = request;
   const { error, hint } = problemOf(failure, request);
   exchange.send(`${JSON.stringify({ error, hint })}\n`);
   let timer: Timer;
-  const lookLater = (leftMs: number): void => {
-    timer = timers.after(LOOK_MS, () => {
+  const pollLater = (leftMs: number): void => {
+    timer = timers.after(DRAIN_POLL_MS, () => {
       if (exchange.queuedBytes === 0 || leftMs <= 0) exchange.cutOff();
-      else lookLater(leftMs - LOOK_MS);
+      else pollLater(leftMs - DRAIN_POLL_MS);
     });
   };
-  lookLater(PATIENCE_MS);
+  pollLater(DRAIN_TIMEOUT_MS);
   exchange.owner = { cancelled: () => timer.cancel() };
 }
 
@@ -109,7 +109,7 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
 }
 
 /** Whether a change that ended so may have been made, or may still be. */
-export function mayBeDone({ code, message }: CallFailure): boolean {
+export function isOutcomeUnknown({ code, message }: CallFailure): boolean {
   const kind = KINDS.get(message);
   return (kind === undefined || KNOWN[kind] === undefined) && isOutOfTime(httpStatusOf(code));
 }

@@ -68,7 +68,7 @@ export interface Condition {
   /** What the comparisons have to come to. */
   readonly holdsIf: boolean;
   /** If the condition holds: whether the key is there. Null if it may be either. */
-  readonly isThere: boolean | null;
+  readonly keyExists: boolean | null;
   /** What to tell a client whose key was there, but did not match. */
   readonly hint: string;
 }
@@ -76,8 +76,8 @@ export interface Condition {
 const READ_AGAIN = "read it again before you decide";
 /** A proxy that compresses answers puts W/ in front of their tags, and its clients see no other. */
 const WEAK_TAG = 'a tag that begins with W/ permits no change; send it without, as in If-Match: "17"';
-const ALWAYS: Condition = { compare: [], holdsIf: true, isThere: null, hint: READ_AGAIN };
-const IS_THERE = { result: CompareResult.GREATER, target: CompareTarget.CREATE, revision: 0 };
+const ALWAYS: Condition = { compare: [], holdsIf: true, keyExists: null, hint: READ_AGAIN };
+const EXISTS = { result: CompareResult.GREATER, target: CompareTarget.CREATE, revision: 0 };
 const IS_MISSING = { result: CompareResult.EQUAL, target: CompareTarget.CREATE, revision: 0 };
 
 /** Throws BadRequest. */
@@ -86,15 +86,15 @@ export function conditionOf(exchange: HttpExchange): Condition {
   const ifNoneMatch = tagsIn(exchange, "If-None-Match");
   if (ifMatch !== null && ifNoneMatch !== null) throw new BadRequest("send either If-Match or If-None-Match, not both");
   const hint = READ_AGAIN;
-  if (ifMatch === "*") return { compare: [IS_THERE], holdsIf: true, isThere: true, hint };
-  if (ifNoneMatch === "*") return { compare: [IS_MISSING], holdsIf: true, isThere: false, hint };
+  if (ifMatch === "*") return { compare: [EXISTS], holdsIf: true, keyExists: true, hint };
+  if (ifNoneMatch === "*") return { compare: [IS_MISSING], holdsIf: true, keyExists: false, hint };
   if (ifMatch !== null) {
     const hasWeak = ifMatch.some(({ isWeak }) => isWeak);
     const compare = revisionsOf(ifMatch, true).map(differsFrom);
-    return { compare, holdsIf: false, isThere: true, hint: hasWeak ? WEAK_TAG : hint };
+    return { compare, holdsIf: false, keyExists: true, hint: hasWeak ? WEAK_TAG : hint };
   }
   if (ifNoneMatch !== null) {
-    return { compare: revisionsOf(ifNoneMatch, false).map(differsFrom), holdsIf: true, isThere: null, hint };
+    return { compare: revisionsOf(ifNoneMatch, false).map(differsFrom), holdsIf: true, keyExists: null, hint };
   }
   return ALWAYS;
 }

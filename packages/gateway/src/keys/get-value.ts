@@ -13,7 +13,7 @@ import { RangeRequest, RangeResponse } from "@quorate/api/messages";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { GatewayContext, UnaryMethod } from "../context.ts";
 import { BOUND_PARAMETERS, boundedOrigin, isBounded } from "./bounded-staleness.ts";
-import { answerFailure, answerProblem } from "./error-responses.ts";
+import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { type EntityTags, entityTag, revisionsOf, tagsIn } from "./etag-conditions.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { isGiven, revisionOf } from "./query-parameters.ts";
@@ -38,7 +38,7 @@ export const RANGE: UnaryMethod<RangeRequest, RangeResponse> = {
 type KeyValue = RangeResponse["kvs"][number];
 
 /** Throws BadRequest. */
-export function answerValue({ services }: GatewayContext, request: KeyRequest): void {
+export function handleGet({ services }: GatewayContext, request: KeyRequest): void {
   const { exchange, key, parameters } = request;
   const revision = revisionOf(parameters) ?? 0;
   const serializable = isGiven(parameters, "serializable") || isBounded(request);
@@ -48,14 +48,18 @@ export function answerValue({ services }: GatewayContext, request: KeyRequest): 
     boundedOrigin(request, { minRevision: revision }),
     RANGE,
     { key, revision, serializable },
-    (failure, answer) => {
-      if (failure !== null) return answerFailure(request, failure);
-      const found = answer!.kvs[0];
-      const store = { "store-revision": String(answer!.header!.revision) };
-      if (found === undefined) return answerProblem(exchange, { ...missing(request), headers: store });
+    (failure, response) => {
+      if (failure !== null) return respondWithFailure(request, failure);
+      const found = response!.kvs[0];
+      const store = { "store-revision": String(response!.header!.revision) };
+      if (found === undefined) return respondWithProblem(exchange, { ...missing(request), headers: store });
       const headers = { ...headersOf(found), ...store };
       if (ifMatch !== null && !includes(ifMatch, found, true)) {
-        answerProblem(exchange, { status: 412, error: `the key's ETag is ${entityTag(found.modRevision)}`, headers });
+        respondWithProblem(exchange, {
+          status: 412,
+          error: `the key's ETag is ${entityTag(found.modRevision)}`,
+          headers,
+        });
       } else if (ifNoneMatch !== null && includes(ifNoneMatch, found, false)) exchange.respond(304, headers, "");
       else respondWithValue(exchange, found, headers);
     },
@@ -100,7 +104,7 @@ export function respondWithValue(
   else if (range === "none") {
     const error = "the value has nothing in that range";
     const hint = `its length in bytes is ${value.length}`;
-    answerProblem(exchange, { status: 416, error, hint, headers: { "content-range": `bytes */${value.length}` } });
+    respondWithProblem(exchange, { status: 416, error, hint, headers: { "content-range": `bytes */${value.length}` } });
   } else {
     const part = { "content-range": `bytes ${range.start}-${range.end - 1}/${value.length}` };
     exchange.respond(206, { ...headers, ...part }, value.subarray(range.start, range.end));

@@ -12,14 +12,14 @@ import { ERRORS, KEY_VERSIONS } from "@quorate/api";
 import { type KeyValue, STAMPS_MAX, type Stamp, StampsRequest, StampsResponse } from "@quorate/api/messages";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, RunningCall } from "../context.ts";
-import { alikeQuery, BOUND_PARAMETERS } from "./bounded-staleness.ts";
-import { answerFailure, answerProblem, BadRequest, breakOff } from "./error-responses.ts";
+import { BOUND_PARAMETERS, consistencyQuery } from "./bounded-staleness.ts";
+import { abortWithError, BadRequest, respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { RANGE } from "./get-value.ts";
 import { JSON_LINES, type JsonChange, jsonKeyOf, jsonVersionOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { checkParameters, isGiven, limitOf, revisionOf } from "./query-parameters.ts";
 import type { ViewContext } from "./streaming-reads.ts";
-import { answerHead, learnRevision } from "./streaming-reads.ts";
+import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 
 const VERSIONS = { ...RANGE, path: KEY_VERSIONS } as const;
 const STAMPS = { path: "/quorate.History/Stamps", request: StampsRequest, response: StampsResponse } as const;
@@ -29,40 +29,45 @@ const LIMIT = 100;
 const LIMIT_MAX = STAMPS_MAX;
 
 /** Throws BadRequest. */
-export function answerHistory(context: ViewContext, request: KeyRequest): void {
+export function handleHistory(context: ViewContext, request: KeyRequest): void {
   const { services } = context;
   const { exchange, key, parameters } = request;
   checkParameters(parameters, ["history", "limit", "revision", "serializable", ...BOUND_PARAMETERS]);
   isGiven(parameters, "history");
   if (key.length === 0) throw new BadRequest("the URL names no key", "a history is that of one key");
   const limit = limitOf(parameters, LIMIT_MAX) ?? LIMIT;
-  const asked = revisionOf(parameters) ?? null;
+  const requested = revisionOf(parameters) ?? null;
   const isSerializable = isGiven(parameters, "serializable");
-  learnRevision(services, request, { known: asked, isSerializable }, (newest) => {
-    const revision = asked ?? newest;
-    const call = services.unary(request, VERSIONS, { key, revision, limit, serializable: true }, (failure, answer) => {
-      if (failure !== null) return answerFailure(request, failure);
-      const { kvs: versions, more } = answer!;
-      if (versions.length === 0) {
-        return answerProblem(exchange, {
-          status: 404,
-          error: "nothing is kept of such a key",
-          headers: stateOf(newest),
+  readCurrentRevision(services, request, { known: requested, isSerializable }, (newest) => {
+    const revision = requested ?? newest;
+    const call = services.unary(
+      request,
+      VERSIONS,
+      { key, revision, limit, serializable: true },
+      (failure, response) => {
+        if (failure !== null) return respondWithFailure(request, failure);
+        const { kvs: versions, more } = response!;
+        if (versions.length === 0) {
+          return respondWithProblem(exchange, {
+            status: 404,
+            error: "nothing is kept of such a key",
+            headers: stateOf(newest),
+          });
+        }
+        const older = `?history&limit=${limit}&revision=${versions.at(-1)!.modRevision - 1}`;
+        const next = more ? `${older}${consistencyQuery(request, newest)}` : null;
+        const headers = {
+          ...stateOf(newest),
+          ...JSON_LINES,
+          ...(next === null ? {} : { link: `<${next}>; rel="next"` }),
+        };
+        if (exchange.request.method === "HEAD") return respondToHead(exchange, headers);
+        readStamps(context, request, versions, (stamps) => {
+          exchange.begin(200, headers);
+          new VersionLines(context, request, versions, stamps, revision).sendNext();
         });
-      }
-      const older = `?history&limit=${limit}&revision=${versions.at(-1)!.modRevision - 1}`;
-      const next = more ? `${older}${alikeQuery(request, newest)}` : null;
-      const headers = {
-        ...stateOf(newest),
-        ...JSON_LINES,
-        ...(next === null ? {} : { link: `<${next}>; rel="next"` }),
-      };
-      if (exchange.request.method === "HEAD") return answerHead(exchange, headers);
-      readStamps(context, request, versions, (stamps) => {
-        exchange.begin(200, headers);
-        new VersionLines(context, request, versions, stamps, revision).sendNext();
-      });
-    });
+      },
+    );
     exchange.owner = { cancelled: () => call.abandon() };
   });
 }
@@ -75,9 +80,9 @@ function readStamps(
   go: (stamps: ReadonlyMap<number, Stamp>) => void,
 ): void {
   const revisions = versions.map(({ modRevision }) => modRevision);
-  const call = services.unary(request, STAMPS, { revisions }, (failure, answer) => {
-    if (failure !== null) answerFailure(request, failure);
-    else go(new Map(answer!.stamps.map((stamp) => [stamp.revision, stamp])));
+  const call = services.unary(request, STAMPS, { revisions }, (failure, response) => {
+    if (failure !== null) respondWithFailure(request, failure);
+    else go(new Map(response!.stamps.map((stamp) => [stamp.revision, stamp])));
   });
   request.exchange.owner = { cancelled: () => call.abandon() };
 }
@@ -144,10 +149,10 @@ class VersionLines implements ExchangeOwner {
       this.#request,
       RANGE,
       { key, revision, serializable: true },
-      (failure, answer) => {
+      (failure, response) => {
         this.#call = null;
         if (failure !== null) this.#fail(failure);
-        else this.#send({ type: "put", ...jsonKeyOf(key), ...jsonVersionOf(answer!.kvs[0]!) });
+        else this.#send({ type: "put", ...jsonKeyOf(key), ...jsonVersionOf(response!.kvs[0]!) });
       },
     );
   }
@@ -160,6 +165,6 @@ class VersionLines implements ExchangeOwner {
   /** A compaction in the meantime has removed this version and all older ones, so the history ends here. */
   #fail(failure: CallFailure): void {
     if (failure.message === ERRORS.Compacted.message) this.#exchange.end();
-    else breakOff(this.#context.timers, this.#request, failure);
+    else abortWithError(this.#context.timers, this.#request, failure);
   }
 }

@@ -11,16 +11,16 @@
  */
 import type { HttpExchange } from "@quorate/rpc";
 import { type GatewayContext, turnsOf } from "../context.ts";
-import { Logins } from "./basic-auth.ts";
-import { answerProblem, BadRequest, type Problem } from "./error-responses.ts";
-import { answerValue, VALUE_PARAMETERS } from "./get-value.ts";
-import { answerHistory } from "./history.ts";
+import { BasicAuthServices } from "./basic-auth.ts";
+import { BadRequest, type Problem, respondWithProblem } from "./error-responses.ts";
+import { handleGet, VALUE_PARAMETERS } from "./get-value.ts";
+import { handleHistory } from "./history.ts";
 import { KeyRequest } from "./key-request.ts";
-import { answerList } from "./list.ts";
-import { answerWait } from "./long-poll.ts";
+import { handleList } from "./list.ts";
+import { handleWait } from "./long-poll.ts";
 import { remove, Uploads, WRITE_PARAMETERS, write } from "./put-and-delete.ts";
 import { checkParameters } from "./query-parameters.ts";
-import { answerWatch } from "./sse-watch.ts";
+import { handleWatch } from "./sse-watch.ts";
 import type { ViewContext } from "./streaming-reads.ts";
 
 export class KeyUrls {
@@ -28,23 +28,27 @@ export class KeyUrls {
   readonly #uploads: Uploads;
 
   constructor(context: GatewayContext) {
-    this.#context = { ...context, services: new Logins(context.services, context.random), turns: turnsOf(context) };
+    this.#context = {
+      ...context,
+      services: new BasicAuthServices(context.services, context.random),
+      turns: turnsOf(context),
+    };
     this.#uploads = new Uploads(context.maxRequestBytes);
   }
 
   /** The request's path is "/kv", or begins with "/kv/". */
   handle(exchange: HttpExchange): void {
-    if (!exchange.request.target.startsWith("/kv/")) return answerProblem(exchange, NO_SLASH);
+    if (!exchange.request.target.startsWith("/kv/")) return respondWithProblem(exchange, NO_SLASH);
     try {
-      this.#answer(new KeyRequest(exchange, this.#context.anonymousReader));
+      this.#route(new KeyRequest(exchange, this.#context.anonymousReader));
     } catch (error) {
-      if (error instanceof BadRequest) answerProblem(exchange, error.problem);
-      else if (error instanceof URIError) answerProblem(exchange, { status: 400, error: error.message });
+      if (error instanceof BadRequest) respondWithProblem(exchange, error.problem);
+      else if (error instanceof URIError) respondWithProblem(exchange, { status: 400, error: error.message });
       else throw error;
     }
   }
 
-  #answer(request: KeyRequest): void {
+  #route(request: KeyRequest): void {
     const { exchange, parameters } = request;
     const view = VIEWS.find(([name]) => parameters.has(name))?.[1];
     switch (exchange.request.method) {
@@ -53,7 +57,7 @@ export class KeyUrls {
         if (view !== undefined) return view(this.#context, request);
         checkParameters(parameters, VALUE_PARAMETERS);
         checkKey(request);
-        return answerValue(this.#context, request);
+        return handleGet(this.#context, request);
       case "PUT":
         checkParameters(parameters, WRITE_PARAMETERS);
         checkKey(request);
@@ -63,7 +67,7 @@ export class KeyUrls {
         checkKey(request);
         return remove(this.#context, request);
       default:
-        return answerProblem(exchange, notAllowed(exchange.request.method));
+        return respondWithProblem(exchange, notAllowed(exchange.request.method));
     }
   }
 }
@@ -78,7 +82,7 @@ function checkKey({ key }: KeyRequest): void {
   if (key.length === 0) throw new BadRequest("the URL names no key", "a key follows behind /kv/, as in /kv/app/config");
 }
 
-function notAllowed(method: string): Parameters<typeof answerProblem>[1] {
+function notAllowed(method: string): Parameters<typeof respondWithProblem>[1] {
   const error = `${method} is not used here`;
   const hint = method === "POST" ? "to store a value: curl -T FILE, or curl -X PUT -d VALUE" : "use GET, PUT or DELETE";
   return { status: 405, error, hint, headers: { allow: "GET, HEAD, PUT, DELETE" } };
@@ -88,8 +92,8 @@ function notAllowed(method: string): Parameters<typeof answerProblem>[1] {
 type View = (context: ViewContext, request: KeyRequest) => void;
 
 const VIEWS: readonly (readonly [string, View])[] = [
-  ["list", answerList],
-  ["history", answerHistory],
-  ["watch", answerWatch],
-  ["wait", answerWait],
+  ["list", handleList],
+  ["history", handleHistory],
+  ["watch", handleWatch],
+  ["wait", handleWait],
 ];

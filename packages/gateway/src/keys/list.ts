@@ -11,8 +11,8 @@ import { KeyValue, RangeRequest, RangeStreamResponse } from "@quorate/api/messag
 import type { Timers } from "@quorate/platform";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
-import { alikeQuery, BOUND_PARAMETERS } from "./bounded-staleness.ts";
-import { answerFailure, BadRequest, breakOff, prefersJson } from "./error-responses.ts";
+import { BOUND_PARAMETERS, consistencyQuery } from "./bounded-staleness.ts";
+import { abortWithError, BadRequest, prefersJson, respondWithFailure } from "./error-responses.ts";
 import {
   bufferOf,
   JSON_LINES,
@@ -26,7 +26,13 @@ import {
 } from "./key-json.ts";
 import { type KeyRequest, type KeySpan, spanBelow } from "./key-request.ts";
 import { bytesGiven, checkParameters, isGiven, limitOf, revisionOf } from "./query-parameters.ts";
-import { answerHead, learnRevision, Portions, takeApart, type ViewContext } from "./streaming-reads.ts";
+import {
+  ElementBatcher,
+  readCurrentRevision,
+  respondToHead,
+  splitRepeatedField,
+  type ViewContext,
+} from "./streaming-reads.ts";
 
 /** Entries on a page: if nothing is said, and at most. */
 const LIMIT = 1000;
@@ -42,7 +48,7 @@ export interface JsonList {
   readonly next: string | null;
 }
 
-interface Asked {
+interface ListQuery {
   readonly list: ListRequest;
   readonly wantsValues: boolean;
   /** The page has a limit that the client has set. */
@@ -50,25 +56,25 @@ interface Asked {
 }
 
 /** Throws BadRequest. */
-export function answerList(context: ViewContext, request: KeyRequest): void {
+export function handleList(context: ViewContext, request: KeyRequest): void {
   const { services } = context;
   const { exchange } = request;
-  const { list: asked, wantsValues, isLimited } = askedOf(request);
-  const { revision, isSerializable } = asked;
-  learnRevision(services, request, { known: revision === 0 ? null : revision, isSerializable }, (newest) => {
-    const list = revision === 0 ? { ...asked, revision: newest } : asked;
-    if (wantsValues && !isLimited) return answerValues(context, request, list, null);
+  const { list: requested, wantsValues, isLimited } = listQueryOf(request);
+  const { revision, isSerializable } = requested;
+  readCurrentRevision(services, request, { known: revision === 0 ? null : revision, isSerializable }, (newest) => {
+    const list = revision === 0 ? { ...requested, revision: newest } : requested;
+    if (wantsValues && !isLimited) return respondWithValues(context, request, list, null);
     const reader = new ListPageReader(services, request, list, (failure, page) => {
-      if (failure !== null) answerFailure(request, failure);
-      else if (wantsValues) answerValues(context, request, list, page!);
-      else answerNames(request, list, page!);
+      if (failure !== null) respondWithFailure(request, failure);
+      else if (wantsValues) respondWithValues(context, request, list, page!);
+      else respondWithNames(request, list, page!);
     });
     exchange.owner = { cancelled: () => reader.abandon() };
     reader.read();
   });
 }
 
-function askedOf(request: KeyRequest): Asked {
+function listQueryOf(request: KeyRequest): ListQuery {
   const { key: prefix, parameters } = request;
   checkParameters(parameters, [
     "list",
@@ -101,21 +107,21 @@ function askedOf(request: KeyRequest): Asked {
 }
 
 /** `page` says which keys the page has; null: all of them. */
-function answerValues(context: ViewContext, request: KeyRequest, list: ListRequest, page: ListPage | null): void {
+function respondWithValues(context: ViewContext, request: KeyRequest, list: ListRequest, page: ListPage | null): void {
   const { exchange } = request;
   const { prefix, after, revision } = list;
   const last = page?.entries.at(-1);
   const next = page?.next ?? null;
   const headers = headersOf(list, next === null ? null : queryAfter(request, list, next, "&values"));
   const isEmpty = page !== null && last === undefined;
-  if (exchange.request.method === "HEAD") return answerHead(exchange, { ...headers, ...JSON_LINES });
+  if (exchange.request.method === "HEAD") return respondToHead(exchange, { ...headers, ...JSON_LINES });
   if (isEmpty) return exchange.respond(200, { ...headers, ...JSON_LINES }, "");
   const key = after === null ? spanBelow(prefix).key : keyAfter(after);
   const rangeEnd = last === undefined ? prefixEnd(prefix) : keyAfter(last.name);
   sendValues(context, request, { key, rangeEnd, revision }, headers);
 }
 
-function answerNames(request: KeyRequest, list: ListRequest, { entries, next: last }: ListPage): void {
+function respondWithNames(request: KeyRequest, list: ListRequest, { entries, next: last }: ListPage): void {
   const { exchange } = request;
   const next = last === null ? null : queryAfter(request, list, last, "");
   const isJson = prefersJson(exchange);
@@ -153,7 +159,7 @@ function queryAfter(request: KeyRequest, list: ListRequest, last: Buffer, flags:
   const { delimiter, contains, limit, revision } = list;
   const grouping = delimiter === null ? "" : `&delimiter=${nameOf(delimiter)}`;
   const search = contains === null ? "" : `&contains=${nameOf(contains)}`;
-  return `?list${flags}${grouping}${search}&limit=${limit}&after=${nameOf(last)}&revision=${revision}${alikeQuery(request, revision)}`;
+  return `?list${flags}${grouping}${search}&limit=${limit}&after=${nameOf(last)}&revision=${revision}${consistencyQuery(request, revision)}`;
 }
 
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
@@ -237,7 +243,7 @@ class ListPageReader implements StreamReader {
   read(): void {
     const { prefix, after } = this.#request;
     const group = after === null ? null : this.#groupOf(after);
-    if (group !== null) this.#readBehind(group);
+    if (group !== null) this.#readAfter(group);
     else if (after !== null) this.#readFrom(keyAfter(after));
     else this.#readFrom(prefix.length === 0 ? keyAfter(prefix) : prefix);
   }
@@ -282,7 +288,7 @@ class ListPageReader implements StreamReader {
     if (isLastChunk || last?.kv !== null || inLast * 2 < kvs.length) return;
     // Most of what was read belongs to one group, so its end may be far away.
     this.#call?.abandon();
-    this.#readBehind(last.name);
+    this.#readAfter(last.name);
   }
 
   ended(failure: CallFailure | null): void {
@@ -290,7 +296,7 @@ class ListPageReader implements StreamReader {
     else this.#done(failure, null);
   }
 
-  #readBehind(group: Buffer): void {
+  #readAfter(group: Buffer): void {
     const key = prefixEnd(group);
     // A group whose name ends with the highest byte may be the last that there can be.
     if (key.equals(this.#end)) this.#finish(null);
@@ -349,7 +355,7 @@ class ValueLines implements StreamReader, ExchangeOwner {
   readonly #request: KeyRequest;
   readonly #exchange: HttpExchange;
   readonly #headers: HeaderFields;
-  readonly #portions: Portions;
+  readonly #batcher: ElementBatcher;
   readonly #call: RunningCall;
   #isBegun = false;
 
@@ -363,32 +369,32 @@ class ValueLines implements StreamReader, ExchangeOwner {
     this.#request = request;
     this.#exchange = request.exchange;
     this.#headers = { ...headers, ...JSON_LINES };
-    this.#portions = new Portions(turns, (kvs) => this.#send(kvs));
+    this.#batcher = new ElementBatcher(turns, (kvs) => this.#send(kvs));
     const range = { key, rangeEnd, revision, serializable: true };
     this.#call = services.open(request, RANGE_STREAM, RangeRequest, [range], this);
   }
 
   received(message: Buffer): void {
     this.#begin();
-    const [response] = takeApart(message, RANGE_RESPONSE).elements;
-    this.#portions.begin(this.#call, takeApart(response!, KVS).elements);
+    const [response] = splitRepeatedField(message, RANGE_RESPONSE).elements;
+    this.#batcher.begin(this.#call, splitRepeatedField(response!, KVS).elements);
   }
 
   ended(failure: CallFailure | null): void {
-    this.#portions.stop();
+    this.#batcher.stop();
     if (failure === null) {
       this.#begin();
       this.#exchange.end();
-    } else if (this.#isBegun) breakOff(this.#timers, this.#request, failure);
-    else answerFailure(this.#request, failure);
+    } else if (this.#isBegun) abortWithError(this.#timers, this.#request, failure);
+    else respondWithFailure(this.#request, failure);
   }
 
   drained(): void {
-    this.#portions.goOn();
+    this.#batcher.resume();
   }
 
   cancelled(): void {
-    this.#portions.stop();
+    this.#batcher.stop();
     this.#call.abandon();
   }
 

@@ -11,28 +11,28 @@ import type { Timer, Timers } from "@quorate/platform";
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
 import type { CallFailure } from "../context.ts";
 import { BOUND_PARAMETERS } from "./bounded-staleness.ts";
-import { type Change, Changes, type ChangesReader } from "./change-stream.ts";
-import { answerFailure, answerProblem, BadRequest, breakOff, prefersJson } from "./error-responses.ts";
+import { type Change, type ChangeListener, ChangeStream } from "./change-stream.ts";
+import { abortWithError, BadRequest, prefersJson, respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { headersOf, respondWithValue } from "./get-value.ts";
 import { JSON_LINES, jsonChangeOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { watchedSpan } from "./key-request.ts";
 import { checkParameters, isGiven, revisionOf, secondsOf } from "./query-parameters.ts";
 import type { ViewContext } from "./streaming-reads.ts";
-import { learnRevision } from "./streaming-reads.ts";
+import { readCurrentRevision } from "./streaming-reads.ts";
 
 /** How long an answer may take: if nothing is said, and at most. Many proxies give up after a minute. */
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3600;
 
 /** Throws BadRequest. */
-export function answerWait(context: ViewContext, request: KeyRequest): void {
+export function handleWait(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkParameters(parameters, ["wait", "revision", "timeout", ...BOUND_PARAMETERS]);
   isGiven(parameters, "wait");
   const known = revisionOf(parameters) ?? null;
   const timeoutMs = timeoutSeconds(parameters) * 1000;
-  learnRevision(context.services, request, { known }, (newest) => {
+  readCurrentRevision(context.services, request, { known }, (newest) => {
     exchange.owner = new Wait(context, request, known ?? newest, timeoutMs);
   });
 }
@@ -44,14 +44,14 @@ function timeoutSeconds(parameters: URLSearchParams): number {
   throw new BadRequest(`timeout is at most ${TIMEOUT_SECONDS_MAX} seconds`, "ask again when it has passed");
 }
 
-class Wait implements ExchangeOwner, ChangesReader {
+class Wait implements ExchangeOwner, ChangeListener {
   readonly #timers: Timers;
   readonly #request: KeyRequest;
   readonly #exchange: HttpExchange;
   readonly #isForValue: boolean;
-  readonly #changes: Changes;
+  readonly #changes: ChangeStream;
   readonly #timeout: Timer;
-  #isAnswering = false;
+  #isResponding = false;
 
   constructor(context: ViewContext, request: KeyRequest, after: number, timeoutMs: number) {
     this.#timers = context.timers;
@@ -59,9 +59,9 @@ class Wait implements ExchangeOwner, ChangesReader {
     this.#exchange = request.exchange;
     const span = watchedSpan(request.key);
     this.#isForValue = span.rangeEnd.length === 0 && !prefersJson(request.exchange);
-    this.#changes = new Changes(context, request, { ...span, after, withPrevious: false }, this);
+    this.#changes = new ChangeStream(context, request, { ...span, after, withPrevious: false }, this);
     this.#timeout = context.timers.after(timeoutMs, () => {
-      if (this.#isAnswering) return;
+      if (this.#isResponding) return;
       this.#changes.abandon();
       this.#exchange.respond(204, { "store-revision": `${after}`, "cache-control": "no-store" }, "");
     });
@@ -79,7 +79,7 @@ class Wait implements ExchangeOwner, ChangesReader {
   }
 
   drained(): void {
-    this.#changes.goOn();
+    this.#changes.resume();
   }
 
   begun(): void {}
@@ -93,7 +93,7 @@ class Wait implements ExchangeOwner, ChangesReader {
       // A transaction may delete the key and then put it.
       if (last < 0) return true;
       if (type === EventType.DELETE) {
-        answerProblem(this.#exchange, {
+        respondWithProblem(this.#exchange, {
           status: 404,
           error: `the key was deleted in revision ${kv!.modRevision}`,
           headers,
@@ -102,10 +102,12 @@ class Wait implements ExchangeOwner, ChangesReader {
       this.cancelled();
       return true;
     }
-    if (!this.#isAnswering) this.#exchange.begin(200, { ...headers, ...JSON_LINES });
-    this.#isAnswering = true;
-    const mayGoOn = this.#exchange.send(wanted.map(({ event }) => `${JSON.stringify(jsonChangeOf(event))}\n`).join(""));
-    if (last < 0) return mayGoOn;
+    if (!this.#isResponding) this.#exchange.begin(200, { ...headers, ...JSON_LINES });
+    this.#isResponding = true;
+    const hasCapacity = this.#exchange.send(
+      wanted.map(({ event }) => `${JSON.stringify(jsonChangeOf(event))}\n`).join(""),
+    );
+    if (last < 0) return hasCapacity;
     this.#exchange.end();
     this.cancelled();
     return true;
@@ -115,8 +117,8 @@ class Wait implements ExchangeOwner, ChangesReader {
 
   compacted(revision: number): void {
     this.#timeout.cancel();
-    if (this.#isAnswering) return this.#exchange.cutOff();
-    answerProblem(this.#exchange, {
+    if (this.#isResponding) return this.#exchange.cutOff();
+    respondWithProblem(this.#exchange, {
       status: 410,
       error: `some changes up to revision ${revision} were removed by a compaction`,
       hint: `read the keys anew, then wait with their revision`,
@@ -127,7 +129,7 @@ class Wait implements ExchangeOwner, ChangesReader {
   ended(failure: CallFailure | null): void {
     this.#timeout.cancel();
     if (failure === null) this.#exchange.cutOff();
-    else if (this.#isAnswering) breakOff(this.#timers, this.#request, failure);
-    else answerFailure(this.#request, failure);
+    else if (this.#isResponding) abortWithError(this.#timers, this.#request, failure);
+    else respondWithFailure(this.#request, failure);
   }
 }

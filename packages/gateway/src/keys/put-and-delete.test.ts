@@ -11,7 +11,7 @@ test("a body is put together and then holds no room any more", () => {
   const uploads = new Uploads(10);
   const bodies: string[] = [];
   const exchange = upload();
-  uploads.gather(exchange, (body) => bodies.push(body.toString()));
+  uploads.readBody(exchange, (body) => bodies.push(body.toString()));
   exchange.upload("ab").upload("cd");
   assert.deepEqual([bodies, uploads.heldBytes], [[], 4]);
   exchange.uploaded();
@@ -21,10 +21,10 @@ test("a body is put together and then holds no room any more", () => {
 test("a body that is too large is refused before it is sent, or as soon as that shows", () => {
   const uploads = new Uploads(10);
   const announced = upload({ "content-length": "11" });
-  uploads.gather(announced, unwanted);
+  uploads.readBody(announced, unwanted);
   assert.deepEqual([announced.status, announced.isBodyWanted], [413, false]);
   const growing = upload();
-  uploads.gather(growing, unwanted);
+  uploads.readBody(growing, unwanted);
   growing.upload("12345678").upload("90");
   assert.equal(growing.status, 0);
   growing.upload("1").uploaded();
@@ -35,7 +35,7 @@ test("all bodies together have a limit, and the one that has stood still for lon
   const uploads = new Uploads(10, 20);
   const exchanges = Array.from({ length: 3 }, () => upload());
   const bodies: string[] = [];
-  for (const exchange of exchanges) uploads.gather(exchange, (body) => bodies.push(body.toString()));
+  for (const exchange of exchanges) uploads.readBody(exchange, (body) => bodies.push(body.toString()));
   const [first, second, third] = exchanges as [FakeExchange, FakeExchange, FakeExchange];
   first.upload("123456789");
   second.upload("1234567890");

@@ -19,9 +19,16 @@ import {
   PutResponse,
 } from "@quorate/api/messages";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpRequest } from "@quorate/rpc";
-import { type ArrivingBody, BodyBytes, BodyRoom } from "../body-buffers.ts";
+import { BodyBuffer, BodyMemoryLimiter, type IncomingBody } from "../body-buffers.ts";
 import type { CallFailure, GatewayContext, Services } from "../context.ts";
-import { answerFailure, answerProblem, BadRequest, mayBeDone, type Problem, problemOf } from "./error-responses.ts";
+import {
+  BadRequest,
+  isOutcomeUnknown,
+  type Problem,
+  problemOf,
+  respondWithFailure,
+  respondWithProblem,
+} from "./error-responses.ts";
 import {
   brokenCondition,
   type Condition,
@@ -58,8 +65,8 @@ export function write({ services }: GatewayContext, uploads: Uploads, request: K
   const ttl = parameters.get("ttl");
   const seconds = ttl === null ? null : ttlSeconds(ttl);
   const condition = conditionOf(exchange);
-  uploads.gather(exchange, (value) => {
-    if (value.length === 0 && !announcesBody(exchange.request)) answerProblem(exchange, NO_BODY);
+  uploads.readBody(exchange, (value) => {
+    if (value.length === 0 && !announcesBody(exchange.request)) respondWithProblem(exchange, NO_BODY);
     else new Write(services, request, condition, value).begin(seconds);
   });
 }
@@ -111,7 +118,7 @@ class Write {
   begin(ttl: number | null): void {
     if (ttl === null) return this.#put();
     this.#services.unary(this.#request, GRANT, { TTL: ttl }, (failure, granted) => {
-      if (failure !== null) return this.#refuse(problemOf(failure, this.#request));
+      if (failure !== null) return this.#reject(problemOf(failure, this.#request));
       this.#lease = granted!.ID;
       this.#put();
     });
@@ -121,30 +128,30 @@ class Write {
     const { key } = this.#request;
     const put = { key, value: this.#value, lease: this.#lease };
     if (!isConditional(this.#condition)) {
-      this.#services.unary(this.#request, PUT, put, (failure, answer) => {
+      this.#services.unary(this.#request, PUT, put, (failure, response) => {
         if (failure !== null) this.#fail(failure);
         // The member tells a gateway of its own that there was no such key, if the client may read it (member/src/services/kv/kv.ts).
-        else this.#done(answer!.prevKv?.version === 0, answer!.header!.revision);
+        else this.#done(response!.prevKv?.version === 0, response!.header!.revision);
       });
       return;
     }
     const txn = guarded(key, this.#condition, [{ requestPut: put }]);
-    this.#services.unary(this.#request, TXN, txn, (failure, answer) => {
+    this.#services.unary(this.#request, TXN, txn, (failure, response) => {
       if (failure !== null) return this.#fail(failure);
-      const broken = brokenCondition(this.#condition, answer!);
-      const { isThere } = this.#condition;
-      const { revision } = answer!.header!;
-      if (broken !== null) this.#refuse(broken);
+      const broken = brokenCondition(this.#condition, response!);
+      const { keyExists: isThere } = this.#condition;
+      const { revision } = response!.header!;
+      if (broken !== null) this.#reject(broken);
       else if (isThere !== null) this.#done(!isThere, revision);
-      else this.#look(revision);
+      else this.#checkIfCreated(revision);
     });
   }
 
   /** Finds out whether the key was made at `revision`. */
-  #look(revision: number): void {
+  #checkIfCreated(revision: number): void {
     const now = { key: this.#request.key, keysOnly: true, serializable: true };
-    this.#services.unary(this.#request, RANGE, now, (_failure, answer) => {
-      this.#done(answer?.kvs[0]?.createRevision === revision, revision);
+    this.#services.unary(this.#request, RANGE, now, (_failure, response) => {
+      this.#done(response?.kvs[0]?.createRevision === revision, revision);
     });
   }
 
@@ -156,15 +163,15 @@ class Write {
 
   #fail(failure: CallFailure): void {
     const problem = problemOf(failure, this.#request);
-    if (mayBeDone(failure)) answerProblem(this.#request.exchange, problem);
-    else this.#refuse(problem);
+    if (isOutcomeUnknown(failure)) respondWithProblem(this.#request.exchange, problem);
+    else this.#reject(problem);
   }
 
   /** The key was not written. */
-  #refuse(problem: Problem): void {
+  #reject(problem: Problem): void {
     // If this fails, too, the lease ends by itself.
     if (this.#lease !== NO_LEASE) this.#services.unary(this.#request, REVOKE, { ID: this.#lease }, () => {});
-    answerProblem(this.#request.exchange, problem);
+    respondWithProblem(this.#request.exchange, problem);
   }
 }
 
@@ -190,24 +197,24 @@ export function remove({ services }: GatewayContext, request: KeyRequest): void 
   };
   if (!isConditional(condition)) {
     // A plain call, because a transaction would need the permission to read.
-    services.unary(request, DELETE, { key }, (failure, answer) => {
-      if (failure !== null) answerFailure(request, failure);
-      else removed(answer!.deleted, answer!.header!.revision);
+    services.unary(request, DELETE, { key }, (failure, response) => {
+      if (failure !== null) respondWithFailure(request, failure);
+      else removed(response!.deleted, response!.header!.revision);
     });
     return;
   }
   const txn = guarded(key, condition, [{ requestDeleteRange: { key } }]);
-  services.unary(request, TXN, txn, (failure, answer) => {
-    if (failure !== null) return answerFailure(request, failure);
-    const broken = brokenCondition(condition, answer!);
-    if (broken !== null) answerProblem(exchange, broken);
-    else removed(answer!.responses[0]!.responseDeleteRange!.deleted, answer!.header!.revision);
+  services.unary(request, TXN, txn, (failure, response) => {
+    if (failure !== null) return respondWithFailure(request, failure);
+    const broken = brokenCondition(condition, response!);
+    if (broken !== null) respondWithProblem(exchange, broken);
+    else removed(response!.responses[0]!.responseDeleteRange!.deleted, response!.header!.revision);
   });
 }
 
 const NOTHING = "there was no such key; a DELETE removes one key, not those below it\n";
 
-const ROOM_BYTES = 64 * 1024 * 1024;
+const UPLOAD_MEMORY_BYTES = 64 * 1024 * 1024;
 
 /**
  * Gathers the bodies of requests. A body that is too large is refused by its length, before the client sends it, and otherwise as
@@ -215,51 +222,51 @@ const ROOM_BYTES = 64 * 1024 * 1024;
  */
 export class Uploads {
   readonly #maxBytes: number;
-  readonly #room: BodyRoom;
+  readonly #memory: BodyMemoryLimiter;
 
-  /** `maxBytes`: the largest body. `roomBytes`: for all together; default 64 MiB, but room for four of the largest. */
-  constructor(maxBytes: number, roomBytes: number = Math.max(ROOM_BYTES, 4 * maxBytes)) {
+  /** `maxBytes`: the largest body. `memoryBytes`: for all together; default 64 MiB, but room for four of the largest. */
+  constructor(maxBytes: number, memoryBytes: number = Math.max(UPLOAD_MEMORY_BYTES, 4 * maxBytes)) {
     this.#maxBytes = maxBytes;
-    this.#room = new BodyRoom(roomBytes);
+    this.#memory = new BodyMemoryLimiter(memoryBytes);
   }
 
   /** Memory for bodies that have not ended. */
   get heldBytes(): number {
-    return this.#room.heldBytes;
+    return this.#memory.heldBytes;
   }
 
   /** Calls back with the whole body, unless it is refused or the client goes away. */
-  gather(exchange: HttpExchange, done: (body: Buffer) => void): void {
+  readBody(exchange: HttpExchange, done: (body: Buffer) => void): void {
     if (Number(exchange.request.header("content-length") ?? 0) > this.#maxBytes) {
-      answerProblem(exchange, tooLarge(this.#maxBytes));
+      respondWithProblem(exchange, tooLarge(this.#maxBytes));
       return;
     }
-    const upload = new Upload(exchange, this.#maxBytes, this.#room, done);
+    const upload = new Upload(exchange, this.#maxBytes, this.#memory, done);
     exchange.owner = upload;
     exchange.readBody(upload);
   }
 }
 
-class Upload implements BodyReader, ExchangeOwner, ArrivingBody {
+class Upload implements BodyReader, ExchangeOwner, IncomingBody {
   readonly #exchange: HttpExchange;
   readonly #maxBytes: number;
-  readonly #room: BodyRoom;
+  readonly #memory: BodyMemoryLimiter;
   readonly #done: (body: Buffer) => void;
-  readonly #bytes: BodyBytes;
+  readonly #bytes: BodyBuffer;
 
-  constructor(exchange: HttpExchange, maxBytes: number, room: BodyRoom, done: (body: Buffer) => void) {
+  constructor(exchange: HttpExchange, maxBytes: number, memory: BodyMemoryLimiter, done: (body: Buffer) => void) {
     this.#exchange = exchange;
     this.#maxBytes = maxBytes;
-    this.#room = room;
+    this.#memory = memory;
     this.#done = done;
-    this.#bytes = new BodyBytes(maxBytes);
+    this.#bytes = new BodyBuffer(maxBytes);
   }
 
   received(piece: Buffer): void {
     if (!this.#exchange.isOpen) return;
-    if (this.#bytes.length + piece.length > this.#maxBytes) return this.#refuse(tooLarge(this.#maxBytes));
+    if (this.#bytes.length + piece.length > this.#maxBytes) return this.#reject(tooLarge(this.#maxBytes));
     this.#bytes.add(piece);
-    this.#room.moved(this, this.#bytes.memoryBytes);
+    this.#memory.moved(this, this.#bytes.memoryBytes);
   }
 
   ended(): void {
@@ -273,16 +280,16 @@ class Upload implements BodyReader, ExchangeOwner, ArrivingBody {
   }
 
   giveUp(): void {
-    this.#refuse(NO_ROOM);
+    this.#reject(MEMORY_EXHAUSTED);
   }
 
-  #refuse(problem: Problem): void {
+  #reject(problem: Problem): void {
     this.#take();
-    answerProblem(this.#exchange, problem);
+    respondWithProblem(this.#exchange, problem);
   }
 
   #take(): Buffer {
-    this.#room.release(this);
+    this.#memory.release(this);
     return this.#bytes.take();
   }
 }
@@ -292,7 +299,7 @@ function tooLarge(maxBytes: number): Problem {
   return { status: 413, error, hint: "the server's flag --max-request-bytes sets the limit" };
 }
 
-const NO_ROOM: Problem = {
+const MEMORY_EXHAUSTED: Problem = {
   status: 503,
   error: "too much is being uploaded at once",
   hint: "ask again in a moment",

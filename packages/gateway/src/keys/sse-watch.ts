@@ -20,32 +20,32 @@ import type { Timer } from "@quorate/platform";
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
 import type { CallFailure } from "../context.ts";
 import { BOUND_PARAMETERS } from "./bounded-staleness.ts";
-import { type Change, Changes, type ChangesReader } from "./change-stream.ts";
-import { answerFailure, BadRequest, EVENT_STREAM, problemOf, RETRY_MS } from "./error-responses.ts";
+import { type Change, type ChangeListener, ChangeStream } from "./change-stream.ts";
+import { BadRequest, EVENT_STREAM, problemOf, RETRY_MS, respondWithFailure } from "./error-responses.ts";
 import { jsonChangeOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { watchedSpan } from "./key-request.ts";
 import { checkParameters, isGiven, revisionOf } from "./query-parameters.ts";
 import type { ViewContext } from "./streaming-reads.ts";
-import { answerHead, learnRevision } from "./streaming-reads.ts";
+import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 
 /** Proxies close connections on which nothing is sent, many of them after a minute. */
 const HEARTBEAT_MS = 15_000;
 
 /** Throws BadRequest. */
-export function answerWatch(context: ViewContext, request: KeyRequest): void {
+export function handleWatch(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkParameters(parameters, ["watch", "revision", "previous", ...BOUND_PARAMETERS]);
   isGiven(parameters, "watch");
   const withPrevious = isGiven(parameters, "previous");
   // A browser connects again with the URL as it was, so the header is newer.
   const resumed = lastEventId(exchange);
-  const asked = revisionOf(parameters) ?? null;
-  learnRevision(context.services, request, { known: resumed === null ? asked : null, resumed }, (newest) => {
-    const feed = new EventFeed(context, request, withPrevious);
-    exchange.owner = feed;
-    if (resumed !== null && resumed > newest) feed.watchRestored(newest);
-    else feed.watch(resumed ?? asked ?? newest);
+  const requested = revisionOf(parameters) ?? null;
+  readCurrentRevision(context.services, request, { known: resumed === null ? requested : null, resumed }, (newest) => {
+    const stream = new EventStream(context, request, withPrevious);
+    exchange.owner = stream;
+    if (resumed !== null && resumed > newest) stream.watchRestored(newest);
+    else stream.watch(resumed ?? requested ?? newest);
   });
 }
 
@@ -56,12 +56,12 @@ function lastEventId({ request }: HttpExchange): number | null {
   throw new BadRequest("the header Last-Event-ID is not the id of an event", "an id is a revision, such as 17");
 }
 
-class EventFeed implements ExchangeOwner, ChangesReader {
+class EventStream implements ExchangeOwner, ChangeListener {
   readonly #context: ViewContext;
   readonly #request: KeyRequest;
   readonly #exchange: HttpExchange;
   readonly #withPrevious: boolean;
-  #changes: Changes | null = null;
+  #changes: ChangeStream | null = null;
   #after = 0;
   /** The client has seen revisions that the store does not have. */
   #isRestored = false;
@@ -77,7 +77,7 @@ class EventFeed implements ExchangeOwner, ChangesReader {
   watch(after: number): void {
     this.#after = after;
     const keys = { ...watchedSpan(this.#request.key), after, withPrevious: this.#withPrevious };
-    this.#changes = new Changes(this.#context, this.#request, keys, this);
+    this.#changes = new ChangeStream(this.#context, this.#request, keys, this);
   }
 
   /**
@@ -101,18 +101,18 @@ class EventFeed implements ExchangeOwner, ChangesReader {
   }
 
   drained(): void {
-    this.#changes?.goOn();
+    this.#changes?.resume();
   }
 
   begun(): void {
     if (this.#heartbeat !== null) return;
     if (this.#exchange.request.method === "HEAD") {
       this.#changes?.abandon();
-      return answerHead(this.#exchange, EVENT_STREAM);
+      return respondToHead(this.#exchange, EVENT_STREAM);
     }
     this.#exchange.begin(200, EVENT_STREAM);
     // Sending may end in `cancelled`, which stops the heartbeat.
-    this.#beatLater();
+    this.#scheduleHeartbeat();
     this.#exchange.send(`retry: ${RETRY_MS}\nid: ${this.#after}\n\n`);
     if (this.#isRestored) this.#sendGap(this.#after, `the store was set back to revision ${this.#after}`);
   }
@@ -143,7 +143,7 @@ class EventFeed implements ExchangeOwner, ChangesReader {
     if (this.#heartbeat !== null) {
       if (failure !== null) this.#exchange.send(`event: ended\ndata: ${this.#endOf(failure)}\n\n`);
       this.#exchange.end();
-    } else if (failure !== null) answerFailure(this.#request, failure);
+    } else if (failure !== null) respondWithFailure(this.#request, failure);
     else this.#exchange.cutOff();
   }
 
@@ -158,9 +158,9 @@ class EventFeed implements ExchangeOwner, ChangesReader {
     this.#exchange.send(`event: compacted\nid: ${revision}\ndata: ${data}\n\n`);
   }
 
-  #beatLater(): void {
+  #scheduleHeartbeat(): void {
     this.#heartbeat = this.#context.timers.after(HEARTBEAT_MS, () => {
-      this.#beatLater();
+      this.#scheduleHeartbeat();
       if (this.#exchange.queuedBytes === 0) this.#exchange.send(":\n\n");
     });
   }

@@ -7,7 +7,7 @@ import { Reader, WireType } from "@quorate/protobuf";
 import type { HeaderFields, HttpExchange, ReadingTurns, Reader as TurnReader } from "@quorate/rpc";
 import type { GatewayContext, RunningCall, Services } from "../context.ts";
 import { boundedOrigin, isBounded } from "./bounded-staleness.ts";
-import { answerFailure, answerProblem } from "./error-responses.ts";
+import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { RANGE } from "./get-value.ts";
 import { type KeyRequest, spanBelow } from "./key-request.ts";
 
@@ -16,7 +16,7 @@ export interface ViewContext extends GatewayContext {
   readonly turns: ReadingTurns;
 }
 
-interface Knowledge {
+interface RevisionCheck {
   /** A revision that the client has seen, or null. */
   readonly known: number | null;
   /** A revision that the client has seen, and that the store may lack without an error. Default: null. */
@@ -31,10 +31,10 @@ interface Knowledge {
  * that the client knows, as after a restore from a backup, that is an error: whoever waited for what follows would miss everything
  * until then. Throws BadRequest for a malformed bound.
  */
-export function learnRevision(
+export function readCurrentRevision(
   services: Services,
   request: KeyRequest,
-  { known, resumed = null, isSerializable = false }: Knowledge,
+  { known, resumed = null, isSerializable = false }: RevisionCheck,
   go: (newest: number) => void,
 ): void {
   const { exchange } = request;
@@ -42,13 +42,13 @@ export function learnRevision(
   const range = { key, keysOnly: true, serializable: isSerializable || isBounded(request) };
   const read = (isCurrent: boolean): void => {
     const origin = boundedOrigin(request, isCurrent ? { maxAgeMs: 0 } : {});
-    const call = services.unary(origin, RANGE, range, (failure, answer) => {
-      if (failure !== null) return answerFailure(request, failure);
-      const newest = answer!.header!.revision;
+    const call = services.unary(origin, RANGE, range, (failure, response) => {
+      if (failure !== null) return respondWithFailure(request, failure);
+      const newest = response!.header!.revision;
       // Within its bound this member may be behind the one that the client comes from. Only a current one can tell a restore.
       if (newest < (resumed ?? known ?? 0) && !isCurrent && isBounded(request)) return read(true);
       if (known === null || known <= newest) return go(newest);
-      answerProblem(exchange, {
+      respondWithProblem(exchange, {
         status: 400,
         error: `the store is at revision ${newest} and has not come to ${known} yet`,
         hint: "after a restore from a backup, read the keys anew",
@@ -61,12 +61,12 @@ export function learnRevision(
 }
 
 /** A portion ends after this many elements, or this many bytes. */
-const PORTION_ELEMENTS = 100;
-const PORTION_BYTES = 64 * 1024;
+const BATCH_ELEMENTS = 100;
+const BATCH_BYTES = 64 * 1024;
 
 /**
  * Gets encoded elements; `isEnd` with the last ones of a message. Returns false if no more can be taken until
- * {@link Portions.goOn}.
+ * {@link Portions.resume}.
  */
 type TakeElements = (elements: readonly Buffer[], isEnd: boolean) => boolean;
 
@@ -76,9 +76,9 @@ type TakeElements = (elements: readonly Buffer[], isEnd: boolean) => boolean;
  * paused meanwhile.
  *
  *     message ─▶ elements ─▶ portion ─▶ take ─▶ true: the next portion, when there is time (ReadingTurns)
- *                                            └─▶ false: the next portion after `goOn`
+ *                                            └─▶ false: the next portion after `resume`
  */
-export class Portions implements TurnReader {
+export class ElementBatcher implements TurnReader {
   readonly #turns: ReadingTurns;
   readonly #take: TakeElements;
   #call: RunningCall | null = null;
@@ -103,7 +103,7 @@ export class Portions implements TurnReader {
   }
 
   /** Call when more can be taken again. */
-  goOn(): void {
+  resume(): void {
     if (!this.#isBlocked) return;
     this.#isBlocked = false;
     this.#passLater();
@@ -118,9 +118,9 @@ export class Portions implements TurnReader {
   readOn(): void {
     if (this.#call === null) return;
     const from = this.#passed;
-    const stop = Math.min(this.#elements.length, from + PORTION_ELEMENTS);
+    const stop = Math.min(this.#elements.length, from + BATCH_ELEMENTS);
     let to = from;
-    for (let bytes = 0; to < stop && bytes < PORTION_BYTES; to++) bytes += this.#elements[to]!.length;
+    for (let bytes = 0; to < stop && bytes < BATCH_BYTES; to++) bytes += this.#elements[to]!.length;
     this.#passed = to;
     this.#isBlocked = !this.#take(this.#elements.slice(from, to), to === this.#elements.length);
     if (!this.#isBlocked) this.#passLater();
@@ -132,7 +132,7 @@ export class Portions implements TurnReader {
   }
 }
 
-interface TakenApart {
+interface SplitMessage {
   /** The message without the list. */
   readonly rest: Buffer;
   /** The encoded elements, which share the message's memory. */
@@ -140,7 +140,7 @@ interface TakenApart {
 }
 
 /** Takes a list out of a message; `listField` is the number of a repeated field that holds messages. */
-export function takeApart(message: Buffer, listField: number): TakenApart {
+export function splitRepeatedField(message: Buffer, listField: number): SplitMessage {
   const reader = new Reader();
   reader.reset(message, 0, message.length);
   const listTag = listField * 8 + WireType.LengthDelimited;
@@ -162,7 +162,7 @@ export function takeApart(message: Buffer, listField: number): TakenApart {
 }
 
 /** Answers a HEAD request for what GET sends in pieces. How long that is nobody knows, and a length of 0 would be wrong. */
-export function answerHead(exchange: HttpExchange, headers: HeaderFields): void {
+export function respondToHead(exchange: HttpExchange, headers: HeaderFields): void {
   exchange.begin(200, headers);
   exchange.end();
 }

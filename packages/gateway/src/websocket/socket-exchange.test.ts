@@ -29,7 +29,7 @@ class Handshake extends FakeExchange {
 }
 
 /** A WebSocket with its client, which sees the frames as they are. */
-class Bench {
+class Fixture {
   readonly world = new ManualPlatform();
   readonly client: Duplex;
   readonly server: Duplex;
@@ -81,45 +81,45 @@ class Bench {
 }
 
 test("messages are lines of the body, and lines of the answer are messages", async () => {
-  const bench = new Bench();
-  await bench.say(Opcode.Text, "a");
-  await bench.say(Opcode.Text, "b", false);
-  await bench.say(Opcode.Continuation, "c");
-  assert.equal(bench.body, "a\nbc\n");
-  bench.exchange.send("one\ntwo");
-  bench.exchange.end();
+  const fixture = new Fixture();
+  await fixture.say(Opcode.Text, "a");
+  await fixture.say(Opcode.Text, "b", false);
+  await fixture.say(Opcode.Continuation, "c");
+  assert.equal(fixture.body, "a\nbc\n");
+  fixture.exchange.send("one\ntwo");
+  fixture.exchange.end();
   const frames = [
     frameOf(Opcode.Text, true, Buffer.from("one")),
     frameOf(Opcode.Text, false, Buffer.from("two")),
     frameOf(Opcode.Continuation, true, Buffer.alloc(0)),
     frameOf(Opcode.Close, true, Buffer.from([0x03, 0xe8])),
   ];
-  assert.deepEqual(await bench.heard(), Buffer.concat(frames));
+  assert.deepEqual(await fixture.heard(), Buffer.concat(frames));
 });
 
 test("the body of a call with one request ends after the first message", async () => {
-  const bench = new Bench({ hasOneRequest: true });
-  await bench.say(Opcode.Text, "a");
-  await bench.say(Opcode.Text, "b");
-  assert.equal(bench.body, "a\nEND");
+  const fixture = new Fixture({ hasOneRequest: true });
+  await fixture.say(Opcode.Text, "a");
+  await fixture.say(Opcode.Text, "b");
+  assert.equal(fixture.body, "a\nEND");
 });
 
 test("a client that does not read gets no pongs that would have to be kept", async () => {
-  const bench = new Bench();
-  for (let i = 0; i < 3000; i++) await bench.say(Opcode.Ping, "x".repeat(125));
-  assert.ok(bench.server.writableLength < 128 * 1024, `${bench.server.writableLength} bytes are kept`);
+  const fixture = new Fixture();
+  for (let i = 0; i < 3000; i++) await fixture.say(Opcode.Ping, "x".repeat(125));
+  assert.ok(fixture.server.writableLength < 128 * 1024, `${fixture.server.writableLength} bytes are kept`);
 });
 
 test("a client that closes cancels its call, and gets its code back", async () => {
-  const bench = new Bench();
-  await bench.say(Opcode.Text, "a");
-  await bench.say(Opcode.Close, Buffer.from([0x0f, 0xa0]));
-  assert.ok(bench.isCancelled);
-  assert.deepEqual(await bench.heard(), frameOf(Opcode.Close, true, Buffer.from([0x0f, 0xa0])));
+  const fixture = new Fixture();
+  await fixture.say(Opcode.Text, "a");
+  await fixture.say(Opcode.Close, Buffer.from([0x0f, 0xa0]));
+  assert.ok(fixture.isCancelled);
+  assert.deepEqual(await fixture.heard(), frameOf(Opcode.Close, true, Buffer.from([0x0f, 0xa0])));
 });
 
 test("a connection on which nothing is asked is closed, and one in use is not", async () => {
-  const [silent, busy] = [new Bench(), new Bench()];
+  const [silent, busy] = [new Fixture(), new Fixture()];
   await busy.say(Opcode.Text, "a");
   for (const { world } of [silent, busy]) world.pass(UNUSED_MS);
   assert.deepEqual(await silent.heard(), frameOf(Opcode.Close, true, Buffer.from([0x03, 0xe9])));
@@ -128,15 +128,15 @@ test("a connection on which nothing is asked is closed, and one in use is not", 
 });
 
 test("a client that has its answer and does not close is cut off", async () => {
-  const bench = new Bench({ hasOneRequest: true });
-  await bench.say(Opcode.Text, "a");
-  bench.exchange.respond(200, {}, "b");
-  await bench.heard();
-  await bench.say(Opcode.Text, "more");
-  assert.ok(!bench.server.destroyed);
-  bench.world.pass(CLOSING_MS);
-  if (!bench.server.destroyed) bench.world.pass(CLOSING_MS);
-  assert.ok(bench.server.destroyed);
+  const fixture = new Fixture({ hasOneRequest: true });
+  await fixture.say(Opcode.Text, "a");
+  fixture.exchange.respond(200, {}, "b");
+  await fixture.heard();
+  await fixture.say(Opcode.Text, "more");
+  assert.ok(!fixture.server.destroyed);
+  fixture.world.pass(CLOSING_MS);
+  if (!fixture.server.destroyed) fixture.world.pass(CLOSING_MS);
+  assert.ok(fixture.server.destroyed);
 });
 
 for (const [what, headers, expected] of [
@@ -145,6 +145,6 @@ for (const [what, headers, expected] of [
   ["header", { authorization: "c.3" }, "c.3"],
 ] as const) {
   test(`a token may come as a ${what}`, () => {
-    assert.equal(new Bench({ headers }).exchange.request.header("authorization"), expected);
+    assert.equal(new Fixture({ headers }).exchange.request.header("authorization"), expected);
   });
 }

@@ -42,9 +42,9 @@ export class SocketExchange implements HttpExchange, FrameSink {
   #isPaused = false;
   /** A message was begun whose last piece has not been sent. */
   #isInMessage = false;
-  #isAnswered = false;
+  #hasResponded = false;
   /** Set while there is no call. */
-  #quietTimer: Timer | null = null;
+  #idleTimer: Timer | null = null;
   /** Changes whenever the client sends or reads something. */
   #progress = 0;
 
@@ -80,14 +80,14 @@ export class SocketExchange implements HttpExchange, FrameSink {
     socket.on("end", () => this.#gone());
     socket.on("error", () => {});
     socket.on("close", () => {
-      this.#quietTimer?.cancel();
+      this.#idleTimer?.cancel();
       this.#gone();
     });
     this.#awaitProgress();
   }
 
   get isOpen(): boolean {
-    return !this.#isAnswered;
+    return !this.#hasResponded;
   }
 
   get queuedBytes(): number {
@@ -104,7 +104,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
 
   resumeBody(): void {
     this.#isPaused = false;
-    this.#readOn();
+    this.#readMore();
   }
 
   received(bytes: Buffer): void {
@@ -114,7 +114,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
   messageEnded(): void {
     const reader = this.#reader;
     if (reader === null) return;
-    if (!this.#isAnswered) this.#quietTimer?.cancel();
+    if (!this.#hasResponded) this.#idleTimer?.cancel();
     reader.received(NEWLINE);
     if (!this.#hasOneRequest) return;
     this.#reader = null;
@@ -126,21 +126,21 @@ export class SocketExchange implements HttpExchange, FrameSink {
   }
 
   closed(code: number | null): void {
-    const wasAnswered = this.#isAnswered;
-    this.#isAnswered = true;
+    const hadResponded = this.#hasResponded;
+    this.#hasResponded = true;
     this.#close(code);
-    if (!wasAnswered) this.owner?.cancelled();
+    if (!hadResponded) this.owner?.cancelled();
   }
 
   #received(chunk: Buffer): void {
     this.#receivedBytes += chunk.length;
     this.#unread = this.#unread === null ? chunk : Buffer.concat([this.#unread, chunk]);
     this.#socket.pause();
-    this.#readOn();
+    this.#readMore();
   }
 
   /** Reads a turn's share of what has arrived. A client that does not read gets nothing more done, not even its pings answered. */
-  #readOn(): void {
+  #readMore(): void {
     const socket = this.#socket;
     if (this.#isScheduled || this.#isPaused || socket.writableNeedDrain) return;
     const unread = this.#unread;
@@ -153,19 +153,19 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.#isScheduled = true;
     this.#timers.nextTurn(() => {
       this.#isScheduled = false;
-      this.#readOn();
+      this.#readMore();
     });
   }
 
   #drained(): void {
-    if (!this.#isAnswered) this.owner?.drained?.();
-    this.#readOn();
+    if (!this.#hasResponded) this.owner?.drained?.();
+    this.#readMore();
   }
 
   /** The client has gone without saying so. */
   #gone(): void {
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
+    if (this.#hasResponded) return;
+    this.#hasResponded = true;
     this.#close(null);
     this.owner?.cancelled();
   }
@@ -179,7 +179,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
   begin(): void {}
 
   send(piece: string | Uint8Array): boolean {
-    if (this.#isAnswered) return false;
+    if (this.#hasResponded) return false;
     const bytes = typeof piece === "string" ? Buffer.from(piece) : piece;
     for (let start = 0; start < bytes.length; ) {
       const newline = bytes.indexOf(0x0a, start);
@@ -191,14 +191,14 @@ export class SocketExchange implements HttpExchange, FrameSink {
   }
 
   end(): void {
-    if (this.#isAnswered) return;
+    if (this.#hasResponded) return;
     if (this.#isInMessage) this.#sendPart(NOTHING, true);
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#close(CloseCode.Normal);
   }
 
   cutOff(): void {
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#socket.destroy();
   }
 
@@ -231,31 +231,31 @@ export class SocketExchange implements HttpExchange, FrameSink {
     const payload = code === null ? NOTHING : Buffer.from([code >> 8, code & 0xff]);
     socket.end(frameOf(Opcode.Close, true, payload));
     this.#awaitProgress();
-    this.#readOn();
+    this.#readMore();
   }
 
   #awaitProgress(): void {
-    this.#quietTimer?.cancel();
+    this.#idleTimer?.cancel();
     this.#progress = this.#moved();
-    this.#quietTimer = this.#timers.after(this.#isAnswered ? CLOSING_MS : UNUSED_MS, () => this.#look());
+    this.#idleTimer = this.#timers.after(this.#hasResponded ? CLOSING_MS : UNUSED_MS, () => this.#checkIdle());
   }
 
-  #look(): void {
+  #checkIdle(): void {
     if (this.#progress !== this.#moved()) this.#awaitProgress();
-    else if (this.#isAnswered) this.#socket.destroy();
+    else if (this.#hasResponded) this.#socket.destroy();
     else this.closed(CloseCode.GoingAway);
   }
 
   /** What still arrives after the answer counts for nothing. */
   #moved(): number {
-    return (this.#isAnswered ? 0 : this.#receivedBytes) - this.#socket.writableLength;
+    return (this.#hasResponded ? 0 : this.#receivedBytes) - this.#socket.writableLength;
   }
 }
 
 /** Every server appends this text to the client's key. */
 const ACCEPT_SUFFIX = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-export function asksForWebSocket(request: HttpRequest): boolean {
+export function isWebSocketUpgrade(request: HttpRequest): boolean {
   const upgrade = request.header("upgrade");
   return (
     upgrade !== undefined && /\bwebsocket\b/i.test(upgrade) && /\bupgrade\b/i.test(request.header("connection") ?? "")
@@ -269,9 +269,9 @@ export function asksForWebSocket(request: HttpRequest): boolean {
 function acceptance(exchange: HttpExchange): HeaderFields | null {
   const { request } = exchange;
   const key = request.header("sec-websocket-key") ?? "";
-  if (request.method !== "GET") return refuse(exchange, 405, "Method Not Allowed");
+  if (request.method !== "GET") return reject(exchange, 405, "Method Not Allowed");
   if (request.header("sec-websocket-version") !== "13" || Buffer.from(key, "base64").length !== 16) {
-    return refuse(exchange, 400, "Bad Request");
+    return reject(exchange, 400, "Bad Request");
   }
   const accepted = {
     upgrade: "websocket",
@@ -293,7 +293,7 @@ function authorizationOf(request: HttpRequest): string | undefined {
   return token === undefined ? request.header("authorization") : `Bearer ${token.trim()}`;
 }
 
-function refuse(exchange: HttpExchange, status: number, text: string): null {
+function reject(exchange: HttpExchange, status: number, text: string): null {
   const headers = {
     "content-type": "text/plain; charset=utf-8",
     "sec-websocket-version": "13",

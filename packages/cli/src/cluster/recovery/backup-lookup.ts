@@ -10,7 +10,7 @@ import {
   readLedger,
   readSource,
 } from "@quorate/server/backups";
-import { seriesRemarks } from "../../backup/clone-detection.ts";
+import { seriesWarnings } from "../../backup/clone-detection.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { shellWord } from "../suggested-commands.ts";
 
@@ -128,7 +128,7 @@ export async function provenanceWarnings(
   const ledgers = dataDirectories.map(readLedger).filter((ledger) => ledger?.clusterId === backup.clusterId);
   const records = ledgers.flatMap((ledger) => ledger!.records);
   if (records.some((record) => isRecorded(backup, [record]))) return [];
-  const remarks = seriesRemarks(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
+  const remarks = seriesWarnings(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
   if (ledgers.length === 0 || backup.series === "") return remarks;
   return [
     "Warning: the member here has no record that its cluster wrote this backup. It may be from a clone, which has the same cluster id.",

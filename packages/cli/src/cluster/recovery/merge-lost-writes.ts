@@ -15,8 +15,8 @@ import { outlineOfSnapshot } from "@quorate/server/offline";
 import type { Copy } from "@quorate/server/recovery";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
 import { changesOf } from "../../history/change-stream.ts";
-import { isTooMuch, Past, rangeOfPrefix, refusalOf } from "../../history/history-reader.ts";
-import { counted, glimpse, word } from "../../history/output-format.ts";
+import { errorKindOf, HistoryReader, isTxnTooLarge, rangeOfPrefix } from "../../history/history-reader.ts";
+import { counted, displayText, valuePreview } from "../../history/output-format.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
 
@@ -56,7 +56,7 @@ export interface MergeResult {
 /** Resolves with null if it is not to be done. Rejects with an Error for people. */
 export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
   const { copy, cluster, scratchPath, rescue } = options;
-  const history = new Past(cluster, rangeOfPrefix(NO_BYTES));
+  const history = new HistoryReader(cluster, rangeOfPrefix(NO_BYTES));
   // A linearizable read, so that the member's snapshot has every acknowledged write.
   await history.header();
   await saveSnapshot(cluster, scratchPath, Number.POSITIVE_INFINITY);
@@ -93,9 +93,9 @@ function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | nu
   const { path, revision } = options.copy;
   printLine(
     fork === null
-      ? `${word(path)} is at revision ${revision}. No revision is known that it has in common with the cluster, so every difference ` +
+      ? `${displayText(path)} is at revision ${revision}. No revision is known that it has in common with the cluster, so every difference ` +
           "is a conflict. If you know one, such as that of a restored backup, give it with --after-revision."
-      : `${word(path)} is at revision ${revision}. Its changes after revision ${fork.shared} that the cluster lacks:`,
+      : `${displayText(path)} is at revision ${revision}. Its changes after revision ${fork.shared} that the cluster lacks:`,
   );
   let [count, chosenCount] = [0, 0];
   for (const change of changes) {
@@ -111,16 +111,16 @@ function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | nu
 
 /** A value that is not applied is shown whole, so that the operator can put it by hand. */
 function lineOf({ change, key, value }: Change, reason: Reason | null, isApplied: boolean): string {
-  const shown = change === "put" ? `  ${isApplied ? glimpse(value) : word(value)}` : "";
+  const shown = change === "put" ? `  ${isApplied ? valuePreview(value) : displayText(value)}` : "";
   const remark = reason === null ? "" : `  (${isApplied ? "applied as the flags say" : REASONS[reason]})`;
-  return `  ${change.padEnd(6)}  ${word(key)}${shown}${remark}`;
+  return `  ${change.padEnd(6)}  ${displayText(key)}${shown}${remark}`;
 }
 
 function authText(difference: AuthDifference): string {
   if (difference.kind === "authentication")
     return `authentication is enabled only in the ${difference.isEnabledInCopy ? "copy" : "cluster"}`;
   const { kind, name, what } = difference;
-  return `${kind} ${word(name)}: ${what === "copy" || what === "cluster" ? `only in the ${what}` : `different ${what}`}`;
+  return `${kind} ${displayText(name)}: ${what === "copy" || what === "cluster" ? `only in the ${what}` : `different ${what}`}`;
 }
 
 /** A transaction cannot tell a key that never existed from one that was created and deleted, so deletions are read this often. */
@@ -128,7 +128,7 @@ const DELETIONS_EVERY_MS = 1000;
 
 async function apply(
   changes: Changes,
-  history: Past,
+  history: HistoryReader,
   snapshotRevision: number,
   choices: Choices,
 ): Promise<{ appliedCount: number; reasons: Reason[] }> {
@@ -168,8 +168,8 @@ async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | 
     });
     return succeeded ? null : "conflict";
   } catch (error) {
-    if (isTooMuch(error)) return "tooLarge";
-    if (refusalOf(error) === "LeaseNotFound") return "expired";
+    if (isTxnTooLarge(error)) return "tooLarge";
+    if (errorKindOf(error) === "LeaseNotFound") return "expired";
     throw error;
   }
 }

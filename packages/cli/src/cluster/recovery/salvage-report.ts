@@ -2,13 +2,13 @@
 
 import { type Corruption, quoted } from "@quorate/platform";
 import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
-import { forScreen } from "../../ctl/terminal.ts";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
 
 /** Corruptions, and ranges of revisions: a dying disk has thousands. `quorate utl verify` lists all. */
 const LISTED_MAX = 20;
 
 export function corruptionText({ path, offset, detail }: Corruption): string {
-  return forScreen(Buffer.from(`${path} at offset ${offset}: ${detail}`));
+  return escapeForTerminal(Buffer.from(`${path} at offset ${offset}: ${detail}`));
 }
 
 export function revisionsText({ first, last }: { readonly first: number; readonly last: number }): string {

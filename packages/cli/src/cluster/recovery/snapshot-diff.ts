@@ -16,7 +16,7 @@ import {
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
 import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline";
-import { foldedByKey, SortedRows } from "../../history/external-sort.ts";
+import { ExternalSorter, foldedByKey } from "../../history/external-sort.ts";
 
 type Side = "copy" | "cluster";
 export type Sides<Thing> = Readonly<Record<Side, Thing>>;
@@ -63,7 +63,7 @@ type Planned = Omit<Change, "key" | "value"> & { readonly position: number | und
 /** The changes of the copy that the cluster lacks, in the copy's order. May be iterated more than once. */
 export class Changes implements Iterable<Change> {
   readonly #planned = new Map<string, Planned>();
-  readonly #rows = new SortedRows<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));
+  readonly #rows = new ExternalSorter<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));
 
   /** Call once, and `close` afterwards. Rejects as `visitSnapshotRecords` does, or with CommandError if a temporary file fails. */
   async find(snapshots: Sides<Snapshot>, fork: Fork | null): Promise<void> {
@@ -111,7 +111,7 @@ async function visitHistories(
   visitKey: (key: Uint8Array, histories: Sides<KeyHistory>) => void,
 ): Promise<void> {
   // A row's value is the record's position, and then the digest.
-  const rows = new SortedRows<Side>((a, b) => Buffer.compare(a.key, b.key) || Buffer.compare(a.value, b.value));
+  const rows = new ExternalSorter<Side>((a, b) => Buffer.compare(a.key, b.key) || Buffer.compare(a.value, b.value));
   try {
     for (const side of ["copy", "cluster"] as const) {
       const prefix = Buffer.alloc(POSITION_BYTES);
@@ -128,7 +128,7 @@ async function visitHistories(
       const histories = before ?? { key: row.key, copy, cluster };
       const position = Buffer.from(row.value).readUIntBE(0, POSITION_BYTES);
       const version: NumberedVersion = { ...row, position, value: row.value.subarray(POSITION_BYTES) };
-      return { ...histories, [row.note]: withVersion(histories[row.note], version, fork) };
+      return { ...histories, [row.tag]: withVersion(histories[row.tag], version, fork) };
     });
     for (const histories of keys) visitKey(histories.key, histories);
   } finally {

@@ -3,7 +3,7 @@ import { nameOf, shortened } from "@quorate/health";
 import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
-import { forScreen } from "../../ctl/terminal.ts";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 
 /** The best first. Throws {@link CommandFailure} for a copy of another cluster than `own`. */
@@ -70,7 +70,7 @@ export function newerObserverText(running: readonly Sighting[], best: Copy): str
     .sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (newest === undefined || newest.appliedIndex <= best.lastEntry.index) return null;
   return (
-    `The observer ${forScreen(Buffer.from(JSON.stringify(shortened(newest.name))))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
+    `The observer ${escapeForTerminal(Buffer.from(JSON.stringify(shortened(newest.name))))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
     "To keep them, stop it and give a copy of its data directory."
   );
 }

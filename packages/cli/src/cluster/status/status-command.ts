@@ -11,7 +11,7 @@ import {
   observersOf,
   sentencesOf,
 } from "@quorate/health";
-import { forScreen } from "../../ctl/terminal.ts";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
 import {
   CONNECTION_OPTIONS,
   resolveConnection,
@@ -169,7 +169,7 @@ function text(
   const backups = backupsText(report?.members ?? []);
   if (backups !== "") lines.push(printable(backups));
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
-  return `${forScreen(Buffer.from(lines.join("\n")))}\n`;
+  return `${escapeForTerminal(Buffer.from(lines.join("\n")))}\n`;
 }
 
 const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";

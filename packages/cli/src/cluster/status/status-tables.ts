@@ -11,7 +11,7 @@ import {
   unlistedCount,
 } from "@quorate/health";
 import { sizeText } from "../../command-line/result-printer.ts";
-import { forScreen } from "../../ctl/terminal.ts";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 
 const COLUMNS = [
@@ -67,7 +67,7 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
     source === null ? "" : nameOf(members.find((each) => each.id === source) ?? { id: source, name: "" });
   const endpoint = (clientUrls[0] ?? "").replace(/^https?:\/\//, "");
   return [name, id, endpoint, version, followed, String(appliedIndex), String(lag), conditionText(observer)].map(
-    (cell) => forScreen(Buffer.from(printable(shortened(cell)))),
+    (cell) => escapeForTerminal(Buffer.from(printable(shortened(cell)))),
   );
 }
 

@@ -5,10 +5,10 @@ import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type FlagValues, flag } from "../../command-line/flags.ts";
 import { quoted } from "../../command-line/go-formatting.ts";
-import { messageResult, type Pieces, type Result } from "../../command-line/result-printer.ts";
+import { messageResult, type OutputChunks, type Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import { bytesOf } from "../input-parsing.ts";
-import type { Connection, Surroundings } from "../session.ts";
+import type { CommandIo, Connection } from "../session.ts";
 import type { Range } from "./key-value.ts";
 
 export const auth: CtlGroup = {
@@ -23,7 +23,7 @@ export const auth: CtlGroup = {
         if (operands.length > 0) throw badArguments("auth enable command does not accept any arguments");
         const connection = await session.connect();
         await enable(connection);
-        session.surroundings.out(Buffer.from("Authentication Enabled\n"));
+        session.io.out(Buffer.from("Authentication Enabled\n"));
       },
     },
     {
@@ -33,7 +33,7 @@ export const auth: CtlGroup = {
         if (operands.length > 0) throw badArguments("auth disable command does not accept any arguments");
         const connection = await session.connect();
         await connection.call(methods.authDisable, {});
-        session.surroundings.out(Buffer.from("Authentication Disabled\n"));
+        session.io.out(Buffer.from("Authentication Disabled\n"));
       },
     },
     {
@@ -80,7 +80,7 @@ export const user: CtlGroup = {
       ],
       async run(session, operands) {
         if (operands.length !== 1) throw badArguments("user add command requires user name as its argument");
-        const { values, surroundings } = session;
+        const { values, io } = session;
         const noPassword = values.isTrue("no-password");
         let [name = ""] = operands;
         let password = noPassword ? "" : values.text("new-user-password");
@@ -88,7 +88,7 @@ export const user: CtlGroup = {
           const colon = name.indexOf(":");
           if (colon === 0) throw badArguments("empty user name is not allowed");
           if (colon > 0) [name, password] = [name.slice(0, colon), name.slice(colon + 1)];
-          else password = await newPassword(name, values.isTrue("interactive"), surroundings);
+          else password = await newPassword(name, values.isTrue("interactive"), io);
         }
         await session.change(methods.userAdd, { name, password, options: { noPassword } }, `User ${name} created`);
       },
@@ -115,7 +115,7 @@ export const user: CtlGroup = {
           }));
           return;
         }
-        const { out } = session.surroundings;
+        const { out } = session.io;
         const connection = await session.connect();
         const { roles } = await connection.call(methods.userGet, { name });
         out(Buffer.from(`User: ${name}\n`));
@@ -140,7 +140,7 @@ export const user: CtlGroup = {
       flags: [flag("interactive", "bool", "If true, read password from stdin instead of interactive terminal", "true")],
       async run(session, operands) {
         const name = onlyOperand(operands, "user passwd command requires user name as its argument");
-        const password = await newPassword(name, session.values.isTrue("interactive"), session.surroundings);
+        const password = await newPassword(name, session.values.isTrue("interactive"), session.io);
         await session.change(methods.userChangePassword, { name, password }, "Password updated");
       },
     },
@@ -172,11 +172,7 @@ export const user: CtlGroup = {
 };
 
 /** A new password, typed twice, or read as a line of input. Throws CommandError for an empty one, and for two that differ. */
-async function newPassword(
-  user: string,
-  isInteractive: boolean,
-  { stdin, askPassword }: Surroundings,
-): Promise<string> {
+async function newPassword(user: string, isInteractive: boolean, { stdin, askPassword }: CommandIo): Promise<string> {
   if (!isInteractive) return await firstWord(stdin);
   const password = await askPassword(`Password of ${user}: `);
   if (password === "") throw badArguments("empty password");
@@ -307,7 +303,7 @@ export const role: CtlGroup = {
 
 function roleResult(name: string, response: AuthRoleGetResponse): Result {
   const { header, perm } = response;
-  const keysFor = (type: number): Pieces =>
+  const keysFor = (type: number): OutputChunks =>
     perm.filter(({ permType }) => permType === type || permType === PermissionType.READWRITE).flatMap(permissionLine);
   return messageResult(AuthRoleGetResponse, response, {
     simple() {
@@ -328,7 +324,7 @@ function roleResult(name: string, response: AuthRoleGetResponse): Result {
   });
 }
 
-function permissionLine({ key, rangeEnd }: Permission): Pieces {
+function permissionLine({ key, rangeEnd }: Permission): OutputChunks {
   if (rangeEnd.length === 0) return ["\t", key, "\n"];
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
   const isPrefix = key.length > 0 && Buffer.compare(prefixEnd(key), rangeEnd) === 0;

@@ -9,12 +9,12 @@ import { quoted } from "../../command-line/go-formatting.ts";
 import { type CtlCommand, type CtlGroup, textOf } from "../command.ts";
 import { tlsOf } from "../connection-options.ts";
 import type { Session } from "../session.ts";
-import { at, endpointsOf, Silent } from "./endpoint.ts";
-import { CountedAdmission, Load, loadOf, type Measurements, PacedAdmission, shareOf } from "./load-generator.ts";
+import { AlreadyReportedError, endpointsOf, withEndpoint } from "./endpoint.ts";
+import { CountLimiter, Load, loadOf, type Measurements, RateLimiter, shareOf } from "./load-generator.ts";
 import { ProgressBar } from "./progress-bar.ts";
 
 /** What a check does with the store after its keys are deleted, if it is asked to. */
-export const TIDYING_FLAGS: readonly Flag[] = [
+export const CLEANUP_FLAGS: readonly Flag[] = [
   flag("auto-compact", "bool", "Compact storage with last revision after test is finished."),
   flag("auto-defrag", "bool", "Defragment storage after test is finished."),
 ];
@@ -43,34 +43,34 @@ const perf: CtlCommand = {
       choices: ["small", "medium", "large", "xLarge"],
     },
     flag("prefix", "string", "The prefix for writing the performance check's keys.", "/etcdctl-check-perf/"),
-    ...TIDYING_FLAGS,
+    ...CLEANUP_FLAGS,
   ],
   async run(session) {
     const { perSecond, clientCount } = loadOf(session, PERF_LOADS);
     const shape = { prefix: session.values.text("prefix"), keyBytes: 256, valueBytes: 1024 };
     const load = await Load.prepare(session, clientCount, shape, (command) => `'${command}'`);
     try {
-      const tookMs = await runPaced(session, load, perSecond, clientCount);
+      const tookMs = await runRateLimited(session, load, perSecond, clientCount);
       await clean(session, load);
-      await defragmentIfAsked(session);
+      await defragmentIfRequested(session);
       const { lines, passes } = verdictOn(load.measurements, tookMs, perSecond);
-      for (const line of lines) say(session, line);
-      if (!passes) throw new Silent();
+      for (const line of lines) printLine(session, line);
+      if (!passes) throw new AlreadyReportedError();
     } finally {
       load.close();
     }
   },
 };
 
-async function runPaced(session: Session, load: Load, perSecond: number, clientCount: number): Promise<number> {
-  const { world } = (await session.connect()).cluster;
+async function runRateLimited(session: Session, load: Load, perSecond: number, clientCount: number): Promise<number> {
+  const { world: platform } = (await session.connect()).cluster;
   const seconds = Math.max(1, Math.round(SECONDS * shareOf(session)));
-  const startedMs = world.clock.monotonicMs();
-  const passed = (): number => Math.min(Math.floor((world.clock.monotonicMs() - startedMs) / 1000), seconds);
-  const bar = new ProgressBar(seconds, passed, session.surroundings.progress, world);
-  const admission = new PacedAdmission(perSecond, clientCount, world);
-  const end = world.timers.after(seconds * 1000, () => admission.end());
-  const { tookMs } = await load.run(admission);
+  const startedMs = platform.clock.monotonicMs();
+  const passed = (): number => Math.min(Math.floor((platform.clock.monotonicMs() - startedMs) / 1000), seconds);
+  const bar = new ProgressBar(seconds, passed, session.io.progress, platform);
+  const limiter = new RateLimiter(perSecond, clientCount, platform);
+  const end = platform.timers.after(seconds * 1000, () => limiter.end());
+  const { tookMs } = await load.run(limiter);
   end.cancel();
   bar.finish();
   return tookMs;
@@ -82,10 +82,10 @@ async function clean(session: Session, load: Load): Promise<void> {
     revision = await load.clean();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    say(session, `FAIL: Cleanup failed during key deletion: ERROR(${textOf(error)})`);
+    printLine(session, `FAIL: Cleanup failed during key deletion: ERROR(${textOf(error)})`);
     return;
   }
-  await compactIfAsked(session, revision);
+  await compactIfRequested(session, revision);
 }
 
 /** etcdctl's judgement, in its words. */
@@ -138,7 +138,7 @@ const datascale: CtlCommand = {
       "s",
     ),
     flag("prefix", "string", "The prefix for writing the datascale check's keys.", "/etcdctl-check-datascale/"),
-    ...TIDYING_FLAGS,
+    ...CLEANUP_FLAGS,
   ],
   async run(session) {
     const { keyCount, clientCount } = loadOf(session, DATASCALE_LOADS);
@@ -147,26 +147,26 @@ const datascale: CtlCommand = {
     try {
       const bytesBefore = await memoryOf(session, "before");
       const count = Math.ceil(keyCount * shareOf(session));
-      say(
+      printLine(
         session,
         `Start data scale check for work load [${count} key-value pairs, ${KEY_BYTES + VALUE_BYTES} bytes per key-value, ${clientCount} concurrent clients].`,
       );
-      const { world } = (await session.connect()).cluster;
-      const bar = new ProgressBar(count, () => load.ended, session.surroundings.progress, world);
-      const { isInterrupted } = await load.run(new CountedAdmission(count));
+      const { world: platform } = (await session.connect()).cluster;
+      const bar = new ProgressBar(count, () => load.completedCount, session.io.progress, platform);
+      const { isInterrupted } = await load.run(new CountLimiter(count));
       bar.finish();
       const memory = isInterrupted ? Promise.resolve(0) : memoryOf(session, "after");
       const [after] = await Promise.allSettled([memory]);
       const revision = await load.clean();
       if (after.status === "rejected") throw after.reason;
       if (isInterrupted) throw new CommandError(EXIT.interrupted, "interrupted; the keys of the check are deleted");
-      await compactIfAsked(session, revision);
-      await defragmentIfAsked(session);
+      await compactIfRequested(session, revision);
+      await defragmentIfRequested(session);
       const { errors } = load.measurements;
-      for (const line of errorLines(errors)) say(session, line);
-      if (errors.size > 0) throw new Silent();
+      for (const line of errorLines(errors)) printLine(session, line);
+      if (errors.size > 0) throw new AlreadyReportedError();
       const megabytes = ((after.value - bytesBefore) / (1024 * 1024)).toFixed(2);
-      say(session, `PASS: Approximate system memory used : ${megabytes} MB.`);
+      printLine(session, `PASS: Approximate system memory used : ${megabytes} MB.`);
     } finally {
       load.close();
     }
@@ -179,15 +179,15 @@ async function memoryOf(session: Session, when: "before" | "after"): Promise<num
   try {
     return await residentBytes(endpoint!, session);
   } catch (error) {
-    say(session, (error as Error).message);
-    say(session, `FAIL: Could not read process_resident_memory_bytes ${when} the put operations.`);
-    throw new Silent();
+    printLine(session, (error as Error).message);
+    printLine(session, `FAIL: Could not read process_resident_memory_bytes ${when} the put operations.`);
+    throw new AlreadyReportedError();
   }
 }
 
 const METRIC = "process_resident_memory_bytes";
 const TIMEOUT_MS = 10_000;
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** How much memory a member uses, which its metrics tell. Rejects with an Error in etcdctl's words. */
 export async function residentBytes(endpoint: string, { values, clientFile }: Session): Promise<number> {
@@ -223,7 +223,7 @@ function fetched(url: string, connection: { readonly createConnection?: () => So
       response.on("data", (chunk: Buffer) => {
         chunks.push(chunk);
         sizeBytes += chunk.length;
-        if (sizeBytes > ANSWER_BYTES_MAX) response.destroy(new Error(`${url} does not end`));
+        if (sizeBytes > RESPONSE_BYTES_MAX) response.destroy(new Error(`${url} does not end`));
       });
       response.on("error", reject);
       response.on("end", () => resolve(Buffer.concat(chunks).toString()));
@@ -235,26 +235,26 @@ function fetched(url: string, connection: { readonly createConnection?: () => So
 const LIMIT = { timeoutMs: 30_000 };
 
 /** Rejects with StoreError. */
-async function compactIfAsked(session: Session, revision: number): Promise<void> {
+async function compactIfRequested(session: Session, revision: number): Promise<void> {
   if (!session.values.isTrue("auto-compact")) return;
   const connection = await session.connect();
-  say(session, `Compacting with revision ${revision}`);
+  printLine(session, `Compacting with revision ${revision}`);
   await connection.call(methods.compact, { revision, physical: true }, LIMIT);
-  say(session, `Compacted with revision ${revision}`);
+  printLine(session, `Compacted with revision ${revision}`);
 }
 
 /** Rejects with StoreError. */
-async function defragmentIfAsked(session: Session): Promise<void> {
+async function defragmentIfRequested(session: Session): Promise<void> {
   if (!session.values.isTrue("auto-defrag")) return;
   for (const endpoint of await endpointsOf(session, false)) {
-    say(session, `Defragmenting ${quoted(endpoint)}`);
-    await at(session, endpoint, (connection) => connection.call(methods.defragment, {}, LIMIT));
-    say(session, `Defragmented ${quoted(endpoint)}`);
+    printLine(session, `Defragmenting ${quoted(endpoint)}`);
+    await withEndpoint(session, endpoint, (connection) => connection.call(methods.defragment, {}, LIMIT));
+    printLine(session, `Defragmented ${quoted(endpoint)}`);
   }
 }
 
-export function say(session: Session, line: string): void {
-  session.surroundings.out(Buffer.from(`${line}\n`));
+export function printLine(session: Session, line: string): void {
+  session.io.out(Buffer.from(`${line}\n`));
 }
 
 export const CHECK: CtlGroup = {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
-import { runToEnd } from "./child-process.ts";
+import { runToCompletion } from "./child-process.ts";
 
 test("a program that cannot be started is told of in etcdctl's words", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-program-"));
@@ -21,7 +21,7 @@ test("a program that cannot be started is told of in etcdctl's words", async (t)
     [[""], { PATH }, "exec: no command"],
   ];
   for (const [command, variables, message] of failures) {
-    await assert.rejects(runToEnd(command, variables), (error) => {
+    await assert.rejects(runToCompletion(command, variables), (error) => {
       assert.ok(error instanceof CommandError);
       assert.deepEqual([error.code, error.message], [EXIT.error, message]);
       return true;

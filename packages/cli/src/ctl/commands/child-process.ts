@@ -2,10 +2,10 @@
 import type { ChildProcess } from "node:child_process";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { quoted, reasonOf } from "../../command-line/go-formatting.ts";
-import { inheriting } from "../../launcher-environment.ts";
+import { withInheritedNohup } from "../../launcher-environment.ts";
 
 /** etcdctl ends with -1 if a signal has ended its program, and the system keeps eight bits of that. */
-const ENDED_BY_SIGNAL = 255;
+const KILLED_BY_SIGNAL = 255;
 
 /** Go's names. */
 const SIGNALS: Readonly<Record<string, string>> = {
@@ -23,9 +23,9 @@ const SIGNALS: Readonly<Record<string, string>> = {
 };
 
 /** Runs a program without input, as etcdctl does. Rejects with CommandError, which has its exit code, unless it ends with 0. */
-export function runToEnd([name, ...rest]: readonly string[], environment: NodeJS.ProcessEnv): Promise<void> {
+export function runToCompletion([name, ...rest]: readonly string[], environment: NodeJS.ProcessEnv): Promise<void> {
   if (name === "") return Promise.reject(new CommandError(EXIT.error, "exec: no command"));
-  const [program, args] = inheriting(name!, rest);
+  const [program, args] = withInheritedNohup(name!, rest);
   const { spawn } = process.getBuiltinModule("node:child_process");
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => {
@@ -41,7 +41,7 @@ export function runToEnd([name, ...rest]: readonly string[], environment: NodeJS
     }
     child.once("error", fail);
     child.once("exit", (code, signal) => {
-      if (signal !== null) reject(new CommandError(ENDED_BY_SIGNAL, `signal: ${SIGNALS[signal] ?? signal}`));
+      if (signal !== null) reject(new CommandError(KILLED_BY_SIGNAL, `signal: ${SIGNALS[signal] ?? signal}`));
       else if (code === 0) resolve();
       else reject(new CommandError(code!, `exit status ${code}`));
     });

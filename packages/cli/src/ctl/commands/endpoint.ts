@@ -6,7 +6,7 @@ import { InvalidEndpoint, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
-import { messageJson, quoted, valueJson, Written } from "../../command-line/go-formatting.ts";
+import { messageJson, quoted, RawJson, valueJson } from "../../command-line/go-formatting.ts";
 import { sizeText } from "../../command-line/result-printer.ts";
 import { type CtlGroup, textOf } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
@@ -23,15 +23,15 @@ export const endpoint: CtlGroup = {
       name: "health",
       summary: "Checks the healthiness of endpoints specified in `--endpoints` flag",
       async run(session) {
-        const { surroundings } = session;
+        const { io } = session;
         const found: Health[] = [];
         const failures: CommandError[] = [];
-        const ask = async (each: string): Promise<void> => void found.push(await healthOf(session, each, failures));
-        await Promise.all((await endpointsOf(session)).map(ask));
+        const call = async (each: string): Promise<void> => void found.push(await healthOf(session, each, failures));
+        await Promise.all((await endpointsOf(session)).map(call));
         const connection = await session.connect();
         for (const { endpoint: name, error } of found) {
           if (error === undefined || connection.printer.format !== "simple") continue;
-          surroundings.err(`${name} is unhealthy: failed to commit proposal: ${error}\n`);
+          io.err(`${name} is unhealthy: failed to commit proposal: ${error}\n`);
         }
         connection.print({
           simple: () =>
@@ -64,24 +64,26 @@ export const endpoint: CtlGroup = {
 The items in the lists are endpoint, ID, version, db size, is leader, is learner, raft term, raft index, raft applied index, errors.
 `,
       async run(session) {
-        const found = await askEach(session, "status", (connection) => connection.call(methods.status, {}));
-        const rows = found.map(({ endpoint: name, answer }) => statusRow(name, answer));
+        const found = await callEachEndpoint(session, "status", (connection) => connection.call(methods.status, {}));
+        const rows = found.map(({ endpoint: name, response }) => statusRow(name, response));
         (await session.connect()).print({
           simple: () => rows.map((row) => `${row.join(", ")}\n`),
           table: () => [STATUS_HEADINGS, rows],
           json: () =>
             valueJson(
-              found.map(({ endpoint: name, answer }) => ({
+              found.map(({ endpoint: name, response }) => ({
                 Endpoint: name,
-                Status: new Written(messageJson(StatusResponse, answer)),
+                Status: new RawJson(messageJson(StatusResponse, response)),
               })),
             ),
           fields: (printer) =>
             found
-              .map(({ endpoint: name, answer }) => printer.headerFields(answer.header) + statusFields(name, answer))
+              .map(
+                ({ endpoint: name, response }) => printer.headerFields(response.header) + statusFields(name, response),
+              )
               .join(""),
         });
-        if (found.failures.length > 0) throw new Silent(found.failures);
+        if (found.failures.length > 0) throw new AlreadyReportedError(found.failures);
       },
     },
     {
@@ -89,28 +91,30 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
       summary: "Prints the KV history hash for each endpoint in --endpoints",
       flags: [flag("rev", "int", "maximum revision to hash (default: latest revision)", "0")],
       async run(session) {
-        const revision = Number(session.values.whole("rev"));
-        const found = await askEach(session, "hash", (connection) => connection.call(methods.hashKV, { revision }));
-        const rows = found.map(({ endpoint: name, answer }) => [
+        const revision = Number(session.values.integer("rev"));
+        const found = await callEachEndpoint(session, "hash", (connection) =>
+          connection.call(methods.hashKV, { revision }),
+        );
+        const rows = found.map(({ endpoint: name, response }) => [
           name,
-          String(answer.hash),
-          String(answer.hashRevision),
+          String(response.hash),
+          String(response.hashRevision),
         ]);
         (await session.connect()).print({
           simple: () => rows.map((row) => `${row.join(", ")}\n`),
           table: () => [["endpoint", "hash", "hash revision"], rows],
           json: () =>
             valueJson(
-              found.map(({ endpoint: name, answer }) => ({
+              found.map(({ endpoint: name, response }) => ({
                 Endpoint: name,
-                HashKV: new Written(messageJson(HashKVResponse, answer)),
+                HashKV: new RawJson(messageJson(HashKVResponse, response)),
               })),
             ),
           fields: (printer) =>
             found
-              .map(({ endpoint: name, answer }) => {
-                const hash = `"Hash" : ${answer.hash}\n"HashRevision" : ${answer.hashRevision}\n\n`;
-                return `${printer.headerFields(answer.header)}"Endpoint" : ${quoted(name)}\n${hash}`;
+              .map(({ endpoint: name, response }) => {
+                const hash = `"Hash" : ${response.hash}\n"HashRevision" : ${response.hashRevision}\n\n`;
+                return `${printer.headerFields(response.header)}"Endpoint" : ${quoted(name)}\n${hash}`;
               })
               .join(""),
         });
@@ -132,7 +136,7 @@ interface Health {
 async function healthOf(session: Session, name: string, failures: CommandError[]): Promise<Health> {
   const startedMs = performance.now();
   const took = (): string => formatDuration(performance.now() - startedMs);
-  const ask = async (connection: Connection): Promise<Health> => {
+  const call = async (connection: Connection): Promise<Health> => {
     await connection.call(methods.range, { key: Buffer.from("health") }).catch((error: unknown) => {
       // The answer has come through consensus all the same.
       if (!(error instanceof AccessError && error.code === "PERMISSION_DENIED")) throw error;
@@ -149,7 +153,7 @@ async function healthOf(session: Session, name: string, failures: CommandError[]
     }
   };
   try {
-    return await at(session, name, ask);
+    return await withEndpoint(session, name, call);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     const text = textOf(error);
@@ -160,26 +164,28 @@ async function healthOf(session: Session, name: string, failures: CommandError[]
 
 const ALARMS: Readonly<Record<number, string>> = { [AlarmType.NOSPACE]: "NOSPACE", [AlarmType.CORRUPT]: "CORRUPT" };
 
-type Answers<Answer> = { readonly endpoint: string; readonly answer: Answer }[] & { failures: CommandError[] };
+type EndpointResponses<Response> = { readonly endpoint: string; readonly response: Response }[] & {
+  failures: CommandError[];
+};
 
 /** Asks one endpoint after the other; complains of each that does not answer. */
-async function askEach<Answer>(
+async function callEachEndpoint<Response>(
   session: Session,
   what: string,
-  ask: Parameters<typeof at<Answer>>[2],
-): Promise<Answers<Answer>> {
-  const answers = Object.assign([], { failures: [] }) as Answers<Answer>;
+  call: Parameters<typeof withEndpoint<Response>>[2],
+): Promise<EndpointResponses<Response>> {
+  const responses = Object.assign([], { failures: [] }) as EndpointResponses<Response>;
   for (const name of await endpointsOf(session)) {
     try {
-      answers.push({ endpoint: name, answer: await at(session, name, ask) });
+      responses.push({ endpoint: name, response: await withEndpoint(session, name, call) });
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const text = textOf(error);
-      session.surroundings.err(`Failed to get the ${what} of endpoint ${name} (${text})\n`);
-      answers.failures.push(new CommandError(EXIT.error, text, { cause: error }));
+      session.io.err(`Failed to get the ${what} of endpoint ${name} (${text})\n`);
+      responses.failures.push(new CommandError(EXIT.error, text, { cause: error }));
     }
   }
-  return answers;
+  return responses;
 }
 
 const STATUS_HEADINGS: readonly string[] = [
@@ -246,7 +252,7 @@ function statusFields(name: string, status: StatusResponse): string {
 }
 
 /** The command has failed, and has said why. */
-export class Silent extends CommandError {
+export class AlreadyReportedError extends CommandError {
   constructor(failures: readonly Error[] = []) {
     super(EXIT.error, "", { cause: new AggregateError(failures) });
   }
@@ -271,12 +277,12 @@ export async function endpointsOf(session: Session, hasClusterFlag = true): Prom
   }
 }
 
-/** The result of `ask` for one endpoint, on a connection of its own. Rejects with UnavailableError for an address that is none. */
-export async function at<Answer>(
+/** The result of `call` for one endpoint, on a connection of its own. Rejects with UnavailableError for an address that is none. */
+export async function withEndpoint<Response>(
   session: Session,
   endpoint: string,
-  ask: (connection: Connection) => Promise<Answer>,
-): Promise<Answer> {
+  call: (connection: Connection) => Promise<Response>,
+): Promise<Response> {
   const connection = await session.connectTo(endpoint).catch((error: unknown) => {
     const { cause } = error as Error;
     throw cause instanceof InvalidEndpoint
@@ -284,7 +290,7 @@ export async function at<Answer>(
       : error;
   });
   try {
-    return await ask(connection);
+    return await call(connection);
   } finally {
     connection.cluster.close();
   }

@@ -70,7 +70,7 @@ export const get: CtlCommand = {
       connection.printer.isValueOnly = true;
     }
     connection.print(getResult(response));
-    if (response.count === 0 && !values.isTrue("count-only")) session.remark(nothingAt(values, operands));
+    if (response.count === 0 && !values.isTrue("count-only")) session.notice(nothingAt(values, operands));
   },
 };
 
@@ -102,13 +102,13 @@ export function getRequest(
   if (operands.length === 0) {
     throw badArguments("get command needs one argument as key and an optional argument as range_end");
   }
-  refuseBoth(values, "prefix", "from-key");
-  refuseBoth(values, "keys-only", "count-only");
+  rejectBoth(values, "prefix", "from-key");
+  rejectBoth(values, "keys-only", "count-only");
   const consistency = values.text("consistency");
   if (consistency !== "l" && consistency !== "s") {
     throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
   }
-  const whole = (name: string): number => saturated(values.whole(name));
+  const whole = (name: string): number => saturated(values.integer(name));
   const range = rangeOf(values, operands);
   const sortOrder = ORDERS[values.text("order").toUpperCase()];
   if (sortOrder === undefined) throw new CommandError(EXIT.badFeature, `bad sort order ${values.text("order")}`);
@@ -194,15 +194,15 @@ export const put: CtlCommand = {
     flag("ignore-lease", "bool", "updates the key using its current lease"),
   ],
   async run(session, operands) {
-    const { stdin } = session.surroundings;
+    const { stdin } = session.io;
     const request = await putRequest(session.values, operands, () => {
-      session.remark("type the value, and end it with Ctrl-D; put KEY VALUE does without");
+      session.notice("type the value, and end it with Ctrl-D; put KEY VALUE does without");
       return allOf(stdin);
     });
     const connection = await session.connect();
     connection.print(putResult(await connection.call(methods.put, request)));
     const [, value, ...more] = operands;
-    if (more.length > 0) session.remark(`the value is "${value}" alone: several words need quotes around them`);
+    if (more.length > 0) session.notice(`the value is "${value}" alone: several words need quotes around them`);
   },
 };
 
@@ -251,9 +251,9 @@ export const del: CtlCommand = {
     flag("range", "bool", "delete range of keys"),
   ],
   async run(session, operands) {
-    const { values, surroundings } = session;
+    const { values, io } = session;
     const request = deleteRequest(values, operands);
-    await giveTimeToThink(values, operands, surroundings.err);
+    await warnBeforeRangeDelete(values, operands, io.err);
     const connection = await session.connect();
     connection.print(deleteResult(await connection.call(methods.deleteRange, request)));
   },
@@ -264,12 +264,12 @@ export function deleteRequest(values: FlagValues, operands: readonly Word[]): In
   if (operands.length === 0 || operands.length > 2) {
     throw badArguments("del command needs one argument as key and an optional argument as range_end");
   }
-  refuseBoth(values, "prefix", "from-key");
+  rejectBoth(values, "prefix", "from-key");
   return { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
 }
 
 /** Waits before a range is deleted that was not called one. */
-export async function giveTimeToThink(
+export async function warnBeforeRangeDelete(
   values: FlagValues,
   [first, end]: readonly Word[],
   err: (text: string) => void,
@@ -291,7 +291,7 @@ export const compaction: CtlCommand = {
     const revision = saturated(revisionOf(text));
     const connection = await session.connect();
     await connection.call(methods.compact, { revision, physical: session.values.isTrue("physical") });
-    session.surroundings.out(Buffer.from(`compacted revision ${revision}\n`));
+    session.io.out(Buffer.from(`compacted revision ${revision}\n`));
   },
 };
 
@@ -324,7 +324,7 @@ export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]):
   return { key, rangeEnd: end === undefined ? NOTHING : bytesOf(end) };
 }
 
-function refuseBoth(values: FlagValues, one: string, other: string): void {
+function rejectBoth(values: FlagValues, one: string, other: string): void {
   if (!values.isTrue(one) || !values.isTrue(other)) return;
   throw badArguments(`\`--${one}\` and \`--${other}\` cannot be set at the same time, choose one`);
 }

@@ -16,7 +16,7 @@ const RENEWED_AFTER = 1 / 3;
 /** The pause after a renewal that failed. */
 const RETRY_MS = 250;
 /** Beside the time to connect, a first renewal gets this much, because nobody has told yet how long the lease is. As in etcd's client. */
-const UNTOLD_MS = 1000;
+const FIRST_RENEWAL_EXTRA_MS = 1000;
 
 export const lease: CtlGroup = {
   name: "lease",
@@ -117,22 +117,22 @@ export const lease: CtlGroup = {
         const connection = await session.connect();
         const isOnce = session.values.isTrue("once");
         if (isOnce) {
-          const answer = await renewed(connection, ID).catch(cutOff);
+          const answer = await renewed(connection, ID).catch(keepAliveFailed);
           if (answer.TTL <= 0) throw new CommandError(EXIT.badConnection, "etcdserver: requested lease not found");
           connection.print(keepAliveResult(answer));
           return;
         }
-        const firstMs = parseDurationMs(session.values.text("dial-timeout"))! + UNTOLD_MS;
+        const firstMs = parseDurationMs(session.values.text("dial-timeout"))! + FIRST_RENEWAL_EXTRA_MS;
         let response = await renewedBefore(performance.now() + firstMs, connection, ID);
         while (response !== null && response.TTL > 0) {
           connection.print(keepAliveResult(response));
           const leaseMs = response.TTL * 1000;
-          const endsMs = performance.now() + leaseMs;
+          const expiresMs = performance.now() + leaseMs;
           await pause(leaseMs * RENEWED_AFTER);
-          response = await renewedBefore(endsMs, connection, ID);
+          response = await renewedBefore(expiresMs, connection, ID);
         }
         if (connection.printer.format === "simple") {
-          session.surroundings.out(Buffer.from(`lease ${leaseText(ID)} expired or revoked.\n`));
+          session.io.out(Buffer.from(`lease ${leaseText(ID)} expired or revoked.\n`));
         }
       },
     },
@@ -141,15 +141,15 @@ export const lease: CtlGroup = {
 
 /** The next renewal, on whichever member can make it; null if there is none in time, after which the lease counts as ended. */
 async function renewedBefore(
-  endsMs: number,
+  expiresMs: number,
   connection: Connection,
   ID: bigint,
 ): Promise<LeaseKeepAliveResponse | null> {
-  for (let leftMs = endsMs - performance.now(); leftMs > 0; leftMs = endsMs - performance.now()) {
+  for (let leftMs = expiresMs - performance.now(); leftMs > 0; leftMs = expiresMs - performance.now()) {
     try {
       return await renewed(connection, ID, leftMs);
     } catch (error) {
-      if (error instanceof StoreError && !error.retryable) cutOff(error);
+      if (error instanceof StoreError && !error.retryable) keepAliveFailed(error);
       await pause(RETRY_MS);
     }
   }
@@ -250,12 +250,12 @@ function disconnected(error: unknown, needsLeader = false): never {
 }
 
 /** A stream of renewals has ended, or none could be had. */
-function cutOff(error: unknown): never {
+function keepAliveFailed(error: unknown): never {
   return disconnected(error, true);
 }
 
 /** Where people find the ID of a lease. */
-const SOURCES =
+const LEASE_ID_HINT =
   "`quorate ctl lease grant SECONDS` makes a lease and prints its ID, and `quorate ctl lease list` has them all";
 
 /** Throws CommandError. `what` names it: "lease ID" of a flag, "lease ID arg" of an argument. */
@@ -263,7 +263,7 @@ export function leaseIdOf(text: string, what = "lease ID"): bigint {
   try {
     return parseInt64(text, 16);
   } catch (error) {
-    throw badArguments(`bad ${what} (${(error as Error).message}), expecting ID in Hex`, SOURCES);
+    throw badArguments(`bad ${what} (${(error as Error).message}), expecting ID in Hex`, LEASE_ID_HINT);
   }
 }
 

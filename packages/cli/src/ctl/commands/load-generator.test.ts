@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type Admission, CountedAdmission, PacedAdmission } from "./load-generator.ts";
+import { CountLimiter, RateLimiter, type RequestLimiter } from "./load-generator.ts";
 
 /** A client that is answered at once. Returns how many requests it has sent. */
-function client(admission: Admission): () => number {
+function client(limiter: RequestLimiter): () => number {
   let sent = 0;
   void (async () => {
-    while (await admission.next()) sent++;
+    while (await limiter.next()) sent++;
   })();
   return () => sent;
 }
@@ -17,40 +17,40 @@ async function settle(): Promise<void> {
 }
 
 test("requests are paced, however many clients there are", async () => {
-  const world = new ManualPlatform();
-  const admission = new PacedAdmission(100, 10, { clock: world, timers: world });
-  const clients = [client(admission), client(admission)];
+  const platform = new ManualPlatform();
+  const limiter = new RateLimiter(100, 10, { clock: platform, timers: platform });
+  const clients = [client(limiter), client(limiter)];
   for (let ms = 0; ms < 1000; ms++) {
-    world.pass(1);
+    platform.pass(1);
     await settle();
   }
   const total = (): number => clients.reduce((sum, sent) => sum + sent(), 0);
   assert.ok(Math.abs(total() - 100) <= 1, String(total()));
-  admission.end();
+  limiter.end();
   const atEnd = total();
-  world.pass(1000);
+  platform.pass(1000);
   await settle();
   assert.equal(total(), atEnd);
-  assert.equal(await admission.next(), false);
+  assert.equal(await limiter.next(), false);
 });
 
 test("requests that no client was free for are made up for only to a limit", async () => {
-  const world = new ManualPlatform();
-  const admission = new PacedAdmission(100, 10, { clock: world, timers: world });
-  world.pass(60_000);
-  const clients = Array.from({ length: 50 }, () => client(admission));
-  world.pass(1);
+  const platform = new ManualPlatform();
+  const limiter = new RateLimiter(100, 10, { clock: platform, timers: platform });
+  platform.pass(60_000);
+  const clients = Array.from({ length: 50 }, () => client(limiter));
+  platform.pass(1);
   await settle();
   assert.equal(
     clients.reduce((sum, sent) => sum + sent(), 0),
     10,
   );
-  admission.end();
+  limiter.end();
 });
 
 test("a number of requests is shared by all clients", async () => {
-  const admission = new CountedAdmission(5);
-  const clients = [client(admission), client(admission)];
+  const limiter = new CountLimiter(5);
+  const clients = [client(limiter), client(limiter)];
   await settle();
   assert.equal(clients[0]!() + clients[1]!(), 5);
 });

@@ -28,7 +28,7 @@ export function loadOf<Load>(session: Session, loads: Readonly<Record<string, Lo
 }
 
 export function shareOf(session: Session): number {
-  return Number(session.surroundings.environment[SHARE_VARIABLE] ?? 1);
+  return Number(session.io.environment[SHARE_VARIABLE] ?? 1);
 }
 
 export interface KeyShape {
@@ -43,19 +43,19 @@ export class Load {
   readonly #shape: KeyShape;
   readonly measurements: Measurements = new Measurements();
   /** Requests that were answered or have failed. */
-  ended = 0;
+  completedCount = 0;
 
   private constructor(connections: readonly Connection[], shape: KeyShape) {
     this.#connections = connections;
     this.#shape = shape;
   }
 
-  /** Connects all clients. Rejects with CommandError if there are keys with the prefix; `advice` is how to delete them. */
+  /** Connects all clients. Rejects with CommandError if there are keys with the prefix; `hint` is how to delete them. */
   static async prepare(
     session: Session,
     clientCount: number,
     shape: KeyShape,
-    advice: (command: string) => string,
+    hint: (command: string) => string,
   ): Promise<Load> {
     const { prefix } = shape;
     await session.connect();
@@ -67,8 +67,8 @@ export class Load {
       const answers = await Promise.all(connections.map((each) => each.call(methods.range, request)));
       if (answers[0]!.kvs.length > 0) {
         // Programs that read the output get etcdctl's words.
-        const program = session.surroundings.isAdvised ? "quorate ctl" : "etcdctl";
-        const text = `prefix ${quoted(prefix)} has keys. Delete with ${advice(`${program} del --prefix ${prefix}`)} first`;
+        const program = session.io.showsHints ? "quorate ctl" : "etcdctl";
+        const text = `prefix ${quoted(prefix)} has keys. Delete with ${hint(`${program} del --prefix ${prefix}`)} first`;
         throw new CommandError(EXIT.badInput, text);
       }
       return load;
@@ -82,28 +82,28 @@ export class Load {
    * Writes as long as the admission lets it, or until Ctrl-C, so that the keys can be deleted then as well. Resolves with how long it
    * took.
    */
-  async run(admission: Admission): Promise<{ readonly tookMs: number; readonly isInterrupted: boolean }> {
+  async run(limiter: RequestLimiter): Promise<{ readonly tookMs: number; readonly isInterrupted: boolean }> {
     const startedMs = performance.now();
     let isInterrupted = false;
     const interrupt = (): void => {
       isInterrupted = true;
-      admission.end();
+      limiter.end();
     };
     process.once("SIGINT", interrupt);
     try {
-      await Promise.all(this.#connections.map((connection) => this.#writeOn(connection, admission)));
+      await Promise.all(this.#connections.map((connection) => this.#writeOn(connection, limiter)));
     } finally {
       process.off("SIGINT", interrupt);
     }
     return { tookMs: performance.now() - startedMs, isInterrupted };
   }
 
-  async #writeOn(connection: Connection, admission: Admission): Promise<void> {
+  async #writeOn(connection: Connection, limiter: RequestLimiter): Promise<void> {
     const { randomBytes } = process.getBuiltinModule("node:crypto");
     const { prefix, keyBytes, valueBytes } = this.#shape;
     const start = Buffer.from(prefix);
     const value = Buffer.alloc(valueBytes);
-    while (await admission.next()) {
+    while (await limiter.next()) {
       const key = Buffer.concat([start, randomBytes(8)], start.length + keyBytes);
       const sentMs = performance.now();
       try {
@@ -113,7 +113,7 @@ export class Load {
         if (!(error instanceof StoreError)) throw error;
         this.measurements.addError(textOf(error));
       }
-      this.ended++;
+      this.completedCount++;
     }
   }
 
@@ -135,7 +135,7 @@ function prefixRange(prefix: string): Range {
 }
 
 /** Says when each request of a check may be sent. */
-export interface Admission {
+export interface RequestLimiter {
   /** Resolves when the next request may be sent; with false if there are to be no more. */
   next(): Promise<boolean>;
   /** No more requests. */
@@ -143,7 +143,7 @@ export interface Admission {
 }
 
 /** A number of requests, as fast as they are answered. */
-export class CountedAdmission implements Admission {
+export class CountLimiter implements RequestLimiter {
   #left: number;
 
   constructor(count: number) {
@@ -159,46 +159,46 @@ export class CountedAdmission implements Admission {
   }
 }
 
-/** So many requests a second. While all clients wait for answers, at most `debtMax` are put off; the others are never made. */
-export class PacedAdmission implements Admission {
+/** So many requests a second. While all clients wait for answers, at most `backlogMax` are put off; the others are never made. */
+export class RateLimiter implements RequestLimiter {
   readonly #perMs: number;
-  readonly #debtMax: number;
+  readonly #backlogMax: number;
   readonly #clock: Clock;
   readonly #timers: Timers;
-  #waiting: ((mayGo: boolean) => void)[] = [];
+  #waiters: ((mayGo: boolean) => void)[] = [];
   /** Requests that are due. */
   #due = 1;
   #countedMs: number;
   #isOver = false;
 
-  constructor(perSecond: number, debtMax: number, world: { clock: Clock; timers: Timers }) {
+  constructor(perSecond: number, backlogMax: number, platform: { clock: Clock; timers: Timers }) {
     this.#perMs = perSecond / 1000;
-    this.#debtMax = debtMax;
-    this.#clock = world.clock;
-    this.#timers = world.timers;
+    this.#backlogMax = backlogMax;
+    this.#clock = platform.clock;
+    this.#timers = platform.timers;
     this.#countedMs = this.#clock.monotonicMs();
     this.#admit();
   }
 
   next(): Promise<boolean> {
     if (this.#isOver) return Promise.resolve(false);
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   end(): void {
     this.#isOver = true;
-    for (const resolve of this.#waiting) resolve(false);
-    this.#waiting = [];
+    for (const resolve of this.#waiters) resolve(false);
+    this.#waiters = [];
   }
 
   readonly #admit = (): void => {
     if (this.#isOver) return;
     const nowMs = this.#clock.monotonicMs();
-    this.#due = Math.min(this.#due + (nowMs - this.#countedMs) * this.#perMs, this.#debtMax);
+    this.#due = Math.min(this.#due + (nowMs - this.#countedMs) * this.#perMs, this.#backlogMax);
     this.#countedMs = nowMs;
-    const count = Math.min(Math.floor(this.#due), this.#waiting.length);
+    const count = Math.min(Math.floor(this.#due), this.#waiters.length);
     this.#due -= count;
-    for (const resolve of this.#waiting.splice(0, count)) resolve(true);
+    for (const resolve of this.#waiters.splice(0, count)) resolve(true);
     this.#timers.after(1, this.#admit);
   };
 }

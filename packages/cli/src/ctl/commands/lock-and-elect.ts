@@ -6,9 +6,17 @@ import { type Election, election, lock as takeLock } from "@quorate/client/recip
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
-import { canceled, firstOf, giveBack, SESSION_TTL_SECONDS, stopSignal, ttlOf, Waiting } from "../lock-helpers.ts";
+import {
+  canceled,
+  firstOf,
+  releaseHold,
+  SESSION_TTL_SECONDS,
+  stopSignal,
+  ttlOf,
+  WaitNotifier,
+} from "../lock-helpers.ts";
 import type { Connection } from "../session.ts";
-import { runToEnd } from "./child-process.ts";
+import { runToCompletion } from "./child-process.ts";
 import { getResult } from "./key-value.ts";
 
 export const lock: CtlCommand = {
@@ -22,27 +30,27 @@ export const lock: CtlCommand = {
     }
     const connection = await session.connect(Number.POSITIVE_INFINITY);
     const stop = stopSignal();
-    const ttl = ttlOf(session.values.whole("ttl"));
-    const waiting = new Waiting(session.surroundings.err);
-    const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waiting.onWait })
+    const ttl = ttlOf(session.values.integer("ttl"));
+    const waitNotifier = new WaitNotifier(session.io.err);
+    const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waitNotifier.onWait })
       .catch(canceled(stop))
-      .finally(() => waiting.end());
+      .finally(() => waitNotifier.end());
     // The revision at which the lock is held is greater than that of any holder before, however long this one has waited.
     const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
     if (command.length > 0) {
       const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };
       try {
         // It goes on when the lock is lost: `quorate exec` ends it then.
-        await runToEnd(command, { ...variables, ...process.env });
+        await runToCompletion(command, { ...variables, ...process.env });
       } finally {
-        await giveBack(held);
+        await releaseHold(held);
       }
       return;
     }
     if (response.kvs.length === 0) throw new CommandError(EXIT.error, "lock lost on init");
     connection.print(getResult(response));
     if ((await firstOf(stop, held.signal)) !== stop) throw new CommandError(EXIT.error, "session expired");
-    await giveBack(held);
+    await releaseHold(held);
   },
 };
 
@@ -61,7 +69,7 @@ export const elect: CtlCommand = {
     if (proposal !== undefined && isListening) throw badArguments("proposal given but -l is set");
     const connection = await session.connect(Number.POSITIVE_INFINITY);
     if (proposal === undefined) await observe(connection, name);
-    else await campaign(connection, name, proposal, session.surroundings.err);
+    else await campaign(connection, name, proposal, session.io.err);
   },
 };
 
@@ -108,18 +116,18 @@ async function campaign(
   connection: Connection,
   name: string,
   proposal: string,
-  tell: (text: string) => void,
+  report: (text: string) => void,
 ): Promise<void> {
   const stop = stopSignal();
-  const waiting = new Waiting(tell);
-  const options = { ttl: 1000 * SESSION_TTL_SECONDS, signal: stop, onWait: waiting.onWait };
+  const waitNotifier = new WaitNotifier(report);
+  const options = { ttl: 1000 * SESSION_TTL_SECONDS, signal: stop, onWait: waitNotifier.onWait };
   const leadership = await electionOf(connection, name)
     .campaign(proposal, options)
     .catch(canceled(stop))
-    .finally(() => waiting.end());
+    .finally(() => waitNotifier.end());
   connection.print(getResult(await connection.call(methods.range, { key: Buffer.from(leadership.key) })));
   if ((await firstOf(stop, leadership.signal)) !== stop) throw new CommandError(EXIT.error, "elect: session expired");
-  await giveBack(leadership);
+  await releaseHold(leadership);
 }
 
 function electionOf(connection: Connection, name: string): Election {

@@ -9,7 +9,7 @@ import { parseUint64 } from "../../command-line/go-formatting.ts";
 import { messageResult } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import type { Session } from "../session.ts";
-import { at, CLUSTER_FLAG, endpointsOf, Silent } from "./endpoint.ts";
+import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "./endpoint.ts";
 
 export const alarm: CtlGroup = {
   name: "alarm",
@@ -68,13 +68,13 @@ export const defrag: CtlCommand = {
   summary: "Defragments the storage of the etcd members with given endpoints",
   flags: [CLUSTER_FLAG],
   async run(session) {
-    const { out, err } = session.surroundings;
+    const { out, err } = session.io;
     const failures: CommandError[] = [];
     for (const name of await endpointsOf(session)) {
       const startedMs = performance.now();
       const took = (): string => `took ${formatDuration(performance.now() - startedMs)}`;
       try {
-        await at(session, name, (connection) => connection.call(methods.defragment, {}));
+        await withEndpoint(session, name, (connection) => connection.call(methods.defragment, {}));
         out(Buffer.from(`Finished defragmenting etcd member[${name}]. ${took()}\n`));
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
@@ -83,7 +83,7 @@ export const defrag: CtlCommand = {
         failures.push(new CommandError(EXIT.error, text, { cause: error }));
       }
     }
-    if (failures.length > 0) throw new Silent(failures);
+    if (failures.length > 0) throw new AlreadyReportedError(failures);
   },
 };
 
@@ -125,7 +125,7 @@ export const moveLeader: CtlCommand = {
     const targetID = idOf(onlyOperand(operands, "move-leader command needs 1 argument"));
     const endpoints = await endpointsOf(session, false);
     for (const name of endpoints) {
-      const isDone = await at(session, name, async (connection) => {
+      const isDone = await withEndpoint(session, name, async (connection) => {
         const { header, leader } = await connection.call(methods.status, {});
         if (header!.memberId !== leader) return false;
         const response = await connection.call(methods.moveLeader, { targetID });

@@ -7,7 +7,7 @@ import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
-import { clusterAt, type FlagPrefix, inFlags } from "../connection-options.ts";
+import { clusterAt, type FlagPrefix, withFlagNames } from "../connection-options.ts";
 import { userOf } from "../session.ts";
 import { Mirror, type Side } from "./mirror.ts";
 
@@ -52,9 +52,9 @@ export const makeMirror: CtlCommand = {
     ),
   ],
   async run(session, operands) {
-    const { values, surroundings } = session;
+    const { values, io } = session;
     if (operands.length !== 1) throw badArguments("make-mirror takes one destination argument");
-    const ask = (): Promise<string> => surroundings.askPassword("Destination Password: ");
+    const ask = (): Promise<string> => io.askPassword("Destination Password: ");
     const user = await userOf(values.text("dest-user"), values.text("dest-password"), ask);
     const timeoutMs = parseDurationMs(values.text("command-timeout"))!;
     const destination = clusterAt(operands[0]!, values, {
@@ -73,14 +73,14 @@ export const makeMirror: CtlCommand = {
     const mirror = new Mirror(storeOn(cluster), destination, {
       prefix,
       destinationPrefix,
-      operationsMax: Number(values.whole("max-txn-ops")),
+      operationsMax: Number(values.integer("max-txn-ops")),
       unreachable: (side, reason) =>
-        surroundings.err(`The ${side} cannot be reached; trying again: ${inFlags(reason, PREFIXES[side])}\n`),
+        io.err(`The ${side} cannot be reached; trying again: ${withFlagNames(reason, PREFIXES[side])}\n`),
     });
-    const report = setInterval(() => surroundings.out(Buffer.from(`${mirror.count}\n`)), REPORT_MS);
+    const report = setInterval(() => io.out(Buffer.from(`${mirror.count}\n`)), REPORT_MS);
     try {
-      if (destinationPrefix.startsWith(prefix)) await refuseIfSame(cluster, destination, mirror);
-      await mirror.run(Number(values.whole("rev")));
+      if (destinationPrefix.startsWith(prefix)) await rejectIfSameCluster(cluster, destination, mirror);
+      await mirror.run(Number(values.integer("rev")));
     } catch (error) {
       if (error instanceof CompactedError) {
         const text = "etcdserver: mvcc: required revision has been compacted";
@@ -88,7 +88,7 @@ export const makeMirror: CtlCommand = {
       }
       // etcdctl would go on without a word.
       if (error instanceof UnavailableError) {
-        throw new CommandError(EXIT.badConnection, inFlags(error.message, PREFIXES[mirror.failed ?? "source"]));
+        throw new CommandError(EXIT.badConnection, withFlagNames(error.message, PREFIXES[mirror.failed ?? "source"]));
       }
       throw error;
     } finally {
@@ -99,8 +99,8 @@ export const makeMirror: CtlCommand = {
 };
 
 /** Throws CommandError. etcdctl would copy every copy again, until the store is full. */
-async function refuseIfSame(source: Cluster, destination: Cluster, mirror: Mirror): Promise<void> {
-  if (!(await isSameCluster(source, destination, (side, act) => mirror.persist(side, act)))) return;
+async function rejectIfSameCluster(source: Cluster, destination: Cluster, mirror: Mirror): Promise<void> {
+  if (!(await isSameCluster(source, destination, (side, act) => mirror.retry(side, act)))) return;
   throw badArguments(
     "the destination is the source itself, where every copy would be copied again, without end: " +
       "within one cluster --dest-prefix must not begin with --prefix",
@@ -115,18 +115,18 @@ const LEASE_SECONDS = 600;
  * one, and so has a cluster that was restored from a snapshot of the other. So where the ids are equal, a lease that is made through one
  * connection is looked for through the other. No key is written.
  *
- * `persist`: does it again until it succeeds or fails for good. Rejects with StoreError.
+ * `retry`: does it again until it succeeds or fails for good. Rejects with StoreError.
  */
 export async function isSameCluster(
   source: Cluster,
   destination: Cluster,
-  persist: <Result>(side: Side, act: () => Promise<Result>) => Promise<Result>,
+  retry: <Result>(side: Side, act: () => Promise<Result>) => Promise<Result>,
 ): Promise<boolean> {
-  const here = await persist("source", () => lookUp(source, 1n));
-  const there = await persist("destination", () => lookUp(destination, 1n));
+  const here = await retry("source", () => lookUp(source, 1n));
+  const there = await retry("destination", () => lookUp(destination, 1n));
   if (here.header!.clusterId !== there.header!.clusterId) return false;
-  const { ID } = await persist("destination", () => destination.call(methods.leaseGrant, { TTL: LEASE_SECONDS }));
-  const { TTL } = await persist("source", () => lookUp(source, ID));
+  const { ID } = await retry("destination", () => destination.call(methods.leaseGrant, { TTL: LEASE_SECONDS }));
+  const { TTL } = await retry("source", () => lookUp(source, ID));
   await destination.call(methods.leaseRevoke, { ID }).catch((error: unknown) => {
     // It will end by itself.
     if (!(error instanceof StoreError)) throw error;

@@ -58,7 +58,7 @@ export const member: CtlGroup = {
           `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quoted(urls.join(","))}`,
           'ETCD_INITIAL_CLUSTER_STATE="existing"',
         ];
-        session.surroundings.out(Buffer.from(`${lines.join("\n")}\n`));
+        session.io.out(Buffer.from(`${lines.join("\n")}\n`));
       },
     },
     {
@@ -188,8 +188,8 @@ function idOf(operands: readonly string[]): bigint {
   try {
     return parseUint64(operands[0]!, 16);
   } catch (error) {
-    const advice = "`quorate ctl member list` shows the members, each with its ID first";
-    throw badArguments(`bad member ID arg (${(error as Error).message}), expecting ID in Hex`, advice);
+    const hint = "`quorate ctl member list` shows the members, each with its ID first";
+    throw badArguments(`bad member ID arg (${(error as Error).message}), expecting ID in Hex`, hint);
   }
 }
 

@@ -11,14 +11,14 @@ import type { Compare, Init, RequestOp, TxnResponse } from "@quorate/api/message
 import { AccessError, UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 
-interface Mark {
+interface Fence {
   readonly key: Uint8Array;
   readonly revision: number;
 }
 
 export class Destination {
   readonly #cluster: Cluster;
-  #mark: Mark | null = null;
+  #fence: Fence | null = null;
   /** Something that was sent under the mark may still be carried out. */
   #isInDoubt = false;
   #renewal: Promise<void> | null = null;
@@ -32,23 +32,23 @@ export class Destination {
   /** Several at the same time must be of different keys. Rejects with StoreError, after which the same may be written again. */
   async write(success: readonly Init<RequestOp>[]): Promise<void> {
     for (;;) {
-      let mark: Mark | null = null;
+      let fence: Fence | null = null;
       try {
         if (this.#isInDoubt) await this.#renew();
-        mark = this.#mark;
-        const { succeeded, header } = await this.#txn(mark === null ? [] : [unchanged(mark)], success);
+        fence = this.#fence;
+        const { succeeded, header } = await this.#txn(fence === null ? [] : [unchanged(fence)], success);
         if (succeeded) {
           this.#written(success, header!.revision);
           return;
         }
         // Somebody else has changed the key.
-        this.#doubt(mark);
+        this.#doubt(fence);
       } catch (error) {
-        if (error instanceof UnknownOutcomeError) this.#doubt(mark);
-        if (!(error instanceof AccessError && this.#mayCompare && this.#mark !== null)) throw error;
+        if (error instanceof UnknownOutcomeError) this.#doubt(fence);
+        if (!(error instanceof AccessError && this.#mayCompare && this.#fence !== null)) throw error;
         // The user may perhaps write, but not read.
         this.#mayCompare = false;
-        this.#mark = null;
+        this.#fence = null;
         this.#isInDoubt = false;
       }
     }
@@ -59,40 +59,40 @@ export class Destination {
   }
 
   /** Whatever was sent under an earlier mark is void already. */
-  #doubt(mark: Mark | null): void {
-    if (mark !== null && mark === this.#mark) this.#isInDoubt = true;
+  #doubt(fence: Fence | null): void {
+    if (fence !== null && fence === this.#fence) this.#isInDoubt = true;
   }
 
   #renew(): Promise<void> {
-    this.#renewal ??= this.#writeMark().finally(() => {
+    this.#renewal ??= this.#rewriteFence().finally(() => {
       this.#renewal = null;
     });
     return this.#renewal;
   }
 
-  async #writeMark(): Promise<void> {
-    const { key } = this.#mark!;
+  async #rewriteFence(): Promise<void> {
+    const { key } = this.#fence!;
     const exists = { key, result: CompareResult.GREATER, target: CompareTarget.VERSION, version: 0 };
     const sameValue = { requestPut: { key, ignoreValue: true, ignoreLease: true } };
     const { succeeded, header } = await this.#txn([exists], [sameValue]);
-    this.#mark = succeeded ? { key, revision: header!.revision } : null;
+    this.#fence = succeeded ? { key, revision: header!.revision } : null;
     this.#isInDoubt = false;
   }
 
   #written(operations: readonly Init<RequestOp>[], revision: number): void {
     if (!this.#mayCompare) return;
-    const mark = this.#mark;
+    const fence = this.#fence;
     const isTouched = operations.some(({ requestPut, requestDeleteRange }) => {
       const { key } = (requestPut ?? requestDeleteRange)!;
-      return mark !== null && Buffer.compare(key!, mark.key) === 0;
+      return fence !== null && Buffer.compare(key!, fence.key) === 0;
     });
-    if ((mark !== null && !isTouched) || revision < (mark?.revision ?? 0)) return;
+    if ((fence !== null && !isTouched) || revision < (fence?.revision ?? 0)) return;
     const put = operations.find(({ requestPut }) => requestPut !== undefined)?.requestPut;
-    this.#mark = put === undefined ? null : { key: put.key!, revision };
+    this.#fence = put === undefined ? null : { key: put.key!, revision };
     this.#isInDoubt = false;
   }
 }
 
-function unchanged({ key, revision }: Mark): Init<Compare> {
+function unchanged({ key, revision }: Fence): Init<Compare> {
   return { key, result: CompareResult.EQUAL, target: CompareTarget.MOD, modRevision: revision };
 }

@@ -64,14 +64,14 @@ export class Mirror {
    */
   async run(from: number): Promise<void> {
     const latest = this.#watch();
-    await this.persist("source", () => latest.started());
+    await this.retry("source", () => latest.started());
     if (from <= 1) {
       await this.#follow(latest, await this.#copyAll());
       return;
     }
     const { prefix } = this.#options;
     let revision = 0;
-    await this.persist("source", async () => {
+    await this.retry("source", async () => {
       revision = (await this.#source.get(prefix || "foo")).readRevision;
     });
     // The store may have yet to reach the revision.
@@ -110,7 +110,7 @@ export class Mirror {
     };
     for (;;) {
       try {
-        await this.persist("source", copy);
+        await this.retry("source", copy);
         return revision;
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
@@ -137,7 +137,7 @@ export class Mirror {
   }
 
   async #commit(success: readonly Init<RequestOp>[]): Promise<void> {
-    await this.persist("destination", () => this.#destination.write(success));
+    await this.retry("destination", () => this.#destination.write(success));
     this.count += success.length;
   }
 
@@ -156,7 +156,7 @@ export class Mirror {
   readonly #unreachable: Set<Side> = new Set();
 
   /** Does it again until it succeeds or fails for good. All that is done here may be done twice. */
-  async persist<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
+  async retry<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
         const result = await act();

@@ -1,25 +1,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { ProgressBar, progressPicture } from "./progress-bar.ts";
+import { ProgressBar, renderProgress } from "./progress-bar.ts";
 
 test("the bar is as wide as the terminal, and its arrow ends with the work", () => {
-  assert.equal(progressPicture(0, 3, 0, 40, false), "0 / 3 [____________________] 0.00% ? p/s");
-  assert.equal(progressPicture(1, 3, 2.4, 40, false), "1 / 3 [------>____________] 33.33% 2 p/s");
-  assert.equal(progressPicture(3, 3, 1, 40, false), "3 / 3 [----------------->] 100.00% 1 p/s");
-  assert.equal(progressPicture(3, 3, 1, 40, true), "3 / 3 [------------------] 100.00% 1 p/s");
-  assert.equal(progressPicture(3, 3, 1, 12, true), "3 / 3  100.0");
+  assert.equal(renderProgress(0, 3, 0, 40, false), "0 / 3 [____________________] 0.00% ? p/s");
+  assert.equal(renderProgress(1, 3, 2.4, 40, false), "1 / 3 [------>____________] 33.33% 2 p/s");
+  assert.equal(renderProgress(3, 3, 1, 40, false), "3 / 3 [----------------->] 100.00% 1 p/s");
+  assert.equal(renderProgress(3, 3, 1, 40, true), "3 / 3 [------------------] 100.00% 1 p/s");
+  assert.equal(renderProgress(3, 3, 1, 12, true), "3 / 3  100.0");
 });
 
 test("in a terminal each picture replaces the one before; elsewhere they follow one another", () => {
   for (const columns of [40, null]) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const written: string[] = [];
     const screen = { columns, write: (text: string) => void written.push(text) };
-    const bar = new ProgressBar(2, () => 1, screen, { clock: world, timers: world });
-    world.pass(200);
+    const bar = new ProgressBar(2, () => 1, screen, { clock: platform, timers: platform });
+    platform.pass(200);
     bar.finish();
-    world.pass(1000);
+    platform.pass(1000);
     assert.equal(written.length, 2);
     assert.equal(written[0]!.startsWith("\r"), columns !== null);
     assert.equal(written[1]!.endsWith("\n"), columns !== null);

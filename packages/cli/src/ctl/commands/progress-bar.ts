@@ -31,12 +31,12 @@ export class ProgressBar {
   #speed = 0;
 
   /** Shows at once and until `finish` how much of `total` is `done`. */
-  constructor(total: number, done: () => number, screen: Screen, world: { clock: Clock; timers: Timers }) {
+  constructor(total: number, done: () => number, screen: Screen, platform: { clock: Clock; timers: Timers }) {
     this.#total = total;
     this.#done = done;
     this.#screen = screen;
-    this.#clock = world.clock;
-    this.#timers = world.timers;
+    this.#clock = platform.clock;
+    this.#timers = platform.timers;
     this.#timer = this.#timers.after(REFRESH_MS, this.#refresh);
   }
 
@@ -54,8 +54,8 @@ export class ProgressBar {
     const columns = this.#screen.columns === 0 ? COLUMNS_DEFAULT : this.#screen.columns;
     const now = { atMs: this.#clock.monotonicMs(), done: this.#done() };
     const speed = this.#speedAt(now, isFinished);
-    const picture = progressPicture(now.done, this.#total, speed, columns ?? COLUMNS_DEFAULT, isFinished);
-    this.#screen.write(columns === null ? picture : `\r${picture.padEnd(columns)}${isFinished ? "\n" : ""}`);
+    const frame = renderProgress(now.done, this.#total, speed, columns ?? COLUMNS_DEFAULT, isFinished);
+    this.#screen.write(columns === null ? frame : `\r${frame.padEnd(columns)}${isFinished ? "\n" : ""}`);
   }
 
   #speedAt(now: Point, isFinished: boolean): number {
@@ -80,7 +80,7 @@ interface Point {
 }
 
 /** `speed`: per second; 0 if it is not known. */
-export function progressPicture(
+export function renderProgress(
   done: number,
   total: number,
   speed: number,

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { refusalOf, SnapshotChecksum, SnapshotFile } from "./snapshot.ts";
+import { invalidTargetReason, SnapshotChecksum, SnapshotFile } from "./snapshot.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "snapshot-file-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -51,12 +51,13 @@ test("of two snapshots saved to one name at the same time, the later one is kept
 });
 
 test("a snapshot may replace a file, or get a new name", () => {
-  assert.equal(refusalOf(import.meta.filename), null);
-  assert.equal(refusalOf(join(import.meta.dirname, "no-such-file")), null);
+  assert.equal(invalidTargetReason(import.meta.filename), null);
+  assert.equal(invalidTargetReason(join(import.meta.dirname, "no-such-file")), null);
 });
 
 test("a snapshot never takes the place of a device", () => {
-  for (const path of ["/dev/null", "/dev/stdout", "/dev/../dev/new"]) assert.match(refusalOf(path)!, /is no file/);
+  for (const path of ["/dev/null", "/dev/stdout", "/dev/../dev/new"])
+    assert.match(invalidTargetReason(path)!, /is no file/);
 });
 
 const PAGES = Buffer.alloc(1024, "page");

@@ -7,7 +7,7 @@ import { UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
-import { badArguments, type CtlGroup, LATE, streamText } from "../command.ts";
+import { badArguments, type CtlGroup, DEADLINE_EXCEEDED, streamText } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 
 const EXAMPLES = `# Save snapshot to a given file
@@ -44,7 +44,7 @@ export const snapshot: CtlGroup = {
           throw badArguments("snapshot save expects one argument <filename>");
         const version = await saveFromAny(session, path);
         const server = version === "" ? "" : `Server version ${version}\n`;
-        session.surroundings.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
+        session.io.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
       },
     },
   ],
@@ -66,13 +66,13 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     if (chosen === null) break;
     const { endpoint, connection, hasLeader } = chosen;
     left.splice(left.indexOf(endpoint), 1);
-    if (!hasLeader) session.surroundings.err(`${endpoint} has no leader or no vote, so its data may be old\n`);
+    if (!hasLeader) session.io.err(`${endpoint} has no leader or no vote, so its data may be old\n`);
     try {
       return await saveSnapshot(connection.cluster, path, deadlineMs - performance.now());
     } catch (error) {
       if (!(error instanceof MemberFailure)) throw error;
       failure = error;
-      if (left.length > 0) session.surroundings.err(`no snapshot from ${endpoint}: ${error.message}\n`);
+      if (left.length > 0) session.io.err(`no snapshot from ${endpoint}: ${error.message}\n`);
     } finally {
       connection.cluster.close();
     }
@@ -113,17 +113,17 @@ async function bestOf(session: Session, endpoints: readonly string[]): Promise<C
 class MemberFailure extends CommandError {}
 
 /** How often a member that sends nothing is asked whether it lives. */
-const LOOK_MS = 5_000;
+const POLL_MS = 5_000;
 /** How long a first member is waited for. One that is restarted is back by then. */
-const PATIENCE_MS = 15_000;
+const CONNECT_TIMEOUT_MS = 15_000;
 /** How long a member that lives may send nothing. It writes the whole snapshot to its disk before it sends the first piece. */
-const SILENCE_MS = 600_000;
+const IDLE_TIMEOUT_MS = 600_000;
 
 /**
  * Saves a member's snapshot. Each piece is written before the next is taken, so memory stays small.
  *
  * A backup at night has nobody who would end it. So it takes as long as it takes while the member sends, but ends if no member is
- * there, if the member no longer answers, or if it has sent nothing for {@link SILENCE_MS}.
+ * there, if the member no longer answers, or if it has sent nothing for {@link IDLE_TIMEOUT_MS}.
  *
  * Resolves with the cluster's version; "" if the member does not tell it. Rejects with CommandError, and leaves no file then.
  * `timeoutMs`: for the whole snapshot; Infinity for no limit.
@@ -156,14 +156,14 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     };
     const stream = cluster.stream(methods.snapshot, {
       message(buffer, start, stop) {
-        const piece = SnapshotResponse.decode(buffer, start, stop);
-        version = piece.version || version;
+        const chunk = SnapshotResponse.decode(buffer, start, stop);
+        version = chunk.version || version;
         hasBegun = true;
         isSilent = false;
         silence.refresh();
-        checksum.add(piece.blob);
+        checksum.add(chunk.blob);
         try {
-          file.write(piece.blob);
+          file.write(chunk.blob);
         } catch (error) {
           stream.cancel();
           stopTimers();
@@ -178,23 +178,27 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     const giveUp = (reason: string): void => {
       const problem = cluster.problem ?? reason;
       stream.cancel();
-      end(LATE, new UnavailableError(problem, { code: "UNAVAILABLE" }));
+      end(DEADLINE_EXCEEDED, new UnavailableError(problem, { code: "UNAVAILABLE" }));
     };
     if (timeoutMs !== Number.POSITIVE_INFINITY) {
       timers.push(setTimeout(giveUp, Math.max(0, timeoutMs), "the snapshot takes longer than --command-timeout"));
     }
-    const silence = setTimeout(giveUp, SILENCE_MS, "the member has sent nothing for ten minutes: look at its disk");
+    const silence = setTimeout(
+      giveUp,
+      IDLE_TIMEOUT_MS,
+      "the member has sent nothing for ten minutes: look at its disk",
+    );
     timers.push(
       silence,
       setTimeout(() => {
         if (stream.endpoint === "") giveUp("no member has answered");
-      }, PATIENCE_MS),
+      }, CONNECT_TIMEOUT_MS),
       setInterval(() => {
         // The client gives up a member that answers no call, and the stream ends with it. The answer itself does not matter.
         if (isSilent && stream.endpoint !== "")
-          cluster.call(methods.status, {}, { timeoutMs: LOOK_MS }).catch(() => {});
+          cluster.call(methods.status, {}, { timeoutMs: POLL_MS }).catch(() => {});
         isSilent = true;
-      }, LOOK_MS),
+      }, POLL_MS),
     );
     stream.send({});
     stream.halfClose();
@@ -215,8 +219,8 @@ export class SnapshotFile {
 
   /** Throws CommandError, as all methods do, if the disk or what has the name does not allow it. */
   constructor(path: string) {
-    const refusal = attempt(`could not look at ${path}`, () => refusalOf(path));
-    if (refusal !== null) throw new CommandError(EXIT.badArguments, refusal);
+    const reason = attempt(`could not look at ${path}`, () => invalidTargetReason(path));
+    if (reason !== null) throw new CommandError(EXIT.badArguments, reason);
     this.#path = path;
     this.#part = `${path}.part`;
     // Never the file that somebody else may still be writing.
@@ -296,7 +300,7 @@ function attempt<Result>(what: string, step: () => Result): Result {
  * Why the snapshot must not get this name, or null. It replaces what has its name, which must not be a device: as root that would go
  * through. A directory is left to the system to refuse.
  */
-export function refusalOf(path: string): string | null {
+export function invalidTargetReason(path: string): string | null {
   const found = statSync(path, { throwIfNoEntry: false });
   const isReplaceable = found === undefined || found.isFile() || found.isDirectory();
   // /dev/stdout is a file if the output goes to one.
@@ -315,9 +319,9 @@ export class SnapshotChecksum {
   #sizeBytes = 0;
 
   /** The next piece, borrowed until return. */
-  add(piece: Uint8Array): void {
-    this.#sizeBytes += piece.length;
-    const all = Buffer.concat([this.#last, piece]);
+  add(chunk: Uint8Array): void {
+    this.#sizeBytes += chunk.length;
+    const all = Buffer.concat([this.#last, chunk]);
     const end = Math.max(0, all.length - CHECKSUM_BYTES);
     this.#hash.update(all.subarray(0, end));
     // A copy, so that the piece is not kept.

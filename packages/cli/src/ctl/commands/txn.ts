@@ -4,10 +4,10 @@ import { type Compare, type Init, type RequestOp, type ResponseOp, TxnResponse }
 import { methods } from "@quorate/client/cluster";
 import { type Command, CommandError, EXIT, runCommand } from "../../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../../command-line/flags.ts";
-import { messageJson, parseInt64, quoted, saturated, valueJson, Written } from "../../command-line/go-formatting.ts";
-import type { Pieces, Printer, Result } from "../../command-line/result-printer.ts";
+import { messageJson, parseInt64, quoted, RawJson, saturated, valueJson } from "../../command-line/go-formatting.ts";
+import type { OutputChunks, Printer, Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
-import { ctlManner } from "../help-and-errors.ts";
+import { ctlFormatter } from "../help-and-errors.ts";
 import { InputLines, quotedStart, readable, wordsOf } from "../input-parsing.ts";
 import {
   del,
@@ -16,10 +16,10 @@ import {
   get,
   getRequest,
   getResult,
-  giveTimeToThink,
   put,
   putRequest,
   putResult,
+  warnBeforeRangeDelete,
 } from "./key-value.ts";
 
 const DESCRIPTION = `Txn reads multiple etcd requests from standard input and applies them as a single atomic transaction.
@@ -54,14 +54,14 @@ export const txn: CtlCommand = {
   flags: [flag("interactive", "bool", "Input transaction in interactive mode", "", "i")],
   async run(session, operands) {
     if (operands.length > 0) throw badArguments("txn command does not accept argument");
-    const { surroundings, values } = session;
+    const { io, values } = session;
     const connection = await session.connect();
-    if (!values.isTrue("interactive")) session.remark("type the transaction; txn --interactive asks for its parts");
-    const lines = new InputLines(surroundings.stdin);
+    if (!values.isTrue("interactive")) session.notice("type the transaction; txn --interactive asks for its parts");
+    const lines = new InputLines(io.stdin);
     const ask = (what: string): void => {
-      if (values.isTrue("interactive")) surroundings.out(Buffer.from(`${what}\n`));
+      if (values.isTrue("interactive")) io.out(Buffer.from(`${what}\n`));
     };
-    const request = (line: string): Promise<Init<RequestOp>> => requestOf(line, surroundings.err);
+    const request = (line: string): Promise<Init<RequestOp>> => requestOf(line, io.err);
     try {
       ask("compares:");
       const compare = await listOf<Init<Compare>>(lines, "compares", comparisonOf);
@@ -106,12 +106,12 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
     }),
     inTxn(del, async (values, operands) => {
       const requestDeleteRange = deleteRequest(values, operands);
-      await giveTimeToThink(values, operands, err);
+      await warnBeforeRangeDelete(values, operands, err);
       request = { requestDeleteRange };
     }),
   ];
   const root = { name: "", summary: "", commands };
-  const code = await runCommand({ root, path: "", globalFlags: [], manner: MANNER }, words, {
+  const code = await runCommand({ root, path: "", globalFlags: [], formatter: FORMATTER }, words, {
     stdout: err,
     stderr: err,
   });
@@ -143,9 +143,9 @@ function noInput(): Promise<Uint8Array> {
   return Promise.resolve(Buffer.alloc(0));
 }
 
-const PLAIN = ctlManner([], "", [], false);
+const PLAIN = ctlFormatter([], "", [], false);
 /** Wrong flags get the command's usage; what is wrong is told once, about the whole line. */
-const MANNER: typeof PLAIN = {
+const FORMATTER: typeof PLAIN = {
   ...PLAIN,
   // Without the last line, which names a command that there is not in a transaction.
   commandHelp: (...command) => PLAIN.commandHelp(...command).replace(/Use " options".*\n$/, ""),
@@ -164,9 +164,9 @@ const RESULTS: ReadonlyMap<string, number> = new Map([
 /** How a message gives what is compared. Throws Error for text that is no number. */
 type UnionOf = (value: string) => Init<Compare>;
 const TARGETS: ReadonlyMap<string, UnionOf> = new Map<string, UnionOf>([
-  ...named(["ver", "version"], (value) => ({ target: CompareTarget.VERSION, version: wholeOf(value) })),
-  ...named(["c", "create"], (value) => ({ target: CompareTarget.CREATE, createRevision: wholeOf(value) })),
-  ...named(["m", "mod"], (value) => ({ target: CompareTarget.MOD, modRevision: wholeOf(value) })),
+  ...named(["ver", "version"], (value) => ({ target: CompareTarget.VERSION, version: integerOf(value) })),
+  ...named(["c", "create"], (value) => ({ target: CompareTarget.CREATE, createRevision: integerOf(value) })),
+  ...named(["m", "mod"], (value) => ({ target: CompareTarget.MOD, modRevision: integerOf(value) })),
   ...named(["val", "value"], (value) => ({ target: CompareTarget.VALUE, value: Buffer.from(value, "latin1") })),
   // etcdctl knows the word and then crashes. Leases are told in hexadecimal.
   ...named(["lease"], (value) => ({ target: CompareTarget.LEASE, lease: parseInt64(value, 16) })),
@@ -176,23 +176,23 @@ const TARGETS: ReadonlyMap<string, UnionOf> = new Map<string, UnionOf>([
 export function comparisonOf(line: string): Init<Compare> {
   const parenthesis = line.indexOf("(");
   const shown = readable(line);
-  if (parenthesis < 0) throw refused(`malformed comparison: ${shown}`);
+  if (parenthesis < 0) throw badInput(`malformed comparison: ${shown}`);
   const target = line.slice(0, parenthesis);
   const { key, operator, value } = partsOf(line.slice(parenthesis + 1));
   if (value === null) {
     const [name, got] = [readable(target), quoted(Buffer.from(key, "latin1"))];
-    throw refused(`malformed comparison: ${shown}; got ${name}(${got}) ${readable(operator)} ""`);
+    throw badInput(`malformed comparison: ${shown}; got ${name}(${got}) ${readable(operator)} ""`);
   }
   const unionOf = TARGETS.get(target);
-  if (unionOf === undefined) throw refused(`malformed comparison: ${shown} (unknown target ${readable(target)})`);
+  if (unionOf === undefined) throw badInput(`malformed comparison: ${shown} (unknown target ${readable(target)})`);
   let union: Init<Compare>;
   try {
     union = unionOf(value);
   } catch {
-    throw refused(`invalid txn compare request: ${shown}`);
+    throw badInput(`invalid txn compare request: ${shown}`);
   }
   const result = RESULTS.get(operator);
-  if (result === undefined) throw refused(`malformed comparison: ${shown} (unknown operator ${readable(operator)})`);
+  if (result === undefined) throw badInput(`malformed comparison: ${shown} (unknown operator ${readable(operator)})`);
   return { ...union, result, key: Buffer.from(key, "latin1") };
 }
 
@@ -211,11 +211,11 @@ function named(names: readonly string[], unionOf: UnionOf): [string, UnionOf][] 
   return names.map((name) => [name, unionOf]);
 }
 
-function wholeOf(text: string): number {
+function integerOf(text: string): number {
   return saturated(parseInt64(text, 10));
 }
 
-function refused(message: string): CommandError {
+function badInput(message: string): CommandError {
   return new CommandError(EXIT.badInput, message);
 }
 
@@ -231,7 +231,7 @@ function txnResult(response: TxnResponse): Result {
   };
 }
 
-function partLines(part: Result | null, printer: Printer): Pieces {
+function partLines(part: Result | null, printer: Printer): OutputChunks {
   return part === null ? ["\n"] : ["\n", ...part.simple(printer)];
 }
 
@@ -246,7 +246,7 @@ function txnJson({ header, succeeded, responses }: TxnResponse): string {
   const [, , responsesField] = TxnResponse.fields;
   const type = responsesField!.message!();
   return valueJson({
-    header: header === undefined ? undefined : new Written(messageJson(headerType(), header)),
+    header: header === undefined ? undefined : new RawJson(messageJson(headerType(), header)),
     succeeded: succeeded || undefined,
     responses:
       responses.length === 0
@@ -254,8 +254,8 @@ function txnJson({ header, succeeded, responses }: TxnResponse): string {
         : responses.map((each) => ({
             Response:
               each.responseTxn === undefined
-                ? new Written(messageJson(type, each))
-                : { response_txn: new Written(txnJson(each.responseTxn)) },
+                ? new RawJson(messageJson(type, each))
+                : { response_txn: new RawJson(txnJson(each.responseTxn)) },
           })),
   });
 }

@@ -27,7 +27,7 @@ const PAUSE_MS = 200;
 /** The id in answers that concern all watches. */
 const ALL = -1n;
 
-export interface Listener {
+export interface WatchListener {
   /** Events, progress, or why nothing more will come. */
   heard(response: WatchResponse): void;
   /** The member has ended the watch. */
@@ -38,7 +38,7 @@ export interface Listener {
 
 interface Watch {
   readonly request: Init<WatchCreateRequest>;
-  readonly listener: Listener;
+  readonly listener: WatchListener;
   /** The first revision that it has not heard of; 0: what comes after it was created. */
   next: number;
 }
@@ -48,10 +48,10 @@ export class WatchStream {
   readonly #age: StreamAge | undefined;
   #stream: ClusterStream<WatchRequest> | null = null;
   #waiting: Watch[] = [];
-  #asked: Watch | null = null;
+  #creating: Watch | null = null;
   #created: Map<bigint, Watch> = new Map();
   /** How many members in succession could serve no watch, because they have no leader, are learners or are behind. */
-  #aloneCount = 0;
+  #unableCount = 0;
   #isPaused = false;
   #pause: NodeJS.Timeout | null = null;
 
@@ -61,13 +61,13 @@ export class WatchStream {
     this.#cluster = cluster;
   }
 
-  watch(request: Init<WatchCreateRequest>, listener: Listener): void {
+  watch(request: Init<WatchCreateRequest>, listener: WatchListener): void {
     this.#waiting.push({ request, listener, next: request.startRevision ?? 0 });
-    this.#askNext();
+    this.#createNext();
   }
 
   /** Every watch hears up to which revision it has heard everything. */
-  askProgress(): void {
+  requestProgress(): void {
     if (this.#pause === null) this.#opened().send({ progressRequest: {} });
   }
 
@@ -92,7 +92,7 @@ export class WatchStream {
       this.#stream = this.#cluster.stream(
         methods.watch,
         {
-          message: (buffer, start, end) => this.#heard(WatchResponse.decode(buffer, start, end)),
+          message: (buffer, start, end) => this.#received(WatchResponse.decode(buffer, start, end)),
           ended: (error) => this.#lost(error),
         },
         { age: this.#age },
@@ -102,22 +102,22 @@ export class WatchStream {
     return this.#stream;
   }
 
-  #askNext(): void {
-    if (this.#asked !== null || this.#pause !== null) return;
-    this.#asked = this.#waiting.shift() ?? null;
-    if (this.#asked === null) return;
-    const { request, next } = this.#asked;
+  #createNext(): void {
+    if (this.#creating !== null || this.#pause !== null) return;
+    this.#creating = this.#waiting.shift() ?? null;
+    if (this.#creating === null) return;
+    const { request, next } = this.#creating;
     this.#opened().send({ createRequest: { ...request, startRevision: next } });
   }
 
-  #heard(response: WatchResponse): void {
+  #received(response: WatchResponse): void {
     const { watchId, created, canceled, compactRevision, header, events } = response;
     if (created) {
-      this.#aloneCount = 0;
-      const watch = this.#asked;
-      this.#asked = null;
-      if (watch !== null) this.#answered(watch, response);
-      this.#askNext();
+      this.#unableCount = 0;
+      const watch = this.#creating;
+      this.#creating = null;
+      if (watch !== null) this.#createResponded(watch, response);
+      this.#createNext();
       return;
     }
     const revision = header?.revision ?? 0;
@@ -137,7 +137,7 @@ export class WatchStream {
     watch.listener.ended();
   }
 
-  #answered(watch: Watch, response: WatchResponse): void {
+  #createResponded(watch: Watch, response: WatchResponse): void {
     if (response.canceled) {
       watch.listener.heard({ ...response, created: false, header: undefined });
       watch.listener.ended();
@@ -149,21 +149,21 @@ export class WatchStream {
 
   #lost(error: StoreError | null): void {
     this.#stream = null;
-    const watches = [...this.#created.values(), ...(this.#asked === null ? [] : [this.#asked]), ...this.#waiting];
+    const watches = [...this.#created.values(), ...(this.#creating === null ? [] : [this.#creating]), ...this.#waiting];
     this.#created = new Map();
-    this.#asked = null;
+    this.#creating = null;
     this.#waiting = [];
-    const isAlone = error?.cause instanceof RpcError && (isAloneOnly(error.cause) || isBehind(error.cause));
-    this.#aloneCount = isAlone ? this.#aloneCount + 1 : 0;
-    const isLasting = error !== null && !(error instanceof UnavailableError) && !error.retryable;
-    if (isLasting || (isAlone && this.#aloneCount >= this.#cluster.addressCount)) {
+    const isUnable = error?.cause instanceof RpcError && (isAloneOnly(error.cause) || isBehind(error.cause));
+    this.#unableCount = isUnable ? this.#unableCount + 1 : 0;
+    const isPermanent = error !== null && !(error instanceof UnavailableError) && !error.retryable;
+    if (isPermanent || (isUnable && this.#unableCount >= this.#cluster.addressCount)) {
       for (const { listener } of watches) listener.failed(error!);
       return;
     }
     this.#waiting = watches;
     this.#pause = setTimeout(() => {
       this.#pause = null;
-      this.#askNext();
+      this.#createNext();
     }, PAUSE_MS);
   }
 }

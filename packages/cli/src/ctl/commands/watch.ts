@@ -4,14 +4,14 @@ import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchRespons
 import type { StoreError } from "@quorate/client";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { FlagError, type FlagValues, flag, readFlags } from "../../command-line/flags.ts";
-import { messageJson, quoted, saturated, valueJson, Written } from "../../command-line/go-formatting.ts";
+import { messageJson, quoted, RawJson, saturated, valueJson } from "../../command-line/go-formatting.ts";
 import type { Printer, Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../command.ts";
 import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input-parsing.ts";
-import type { Surroundings } from "../session.ts";
-import { runToEnd } from "./child-process.ts";
+import type { CommandIo } from "../session.ts";
+import { runToCompletion } from "./child-process.ts";
 import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
-import { type Listener, WatchStream } from "./watch-stream.ts";
+import { type WatchListener, WatchStream } from "./watch-stream.ts";
 
 /** Variables that may name the keys. */
 const WATCH_KEY = "ETCDCTL_WATCH_KEY";
@@ -34,16 +34,16 @@ export const watch: CtlCommand = {
   ],
   variables: [WATCH_KEY, WATCH_RANGE_END],
   async run(session, operands, dashAt) {
-    const { surroundings, values } = session;
-    const preset = keysOf(surroundings.environment);
+    const { io, values } = session;
+    const preset = keysOf(io.environment);
     const bound = boundOf(values);
     if (values.isTrue("interactive")) {
       if (bound !== undefined) throw badArguments("--max-age and --min-revision are not for interactive mode");
       const { cluster, printer } = await session.connect();
-      await interactive(new WatchStream(cluster), printer, surroundings, preset);
+      await interactive(new WatchStream(cluster), printer, io, preset);
       return;
     }
-    const { keys, command } = partedArguments(operands, dashAt, preset);
+    const { keys, command } = splitArguments(operands, dashAt, preset);
     const request = watchRequest(values, keys);
     const connection = await session.connect();
     const { cluster, printer } = connection;
@@ -56,10 +56,7 @@ export const watch: CtlCommand = {
     );
     try {
       const cause = await new Promise<StoreError | null>((resolve, reject) => {
-        stream.watch(
-          { ...request, startRevision },
-          new Teller(stream, printer, surroundings, command, resolve, reject),
-        );
+        stream.watch({ ...request, startRevision }, new EventPrinter(stream, printer, io, command, resolve, reject));
       });
       throw new CommandError(EXIT.interrupted, "watch is canceled by the server", cause === null ? {} : { cause });
     } finally {
@@ -72,10 +69,10 @@ export const watch: CtlCommand = {
 async function interactive(
   stream: WatchStream,
   printer: Printer,
-  surroundings: Surroundings,
+  io: CommandIo,
   preset: readonly string[],
 ): Promise<void> {
-  const lines = new InputLines(surroundings.stdin);
+  const lines = new InputLines(io.stdin);
   let fail: (error: unknown) => void = () => {};
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
@@ -84,24 +81,24 @@ async function interactive(
     for (;;) {
       const line = await lines.next();
       if (line === null) throw new CommandError(EXIT.badInput, "error reading watch request line: EOF");
-      const complaint = obey(line);
-      if (complaint !== null) surroundings.err(`Invalid command${complaint}\n`);
+      const errorMessage = handleLine(line);
+      if (errorMessage !== null) io.err(`Invalid command${errorMessage}\n`);
     }
   };
   /** Returns what is wrong with a line that has no effect; null if it has one. */
-  const obey = (line: string): string | null => {
+  const handleLine = (line: string): string | null => {
     const shown = readable(line);
     const [verb, ...words] = wordsOf(line);
     if (verb === undefined) return `: ${shown} (watch and progress supported)`;
     if (verb === "progress") {
-      stream.askProgress();
+      stream.requestProgress();
       return null;
     }
     if (verb !== "watch") return ` ${shown} (only support watch)`;
     if (words.length === 0 && preset.length === 0) return ` ${shown} (command type or key is not provided)`;
     const { values, operands, dashAt } = flagsOf(words);
     const typed = operands.map((word) => Buffer.from(word, "latin1"));
-    const { keys, command } = partedArguments(typed, dashAt, preset);
+    const { keys, command } = splitArguments(typed, dashAt, preset);
     if (keys.length === 0 && command === null) throw badArguments("bad number of arguments");
     let request: ReturnType<typeof watchRequest>;
     try {
@@ -111,7 +108,7 @@ async function interactive(
       throw error;
     }
     const texts = command?.map(String) ?? null;
-    stream.watch(request, new Teller(stream, printer, surroundings, texts, () => {}, fail));
+    stream.watch(request, new EventPrinter(stream, printer, io, texts, () => {}, fail));
     return null;
   };
   try {
@@ -134,28 +131,28 @@ function flagsOf(words: readonly string[]): ReturnType<typeof readFlags> {
 }
 
 /** Prints what one watch hears, and runs the command for each event, one after the other. */
-class Teller implements Listener {
+class EventPrinter implements WatchListener {
   readonly #stream: WatchStream;
   readonly #printer: Printer;
-  readonly #surroundings: Surroundings;
+  readonly #io: CommandIo;
   readonly #command: readonly string[] | null;
   readonly #over: (error: StoreError | null) => void;
   readonly #fail: (error: unknown) => void;
   /** Settles when all that was heard is told. */
-  #told: Promise<void> = Promise.resolve();
+  #printed: Promise<void> = Promise.resolve();
   #waitingCount = 0;
 
   constructor(
     stream: WatchStream,
     printer: Printer,
-    surroundings: Surroundings,
+    io: CommandIo,
     command: readonly string[] | null,
     over: (error: StoreError | null) => void,
     fail: (error: unknown) => void,
   ) {
     this.#stream = stream;
     this.#printer = printer;
-    this.#surroundings = surroundings;
+    this.#io = io;
     this.#command = command;
     this.#over = over;
     this.#fail = fail;
@@ -165,7 +162,7 @@ class Teller implements Listener {
     if (++this.#waitingCount === WAITING_MAX) this.#stream.pause();
     this.#then(async () => {
       if (this.#waitingCount-- === WAITING_MAX) this.#stream.resume();
-      await this.#tell(response);
+      await this.#report(response);
     });
   }
 
@@ -176,19 +173,19 @@ class Teller implements Listener {
   failed(error: StoreError): void {
     this.#then(() => {
       if (exitCodeOf(error) !== EXIT.error) throw error;
-      this.#surroundings.err(`watch was canceled (${textOf(error, true)})\n`);
+      this.#io.err(`watch was canceled (${textOf(error, true)})\n`);
       this.#over(error);
     });
   }
 
   #then(next: () => Promise<void> | void): void {
-    this.#told = this.#told.then(next);
-    this.#told.catch(this.#fail);
+    this.#printed = this.#printed.then(next);
+    this.#printed.catch(this.#fail);
   }
 
-  async #tell(response: WatchResponse): Promise<void> {
+  async #report(response: WatchResponse): Promise<void> {
     const { header, events, canceled, compactRevision, cancelReason } = response;
-    const { err, out, environment } = this.#surroundings;
+    const { err, out, environment } = this.#io;
     const revision = header?.revision ?? 0;
     if (canceled) {
       const reason = compactRevision === 0 ? cancelReason : "etcdserver: mvcc: required revision has been compacted";
@@ -198,7 +195,7 @@ class Teller implements Listener {
     if (this.#command === null) return;
     for (const event of events) {
       try {
-        await runToEnd(this.#command, { ...environment, ...variablesOf(event, revision) });
+        await runToCompletion(this.#command, { ...environment, ...variablesOf(event, revision) });
       } catch (error) {
         if (!(error instanceof CommandError)) throw error;
         err(`command [${this.#command.map((word) => quoted(word)).join(" ")}] error (${error.message})\n`);
@@ -225,7 +222,7 @@ interface WatchArguments<Text> {
  * What the words after `watch` mean: a key or a range of keys, which may also come from the environment, and a command. `dashAt`: how
  * many of them come before `--`; null without it. `preset`: keys of the environment. Throws CommandError.
  */
-function partedArguments<Text>(
+function splitArguments<Text>(
   words: readonly Text[],
   dashAt: number | null,
   preset: readonly string[],
@@ -249,7 +246,7 @@ function watchRequest(values: FlagValues, keys: readonly Word[]): Init<WatchCrea
   return {
     key: isPrefix && key.length === 0 ? ZERO : key,
     rangeEnd: isPrefix ? prefixEnd(key) : keys.length === 2 ? end : undefined,
-    startRevision: saturated(values.whole("rev")),
+    startRevision: saturated(values.integer("rev")),
     prevKv: values.isTrue("prev-kv"),
     progressNotify: values.isTrue("progress-notify"),
   };
@@ -289,8 +286,8 @@ function watchResult(response: WatchResponse): Result {
     // Go's client has a type of its own for the answer, with these names.
     json: () =>
       valueJson({
-        Header: header === undefined ? {} : new Written(messageJson(ResponseHeader, header)),
-        Events: events.length === 0 ? null : events.map((event) => new Written(messageJson(Event, event))),
+        Header: header === undefined ? {} : new RawJson(messageJson(ResponseHeader, header)),
+        Events: events.length === 0 ? null : events.map((event) => new RawJson(messageJson(Event, event))),
         CompactRevision: compactRevision,
         Canceled: canceled,
         Created: false,
