@@ -1,6 +1,6 @@
 /** What a member serves, one line each: the methods of gRPC and of the JSON API, and the endpoints with the status and type of their answers. */
 import { METHODS_BY_PATH } from "@quorate/api";
-import type { Condition } from "../../packages/member/src/services/maintenance/member-status.ts";
+import type { MemberStatus } from "../../packages/member/src/services/maintenance/member-status.ts";
 import { Access } from "../../packages/server/src/http/browser-access.ts";
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
 import { Endpoints } from "../../packages/server/src/http/monitoring-endpoints.ts";
@@ -30,7 +30,7 @@ const PATHS = [
   "/version",
 ] as const;
 
-const CONDITION: Condition = {
+const CONDITION: MemberStatus = {
   versions: { etcd: "3.7.1", own: "0.1.0" },
   clusterVersion: () => "3.7.0",
   storageVersion: () => "3.7.0",

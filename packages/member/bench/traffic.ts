@@ -25,7 +25,7 @@ function requestsOf(count: number, keyOf: (i: number) => string): Uint8Array[] {
   return Array.from({ length: count }, (_, i) => Buffer.from(PutRequest.encode({ key: Buffer.from(keyOf(i)) })));
 }
 
-function book(traffic: Traffic, calls: readonly ObservedCall[], requests: readonly Uint8Array[]): void {
+function countCalls(traffic: Traffic, calls: readonly ObservedCall[], requests: readonly Uint8Array[]): void {
   for (let i = 0, c = 0, r = 0; i < CALLS_PER_SWEEP; i++) {
     const call = calls[c]!;
     const request = requests[r]!;
@@ -42,7 +42,7 @@ function measure(what: string, calls: readonly ObservedCall[], requests: readonl
   const rounds = [0, 1, 2, 3].map((round) => {
     const before = process.cpuUsage();
     for (let sweep = 0; sweep < SWEEPS; sweep++) {
-      book(traffic, calls, requests);
+      countCalls(traffic, calls, requests);
       traffic.sweep((round * SWEEPS + sweep) * 500);
     }
     const { user, system } = process.cpuUsage(before);
@@ -56,21 +56,21 @@ const oneClient = callsOf(10, () => "10.0.0.1");
 const benchKeys = requestsOf(1000, (i) => `bench/key/${i}`);
 const objects = requestsOf(1000, (i) => `/registry/resource${letters(i % 40)}/default/name-${i}`);
 const flood = requestsOf(20_011, (i) => `users/${letters(i)}/name`);
-const crowd = callsOf(199, (i) => `10.0.0.${i}`);
+const manyClients = callsOf(199, (i) => `10.0.0.${i}`);
 measure("one client, the keys of bench/put.ts", oneClient, benchKeys);
 const reader = callsOf(10, () => "10.0.0.1", "/etcdserverpb.KV/Range");
 measure("one client that reads those keys", reader, benchKeys);
 measure("one client, 40 kinds of Kubernetes' objects", oneClient, objects);
 measure("one client, 20,000 prefixes", oneClient, flood);
-measure("199 clients, one prefix", crowd, benchKeys);
-measure("199 clients, 40 prefixes each", crowd, objects);
+measure("199 clients, one prefix", manyClients, benchKeys);
+measure("199 clients, 40 prefixes each", manyClients, objects);
 
-function recordOfTwoDays(): Traffic {
+function historyOfTwoDays(): Traffic {
   const traffic = new Traffic({ monotonicMs: () => 0 });
   const endMs = 51 * 3_600_000;
   for (let nowMs = 0, n = 0; nowMs < endMs; nowMs += endMs - nowMs > 1_800_000 ? 600_000 : 10_000) {
     for (let i = 0; i < 100; i++, n++) {
-      const [call, request] = [crowd[n % crowd.length]!, flood[n % flood.length]!];
+      const [call, request] = [manyClients[n % manyClients.length]!, flood[n % flood.length]!];
       traffic.received(call, request, 0, request.length);
       traffic.ended(call, 0, 0.25);
     }
@@ -85,7 +85,7 @@ function heapBytes(): number {
 }
 
 if (globalThis.gc !== undefined) {
-  const kept = [recordOfTwoDays()];
+  const kept = [historyOfTwoDays()];
   const withRecord = heapBytes();
   kept.pop();
   report("the record after 51 hours of 199 clients and 20,000 prefixes", (withRecord - heapBytes()) / 1e6, "MB");

@@ -23,8 +23,13 @@ export { Member, type MemberOwner } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
-export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observer/replication-stream.ts";
-export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observer/upstream.ts";
+export type {
+  FetchedDatabase,
+  ReplicationStream,
+  ReplicationStreamListener,
+  UpstreamLink,
+} from "./observer/replication-stream.ts";
+export { ObserverCloned, ObserverDiverged, type UpstreamConnection } from "./observer/upstream.ts";
 export { askAll } from "./peers/fan-out.ts";
 export {
   type DatabaseOutcome,
@@ -46,22 +51,22 @@ export {
 } from "./peers/peer-requests.ts";
 export { FairQueue } from "./responses/fair-queue.ts";
 export {
+  BCRYPT_INPUT_BYTES,
   type PasswordCall,
   type PasswordCheck,
   type PasswordFailure,
   type PasswordHasher,
-  SEEN_BYTES,
-  seenByBcrypt,
+  truncatedForBcrypt,
 } from "./services/auth/passwords.ts";
 export { Reconfiguration } from "./services/cluster/cluster.ts";
-export { type Reshaped, reshape } from "./services/cluster/membership-change.ts";
+export { advanceMembershipChange, type MembershipChangeOutcome } from "./services/cluster/membership-change.ts";
 export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
 export { LocalMethods } from "./services/locks/in-process-calls.ts";
 export type { BackupListing } from "./services/maintenance/backup-list.ts";
 export { type ProcessReport, selfReportOf } from "./services/maintenance/health-report.ts";
 export {
-  type Condition,
-  conditionOf,
+  type MemberStatus,
+  memberStatusOf,
   versionBody,
 } from "./services/maintenance/member-status.ts";
 export { allMethods, gatewayMethods } from "./services/methods.ts";

@@ -11,18 +11,18 @@ import type { RequestIds } from "./consensus/request-ids.ts";
 import type { LogWriter } from "./consensus/wal-writer.ts";
 import type { MemberCounters } from "./counters/member-counters.ts";
 import type { LeaderWaits } from "./interceptors/leader-waits.ts";
-import type { RightsReview } from "./interceptors/permission-recheck.ts";
-import type { Freshness } from "./interceptors/staleness-tracker.ts";
+import type { PermissionRecheck } from "./interceptors/permission-recheck.ts";
+import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderCertainty } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
-import type { Feeds } from "./observer/replication-sender.ts";
+import type { ReplicationSender } from "./observer/replication-sender.ts";
 import type { Upstream } from "./observer/upstream.ts";
 import type { AppliedWaits } from "./proposals/applied-index-waiters.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Space } from "./proposals/space-quota.ts";
 import type { LongReads } from "./responses/long-reads.ts";
-import type { RequestTurns } from "./responses/request-scheduler.ts";
+import type { RequestScheduler } from "./responses/request-scheduler.ts";
 import type { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import type { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import type { HeaviestPrefixes } from "./state-machine/largest-prefixes.ts";
@@ -93,7 +93,7 @@ export interface MemberView {
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
   /** Says how old the applied state may be, and lets calls wait until it is new enough. */
-  readonly freshness: Pick<Freshness, "ageMs" | "ageWithin" | "keep" | "wait">;
+  readonly freshness: Pick<StalenessTracker, "ageMs" | "ageWithin" | "keep" | "wait">;
   /** Lets what requires a leader wait out an election. */
   readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
   /** Says whether a leader still leads for certain. */
@@ -103,9 +103,9 @@ export interface MemberView {
   /** Runs reads that take more than one turn of the loop. */
   readonly longReads: LongReads;
   /** Shares the loop's time for short reads among clients. */
-  readonly requestTurns: RequestTurns;
+  readonly requestTurns: RequestScheduler;
   /** Judges streams again when rights have changed. */
-  readonly rightsReview: Pick<RightsReview, "add" | "remove">;
+  readonly rightsReview: Pick<PermissionRecheck, "add" | "remove">;
   /**
    * Lets the watch hub deliver the events that it could not deliver at once, until every watcher that can take more is up to date.
    * Begins when there may be such events: many watchers saw a commit, a new watcher starts in the past, or a slow client has read.
@@ -116,11 +116,11 @@ export interface MemberView {
   readonly logWriter: Pick<LogWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** The observers that have lines to this member. */
-  readonly feeds: Pick<Feeds, "accept" | "departed" | "hasRoom" | "observers">;
+  readonly feeds: Pick<ReplicationSender, "accept" | "disconnected" | "hasRoom" | "observers">;
   /** An observer's lines to the members; null at a member of the cluster. */
   readonly upstream: Pick<
     Upstream,
-    "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "lines" | "sourceId"
+    "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "connections" | "sourceId"
   > | null;
 
   /** Sends answers that were given outside a turn: by a timer, or because another member has answered. */

@@ -31,8 +31,8 @@ import type { RequestIds } from "./consensus/request-ids.ts";
 import { LogWriter } from "./consensus/wal-writer.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
 import { LeaderWaits } from "./interceptors/leader-waits.ts";
-import { RightsReview } from "./interceptors/permission-recheck.ts";
-import { Freshness } from "./interceptors/staleness-tracker.ts";
+import { PermissionRecheck } from "./interceptors/permission-recheck.ts";
+import { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import { AutoCompactor } from "./leader/auto-compactor.ts";
 import { SpaceGate } from "./leader/disk-space-guard.ts";
 import { LeaderCertainty } from "./leader/leader-lease.ts";
@@ -41,7 +41,7 @@ import { Leadership, Succession, type TimeoutReason } from "./leader/leadership-
 import { RecentHistory } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
-import { Feeds } from "./observer/replication-sender.ts";
+import { ReplicationSender } from "./observer/replication-sender.ts";
 import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
 import { OtherMembers, Publisher } from "./peer-manager.ts";
@@ -49,7 +49,7 @@ import { AppliedWaits } from "./proposals/applied-index-waiters.ts";
 import { Proposals } from "./proposals/proposals.ts";
 import { Space } from "./proposals/space-quota.ts";
 import { LongReads } from "./responses/long-reads.ts";
-import { RequestTurns } from "./responses/request-scheduler.ts";
+import { RequestScheduler } from "./responses/request-scheduler.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
@@ -112,19 +112,19 @@ export class Member implements MemberView {
   readonly volumes: Volumes;
   readonly heaviest: HeaviestPrefixes;
   readonly appliedWaits: AppliedWaits;
-  readonly freshness: Freshness;
+  readonly freshness: StalenessTracker;
   readonly leaderWaits: LeaderWaits;
   readonly certainty: LeaderCertainty;
   readonly leadership: Leadership;
   readonly longReads: LongReads;
-  readonly requestTurns: RequestTurns;
-  readonly rightsReview: RightsReview;
+  readonly requestTurns: RequestScheduler;
+  readonly rightsReview: PermissionRecheck;
   readonly watchReplay: Slices;
   readonly clientSnapshots: ClientSnapshots;
   readonly outgoingSnapshots: OutgoingSnapshots;
   readonly logWriter: LogWriter;
   readonly network: PeerNetwork;
-  readonly feeds: Feeds;
+  readonly feeds: ReplicationSender;
   readonly upstream: Upstream | null;
   readonly #owner: MemberOwner;
   readonly #firstPeers: readonly ClusterMember[];
@@ -207,11 +207,11 @@ export class Member implements MemberView {
 
     // What is read, watched and downloaded takes turns with everything else.
     this.appliedWaits = new AppliedWaits(consensus, clock);
-    this.freshness = new Freshness({ consensus, state, counters, flush }, options);
+    this.freshness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
     this.longReads = new LongReads(timers, flush);
-    this.requestTurns = new RequestTurns(clock, timers, flush);
-    this.rightsReview = new RightsReview(timers, flush);
+    this.requestTurns = new RequestScheduler(clock, timers, flush);
+    this.rightsReview = new PermissionRecheck(timers, flush);
     this.watchReplay = new Slices(timers, () => {
       const isMore = state.hub.step();
       // A compaction waits for watchers that have yet to be told of what it removes.
@@ -291,7 +291,7 @@ export class Member implements MemberView {
     // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
     const limits = parts.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.space = new Space({ memberId, state, proposals, volumes, gate: this.#gate }, limits);
-    this.feeds = new Feeds(
+    this.feeds = new ReplicationSender(
       { memberId, state, logStorage, consensus, space: this.space, network: this.network },
       options,
     );
@@ -386,7 +386,7 @@ export class Member implements MemberView {
    * An observer says goodbye. Calls back in any case; {@link stop} follows.
    */
   prepareStop(limitMs: number, done: () => void): void {
-    this.upstream?.sayGoodbye();
+    this.upstream?.announceShutdown();
     if (this.#isStopping) done();
     else this.#succession.handOver(limitMs, done);
   }
@@ -528,7 +528,7 @@ export class Member implements MemberView {
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
     this.#gate.leaderChanged();
-    this.feeds.tellStanding();
+    this.feeds.broadcastStatus();
     if (role === Role.Leader) return;
     this.certainty.deposed();
     this.#duties.deposed();

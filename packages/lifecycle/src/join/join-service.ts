@@ -16,7 +16,12 @@ import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
-import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
+import {
+  advanceMembershipChange,
+  type MembershipChangeOutcome,
+  Reconfiguration,
+  type Member as RunningMember,
+} from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
@@ -89,7 +94,7 @@ export interface JoinHost {
   leader(): bigint;
   isConnected(id: bigint): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
-  reshape(change: Change, done: (outcome: Reshaped) => void): void;
+  reshape(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
 }
 
 export function hostOf(member: RunningMember): JoinHost {
@@ -105,7 +110,7 @@ export function hostOf(member: RunningMember): JoinHost {
       reconfiguration.add(added, null, (_members, error) => done(error));
       member.flush();
     },
-    reshape: (change, done) => reshape(member, change, done),
+    reshape: (change, done) => advanceMembershipChange(member, change, done),
   };
 }
 
@@ -255,7 +260,7 @@ export class JoinService {
   /** Resolves with null when the change is made, or else with whom or when to ask again. */
   async #reshape(change: Change): Promise<JoinAnswer | null> {
     const { host } = this.#options;
-    const outcome = await new Promise<Reshaped>((resolve) => host.reshape(change, resolve));
+    const outcome = await new Promise<MembershipChangeOutcome>((resolve) => host.reshape(change, resolve));
     if (outcome.kind === "not leader") return this.#elsewhere((member) => member.id === host.leader());
     return outcome.kind === "done" ? null : { kind: "later", why: outcome.why };
   }

@@ -11,7 +11,7 @@
  * Invariant: the leader never removes itself unasked, and no member while the StatefulSet has 0 replicas.
  */
 
-import { type Member, reshape } from "@quorate/member";
+import { advanceMembershipChange, type Member } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
 import type { Clock, Intervals, Log, Timers } from "@quorate/platform";
 import { assert, sleep } from "@quorate/platform";
@@ -162,7 +162,7 @@ export class ScaleDown {
     this.#isChanging = true;
     const why = await new Promise<string | null>((resolve) => {
       const limit = this.#world.timers.after(CHANGE_MS, () => resolve("the removal is not committed yet"));
-      reshape(member, { comes: [], goes }, (outcome) => {
+      advanceMembershipChange(member, { comes: [], goes }, (outcome) => {
         limit.cancel();
         resolve(outcome.kind === "done" ? null : outcome.kind === "not yet" ? outcome.why : "no member leads");
       });

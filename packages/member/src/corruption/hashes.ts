@@ -14,7 +14,7 @@ import type { Histogram } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv, HashKvOutcome, Unreachable } from "../peers/peer-requests.ts";
 import type { LongRead } from "../responses/long-reads.ts";
-import { failDamaged } from "../responses/respond.ts";
+import { failCorrupt } from "../responses/respond.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "counters" | "longReads" | "options" | "state">;
@@ -82,7 +82,7 @@ function hashInSlices(
         if (!isReplaced && task.step(SLICE_RECORDS)) return true;
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
-        if (caller !== null) failDamaged(caller, error);
+        if (caller !== null) failCorrupt(caller, error);
         ended(false);
         return false;
       }

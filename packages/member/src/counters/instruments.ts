@@ -85,7 +85,7 @@ export class SampledTimes {
   readonly #seconds: Histogram;
   /** The last sample, and how many observations with its value are not yet in the histogram. */
   #sampledSeconds = 0;
-  #untold = 0;
+  #unrecorded = 0;
   /** How many are not timed before the next sample. */
   #left = 0;
 
@@ -96,7 +96,7 @@ export class SampledTimes {
 
   /** The histogram, with all observations up to now. */
   get histogram(): Histogram {
-    this.#tell();
+    this.#record();
     return this.#seconds;
   }
 
@@ -110,7 +110,7 @@ export class SampledTimes {
   /** Returns the seconds it took; -1 if it was not timed. */
   end(startedMs: number): number {
     if (startedMs < 0) {
-      this.#untold++;
+      this.#unrecorded++;
       return -1;
     }
     const seconds = (this.#clock.monotonicMs() - startedMs) / 1000;
@@ -120,9 +120,9 @@ export class SampledTimes {
 
   /** Counts one that took so long, and uses it as the sample for those that follow. */
   sample(seconds: number): void {
-    this.#tell();
+    this.#record();
     this.#sampledSeconds = seconds;
-    this.#untold = 1;
+    this.#unrecorded = 1;
     this.#left = TIMED_ONE_IN - 1;
   }
 
@@ -131,8 +131,8 @@ export class SampledTimes {
     this.#seconds.observe(seconds);
   }
 
-  #tell(): void {
-    if (this.#untold > 0) this.#seconds.observeMany(this.#sampledSeconds, this.#untold);
-    this.#untold = 0;
+  #record(): void {
+    if (this.#unrecorded > 0) this.#seconds.observeMany(this.#sampledSeconds, this.#unrecorded);
+    this.#unrecorded = 0;
   }
 }

@@ -11,7 +11,7 @@ import {
   OPERATION_BOUNDS,
   SampledTimes,
 } from "./instruments.ts";
-import { RecentWrites } from "./recent-write-latencies.ts";
+import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 
 export class MemberCounters {
   leaderChanges = 0;
@@ -52,19 +52,19 @@ export class MemberCounters {
   watchEvents = 0;
   readonly deliveries: DeliveryTimes;
   /** Answering requests to create or cancel a watch. */
-  readonly watchAnswerSeconds: SampledTimes;
+  readonly watchResponseSeconds: SampledTimes;
   /** Going through a stream's watchers to notify them of progress. */
   readonly watchProgressSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
   /** Each durable write. */
   readonly logWriteSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
-  readonly logWrites: RecentWrites;
+  readonly logWrites: RecentWriteLatencies;
   /** Marks of snapshots in the log: the time to encode them, and the whole time until they are durable. */
-  readonly markEncodeSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
-  readonly markSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
+  readonly snapshotMarkerEncodeSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
+  readonly snapshotMarkerSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
   readonly flushSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
-  readonly flushes: RecentWrites;
+  readonly flushes: RecentWriteLatencies;
   readonly defragmentSeconds: Histogram = new Histogram(exponentialBounds(0.1, 2, 13));
   defragmentationCount = 0;
   /** Snapshots for clients, from the request until they were sent, and for members, while they were being sent. */
@@ -77,9 +77,9 @@ export class MemberCounters {
     this.getSeconds = new SampledTimes(clock, OPERATION_BOUNDS);
     this.rangeSeconds = new SampledTimes(clock, OPERATION_BOUNDS);
     this.deliveries = new DeliveryTimes(clock);
-    this.watchAnswerSeconds = new SampledTimes(clock, LATENCY_BOUNDS);
-    this.logWrites = new RecentWrites(clock);
-    this.flushes = new RecentWrites(clock);
+    this.watchResponseSeconds = new SampledTimes(clock, LATENCY_BOUNDS);
+    this.logWrites = new RecentWriteLatencies(clock);
+    this.flushes = new RecentWriteLatencies(clock);
     this.compaction = new CompactionTimes(clock);
   }
 }
@@ -92,8 +92,8 @@ interface AppliedOperation {
 
 const NAMES = Object.keys(RaftOp) as (keyof typeof RaftOp)[];
 /** The index in `NAMES` of each operation, by its number. */
-const PLACES = new Uint8Array(1 + Math.max(...Object.values(RaftOp)));
-for (const [place, name] of NAMES.entries()) PLACES[RaftOp[name]] = place;
+const NAME_INDEXES = new Uint8Array(1 + Math.max(...Object.values(RaftOp)));
+for (const [index, name] of NAMES.entries()) NAME_INDEXES[RaftOp[name]] = index;
 
 /**
  * Measures how long log entries take to apply, by operation and success. Entries are applied in passes and only a pass
@@ -107,7 +107,7 @@ class AppliedTimes {
 
   /** An operation was applied. Runs once per entry. */
   count(op: RaftOp, isSuccess: boolean): void {
-    this.#counts[2 * PLACES[op]! + (isSuccess ? 1 : 0)]!++;
+    this.#counts[2 * NAME_INDEXES[op]! + (isSuccess ? 1 : 0)]!++;
     this.#isEmpty = false;
   }
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RecentWrites } from "./recent-write-latencies.ts";
+import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 
 test("the last five writes are kept, stalls for five minutes, and the write under way is timed", () => {
   let nowMs = 1000;
-  const writes = new RecentWrites({ monotonicMs: () => nowMs });
+  const writes = new RecentWriteLatencies({ monotonicMs: () => nowMs });
   assert.deepEqual(writes.times(null), { lastMs: [], idleMs: 0, pendingMs: 0, stallsMs: [] });
   for (const tookMs of [1500, 1, 2, 3, 4, 5]) writes.observe(tookMs);
   nowMs += 700;

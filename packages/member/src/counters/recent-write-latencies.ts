@@ -7,7 +7,7 @@ const STALL_MS = 1000;
 const STALLS_MAX = 16;
 const STALLS_KEPT_MS = 300_000;
 
-export class RecentWrites {
+export class RecentWriteLatencies {
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** A ring. */
   readonly #lastMs = new Float64Array(LAST_COUNT);

@@ -55,7 +55,7 @@ test("a learner answers its status and local reads, and nothing else", async () 
     learner.send("/etcdserverpb.Maintenance/Status", StatusRequest, {}),
   ];
   const local = { requestRange: { ...a, serializable: true } };
-  const refused = [
+  const rejection = [
     learner.send(RANGE, RangeRequest, a),
     learner.send(PUT, PutRequest, a),
     learner.send("/etcdserverpb.KV/Txn", TxnRequest, { success: [local] }),
@@ -68,7 +68,7 @@ test("a learner answers its status and local reads, and nothing else", async () 
   ];
   cluster.settle();
   for (const call of served) assert.equal(call.status?.code, 0, call.path);
-  for (const call of refused) assert.deepEqual(call.status, LEARNER, call.path);
+  for (const call of rejection) assert.deepEqual(call.status, LEARNER, call.path);
   const { isLearner, leader, errors } = StatusResponse.decode(served[1]!.messages[0]!);
   assert.deepEqual([isLearner, leader, errors], [true, cluster.leader.id, []]);
 });
@@ -198,13 +198,13 @@ test("a version of the client's API that is not text is refused by leader and le
   const { cluster, learner } = await withLearner();
   const asking = (path: string, bytes: number[]): FakeCall =>
     new FakeCall(path, { "client-api-version": Buffer.from(bytes).toString("latin1") });
-  const refused = { code: 3, message: "etcdserver: invalid client api version" };
+  const rejection = { code: 3, message: "etcdserver: invalid client api version" };
   for (const machine of [cluster.leader, learner]) {
     const local = { ...a, serializable: true };
-    assert.deepEqual(machine.send(RANGE, RangeRequest, local, asking(RANGE, [0x33, 0xff])).status, refused);
+    assert.deepEqual(machine.send(RANGE, RangeRequest, local, asking(RANGE, [0x33, 0xff])).status, rejection);
     assert.equal(machine.send(RANGE, RangeRequest, local, asking(RANGE, [0x33, 0xc3, 0xa9])).status!.code, 0);
   }
-  assert.deepEqual(cluster.leader.openStream(WATCH, asking(WATCH, [0xc3])).call.status, refused);
+  assert.deepEqual(cluster.leader.openStream(WATCH, asking(WATCH, [0xc3])).call.status, rejection);
   assert.deepEqual(learner.openStream(WATCH, asking(WATCH, [0xc3])).call.status, LEARNER);
 });
 

@@ -21,9 +21,9 @@ import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
 import { failWith } from "../responses/respond.ts";
-import { Gate, REFUSED } from "./auth-interceptor.ts";
+import { AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
-import { inTurn } from "./unary-method.ts";
+import { scheduled } from "./unary-method.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -48,17 +48,17 @@ export interface AdmissionOptions {
 }
 
 /** Wraps the checks around all methods. */
-export function admitted(
+export function withInterceptors(
   member: MemberView,
   options: AdmissionOptions,
   methods: readonly [string, Method][],
 ): [string, Method][] {
   const admission = new Admission(member, options);
-  const gate = new Gate(member);
-  const bounds = options.ignoresBounds === true ? null : new BoundedReads(member, gate);
+  const authInterceptor = new AuthInterceptor(member);
+  const bounds = options.ignoresBounds === true ? null : new BoundedReads(member, authInterceptor);
   return methods.map(([path, method]) => {
-    const guarded = gate.guard(path, bounds?.guard(path, method) ?? method);
-    return [path, admission.guard(path, LISTS.has(path) ? inTurn(member, guarded) : guarded)];
+    const guarded = authInterceptor.guard(path, bounds?.guard(path, method) ?? method);
+    return [path, admission.guard(path, LISTS.has(path) ? scheduled(member, guarded) : guarded)];
   });
 }
 
@@ -100,7 +100,7 @@ class Admission {
         return {
           kind: "stream",
           open: (call) => {
-            if (!this.#admitsStream(path, call)) return REFUSED;
+            if (!this.#admitsStream(path, call)) return REJECTED_STREAM;
             return this.#lacksLeader(call) ? this.#openLater(method, call) : method.open(call);
           },
         };
@@ -153,7 +153,7 @@ class Admission {
 
   /** Opens the stream when a leader is known. Its messages are paused until then, so they keep their order. */
   #openLater(method: Extract<Method, { readonly kind: "stream" }>, call: ServerCall): StreamHandler {
-    let handler = REFUSED;
+    let handler = REJECTED_STREAM;
     call.pauseMessages();
     this.#member.leaderWaits.hold(call, NO_BYTES, () => {
       handler = method.open(call);
@@ -248,7 +248,7 @@ function textOf(version: string): string | null {
   }
 }
 
-const LOOKS_WITHOUT_LEADER = 3;
+const CHECKS_WITHOUT_LEADER = 3;
 
 /**
  * Ends streams with the metadata `hasleader: true` when this member has lost the leader. Without it a watch on a member that is
@@ -260,8 +260,8 @@ const LOOKS_WITHOUT_LEADER = 3;
 class LeaderMonitor {
   readonly #member: Pick<MemberView, "consensus" | "flush" | "options">;
   readonly #calls = new Set<ServerCall>();
-  #isLooking = false;
-  #looksWithoutLeader = 0;
+  #isChecking = false;
+  #checksWithoutLeader = 0;
 
   constructor(member: Pick<MemberView, "consensus" | "flush" | "options">) {
     this.#member = member;
@@ -270,23 +270,23 @@ class LeaderMonitor {
   /** Ends the call when the leader is lost. */
   watch(call: ServerCall): void {
     this.#calls.add(call);
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#looksWithoutLeader = 0;
-    this.#lookLater();
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    this.#checksWithoutLeader = 0;
+    this.#scheduleCheck();
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     const { timers, electionTicks, heartbeatMs } = this.#member.options;
-    timers.after(electionTicks * heartbeatMs, () => this.#look());
+    timers.after(electionTicks * heartbeatMs, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     for (const call of this.#calls) if (!call.isOpen) this.#calls.delete(call);
-    this.#looksWithoutLeader = this.#member.consensus.leader === NO_NODE ? this.#looksWithoutLeader + 1 : 0;
-    if (this.#looksWithoutLeader >= LOOKS_WITHOUT_LEADER) this.#endAll();
-    this.#isLooking = this.#calls.size > 0;
-    if (this.#isLooking) this.#lookLater();
+    this.#checksWithoutLeader = this.#member.consensus.leader === NO_NODE ? this.#checksWithoutLeader + 1 : 0;
+    if (this.#checksWithoutLeader >= CHECKS_WITHOUT_LEADER) this.#endAll();
+    this.#isChecking = this.#calls.size > 0;
+    if (this.#isChecking) this.#scheduleCheck();
   }
 
   /** Ends all calls. Their services are told as if the clients had gone. */

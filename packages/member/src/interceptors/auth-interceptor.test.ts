@@ -11,8 +11,8 @@ import fc from "fast-check";
 import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { Gate } from "./auth-interceptor.ts";
-import { WaitingRoom } from "./request-buffer.ts";
+import { AuthInterceptor } from "./auth-interceptor.ts";
+import { RequestBuffer } from "./request-buffer.ts";
 
 const key = (text: string): Buffer => Buffer.from(text);
 const EMPTY = ERRORS.UserEmpty.message;
@@ -227,7 +227,10 @@ function isServed(simulated: SimulatedMember, path: string): boolean {
 test("a method without a row in the table cannot be served", async () => {
   const simulated = await SimulatedMember.serving();
   const method = { kind: "unary", handle: () => {} } as const;
-  assert.throws(() => new Gate(simulated.member).guard("/etcdserverpb.KV/Other", method), /what its caller needs/);
+  assert.throws(
+    () => new AuthInterceptor(simulated.member).guard("/etcdserverpb.KV/Other", method),
+    /what its caller needs/,
+  );
 });
 
 test("while auth is off nobody needs anything, and tokens are not looked at", async () => {
@@ -370,21 +373,21 @@ test("a user whose log-in has not arrived here yet finds room among strangers, w
 });
 
 test("the owner of a waiting call is told of its end, and owns it again afterwards", () => {
-  const room = new WaitingRoom();
+  const requestBuffer = new RequestBuffer();
   const call = new FakeCall(WATCH);
   const heard: string[] = [];
   const owner = { cancelled: (_: unknown, reason: string) => heard.push(reason), drained: () => heard.push("drained") };
   call.owner = owner;
-  const stay = room.enter(call);
-  assert.equal(stay.add(Buffer.from("abc"), 1, 3), true);
+  const buffered = requestBuffer.open(call);
+  assert.equal(buffered.add(Buffer.from("abc"), 1, 3), true);
   call.owner.drained!(call);
-  assert.deepEqual(stay.leave().map(String), ["bc"]);
+  assert.deepEqual(buffered.take().map(String), ["bc"]);
   assert.equal(call.owner, owner);
-  assert.equal(room.usedBytes, 0);
-  const again = room.enter(call);
+  assert.equal(requestBuffer.usedBytes, 0);
+  const again = requestBuffer.open(call);
   again.add(Buffer.from("d"), 0, 1);
   call.cancel("deadline");
   assert.deepEqual(heard, ["drained", "deadline"]);
-  assert.deepEqual(again.leave(), []);
-  assert.equal(room.usedBytes, 0);
+  assert.deepEqual(again.take(), []);
+  assert.equal(requestBuffer.usedBytes, 0);
 });

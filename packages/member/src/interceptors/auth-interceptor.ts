@@ -6,9 +6,9 @@
  *
  *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
  *                                                 └─ no: a copy of the request waits until the caller is known
- *   stream                 each message ─▶ caller? ─▶ the method ({@link GuardedStream})
+ *   stream                 each message ─▶ caller? ─▶ the method ({@link AuthenticatedStream})
  *
- * A call ends with "too many requests" if there is no room for its copy ({@link WaitingRoom}), or if too many tokens are being
+ * A call ends with "too many requests" if there is no room for its copy ({@link RequestBuffer}), or if too many tokens are being
  * resolved.
  *
  * The token is checked for every request, so it stops working as soon as it has ended. While auth is off all this costs one
@@ -20,18 +20,18 @@ import { assert } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { failThrown, failWith } from "../responses/respond.ts";
-import { Callers } from "./authenticator.ts";
-import { callerOf, isStranger } from "./caller-identity.ts";
-import { type Stay, WaitingRoom } from "./request-buffer.ts";
+import { Authenticator } from "./authenticator.ts";
+import { callerOf, hasInvalidToken } from "./caller-identity.ts";
+import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 
-export class Gate {
+export class AuthInterceptor {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
-  readonly #callers: Callers;
-  readonly #room = new WaitingRoom();
+  readonly #authenticator: Authenticator;
+  readonly #buffer = new RequestBuffer();
 
   constructor(member: Pick<MemberView, "flush" | "options" | "state">) {
     this.#member = member;
-    this.#callers = new Callers(member);
+    this.#authenticator = new Authenticator(member);
   }
 
   /** Wraps the check around a method. */
@@ -41,13 +41,16 @@ export class Gate {
     const { permission } = row;
     if (permission === "none" || permission === "byParts") return method;
     if (method.kind === "stream") {
-      return { kind: "stream", open: (call) => new GuardedStream(this.#callers, this.#room, method.open(call)) };
+      return {
+        kind: "stream",
+        open: (call) => new AuthenticatedStream(this.#authenticator, this.#buffer, method.open(call)),
+      };
     }
     return {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
         if (!this.#member.state.auth.isEnabled) method.handle(call, buffer, start, end);
-        else if (this.#callers.identify(call)) this.#admit(permission, method, call, buffer, start, end);
+        else if (this.#authenticator.identify(call)) this.#admit(permission, method, call, buffer, start, end);
         else this.#admitLater(permission, method, call, buffer, start, end);
       },
     };
@@ -62,14 +65,14 @@ export class Gate {
     start: number,
     end: number,
   ): void {
-    const stay = this.#room.enter(call);
-    if (!stay.add(buffer, start, end)) {
-      stay.leave();
+    const buffered = this.#buffer.open(call);
+    if (!buffered.add(buffer, start, end)) {
+      buffered.take();
       failWith(call, "TooManyRequests");
       return;
     }
-    this.#callers.resolve(call, (isIdentified) => {
-      const [copy] = stay.leave();
+    this.#authenticator.resolve(call, (isIdentified) => {
+      const [copy] = buffered.take();
       if (isIdentified) this.#admit(permission, method, call, copy!, 0, copy!.length);
       else failWith(call, "TooManyRequests");
     });
@@ -83,15 +86,15 @@ export class Gate {
     start: number,
     end: number,
   ): void {
-    let refused: ErrorKind | null;
+    let rejection: ErrorKind | null;
     try {
-      refused = this.#refusal(permission, call, buffer, start, end);
+      rejection = this.#refusal(permission, call, buffer, start, end);
     } catch (error) {
       failThrown(call, error);
       return;
     }
-    if (refused === null) method.handle(call, buffer, start, end);
-    else failWith(call, refused);
+    if (rejection === null) method.handle(call, buffer, start, end);
+    else failWith(call, rejection);
   }
 
   /** The error that refuses the call; null if the caller may call the method. */
@@ -102,7 +105,7 @@ export class Gate {
     start: number,
     end: number,
   ): ErrorKind | null {
-    if (isStranger(call)) return "InvalidAuthToken";
+    if (hasInvalidToken(call)) return "InvalidAuthToken";
     const caller = callerOf(call);
     switch (permission) {
       case "none":
@@ -132,49 +135,49 @@ export class Gate {
 }
 
 /** Ignores what a client still sends on a stream that was refused. */
-export const REFUSED: StreamHandler = { message: () => {}, halfClosed: () => {} };
+export const REJECTED_STREAM: StreamHandler = { message: () => {}, halfClosed: () => {} };
 
 /**
  * Finds out the caller of every message of a stream before the method sees the message, so a token that has ended takes effect in
  * the middle of a stream. While a caller is not known yet, a copy of the message waits, and the stream is paused behind it.
  *
- * Messages with an invalid token are passed on as well: the method asks `isStranger` and refuses them in its own way.
+ * Messages with an invalid token are passed on as well: the method asks `hasInvalidToken` and refuses them in its own way.
  */
-class GuardedStream implements StreamHandler {
-  readonly #callers: Callers;
-  readonly #room: WaitingRoom;
+class AuthenticatedStream implements StreamHandler {
+  readonly #authenticator: Authenticator;
+  readonly #buffer: RequestBuffer;
   readonly #inner: StreamHandler;
   /** The message whose caller is being found, and those that a check in front of this one had already taken; null if none waits. */
-  #waiting: Stay | null = null;
+  #waiting: BufferedCall | null = null;
   /** The caller was found just now, and counts for the messages that waited for it. A stream has one token for all messages. */
   #isResuming = false;
 
-  constructor(callers: Callers, room: WaitingRoom, inner: StreamHandler) {
-    this.#callers = callers;
-    this.#room = room;
+  constructor(authenticator: Authenticator, requestBuffer: RequestBuffer, inner: StreamHandler) {
+    this.#authenticator = authenticator;
+    this.#buffer = requestBuffer;
     this.#inner = inner;
   }
 
   message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
-    if (this.#waiting === null && (this.#isResuming || this.#callers.identify(call))) {
+    if (this.#waiting === null && (this.#isResuming || this.#authenticator.identify(call))) {
       return this.#inner.message(call, buffer, start, end);
     }
     const isFirst = this.#waiting === null;
-    this.#waiting ??= this.#room.enter(call);
-    if (!this.#waiting.add(buffer, start, end)) return refuseTooMany(call);
+    this.#waiting ??= this.#buffer.open(call);
+    if (!this.#waiting.add(buffer, start, end)) return rejectTooMany(call);
     if (!isFirst) return;
     call.pauseMessages();
-    this.#callers.resolve(call, (isIdentified) => this.#goOn(call, isIdentified));
+    this.#authenticator.resolve(call, (isIdentified) => this.#resume(call, isIdentified));
   }
 
   halfClosed(call: ServerCall): void {
     this.#inner.halfClosed(call);
   }
 
-  #goOn(call: ServerCall, isIdentified: boolean): void {
-    const messages = this.#waiting!.leave();
+  #resume(call: ServerCall, isIdentified: boolean): void {
+    const messages = this.#waiting!.take();
     this.#waiting = null;
-    if (!isIdentified) return refuseTooMany(call);
+    if (!isIdentified) return rejectTooMany(call);
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
     this.#isResuming = true;
     call.resumeMessages();
@@ -183,7 +186,7 @@ class GuardedStream implements StreamHandler {
 }
 
 /** Ends the stream with "too many requests". Its service is told as if the client had gone. */
-export function refuseTooMany(call: ServerCall): void {
+export function rejectTooMany(call: ServerCall): void {
   if (!call.isOpen) return;
   failWith(call, "TooManyRequests");
   call.owner?.cancelled(call, "cancelled");

@@ -6,7 +6,7 @@ import * as messages from "@quorate/api/messages";
 import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type FakeStream, SimulatedMember } from "../testing/simulated-member.ts";
-import { REQUIRE_RIGHTS } from "./authenticator.ts";
+import { REQUIRE_PERMISSIONS } from "./authenticator.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
 const PUT = "/etcdserverpb.KV/Put";
@@ -97,7 +97,7 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
   test(`a watch that requires its rights ${fate} when ${name}`, async () => {
     const [member, root] = await withAnn();
     root.enable();
-    const stream = watch(member, new FakeCall(WATCH, { token: root.logIn("ann"), [REQUIRE_RIGHTS]: "true" }));
+    const stream = watch(member, new FakeCall(WATCH, { token: root.logIn("ann"), [REQUIRE_PERMISSIONS]: "true" }));
     change(root);
     assert.deepEqual([shown(member, root, stream), stream.call.status?.message], [error ? [] : ["a1", "z"], error]);
     assert.equal(member.member.rightsReview.count, error ? 0 : 1);
@@ -110,7 +110,7 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
     root.enable();
     const keyCount = 40;
     for (let i = 0; i < keyCount; i++) put(member, root, `a${i}`, "v".repeat(30_000));
-    const call = new FakeCall(RANGE_STREAM, { token: root.logIn("ann"), [REQUIRE_RIGHTS]: "true" });
+    const call = new FakeCall(RANGE_STREAM, { token: root.logIn("ann"), [REQUIRE_PERMISSIONS]: "true" });
     const received = (): number =>
       call.messages.flatMap((bytes) => messages.RangeStreamResponse.decode(bytes).rangeResponse!.kvs).length;
     call.isReading = false;
@@ -140,7 +140,7 @@ test("a member that rechecks all watches cancels only the watchers that have los
 test("when authentication is switched on, an open watch goes on only by its certificate, whatever the user's password", async () => {
   const [member, root] = await withAnn({ trustsCertificateNames: true });
   const streams = [{}, { token: "made.1" }, {}].map((metadata) =>
-    watch(member, new FakeCall(WATCH, { ...metadata, [REQUIRE_RIGHTS]: "true" })),
+    watch(member, new FakeCall(WATCH, { ...metadata, [REQUIRE_PERMISSIONS]: "true" })),
   );
   streams[2]!.call.connection.peerCommonName = "ann";
   root.enable();

@@ -8,7 +8,7 @@
  *     └─▶ does the certificate count? ── yes ─▶ identity of its CommonName
  *           └ no ─▶ the user of --anonymous-reader for a read below /kv/, else "nobody"
  *
- * A stream's caller has to be known for longer than its token lasts: {@link StandingCaller}.
+ * A stream's caller has to be known for longer than its token lasts: {@link StreamCaller}.
  */
 
 import type { ErrorKind } from "@quorate/api";
@@ -16,14 +16,14 @@ import { Access, type Identity, type Resolved } from "@quorate/auth";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { refusalOfRange } from "../state-machine/key-permissions.ts";
-import { type Caller, callerOf, isStranger, rememberCaller } from "./caller-identity.ts";
+import { type Caller, callerOf, hasInvalidToken, rememberCaller } from "./caller-identity.ts";
 
 const TOKEN = "token";
 const AUTHORIZATION = "authorization";
 const BEARER = "Bearer ";
 const FROM_GATEWAY = "grpcgateway-accept";
 
-export class Callers {
+export class Authenticator {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
 
   constructor(member: Pick<MemberView, "flush" | "options" | "state">) {
@@ -52,15 +52,15 @@ export class Callers {
    * call has ended or too many tokens are being resolved. Sends the answers that `done` gives.
    */
   resolve(call: ServerCall, done: (isIdentified: boolean) => void): void {
-    const tell = (caller: Caller | "busy"): void => {
+    const finish = (caller: Caller | "busy"): void => {
       const isIdentified = call.isOpen && caller !== "busy";
       if (isIdentified) rememberCaller(call, caller);
       done(isIdentified);
       this.#member.flush();
     };
     const token = tokenOf(call);
-    if (token === null) tell(this.#withoutToken(call));
-    else this.#member.options.tokens.resolve(token, (identity) => tell(identity ?? "stranger"), call.connection);
+    if (token === null) finish(this.#withoutToken(call));
+    else this.#member.options.tokens.resolve(token, (identity) => finish(identity ?? "stranger"), call.connection);
   }
 
   /** Finds out whose token this is. Calls back with null for an invalid one. */
@@ -90,10 +90,10 @@ function withoutBearer(token: string): string {
 }
 
 /** Metadata by which a call asks to be ended when its caller may no longer see what it has asked for. */
-export const REQUIRE_RIGHTS = "hasrights";
+export const REQUIRE_PERMISSIONS = "hasrights";
 
-export function requiresRights(call: ServerCall): boolean {
-  return call.metadata(REQUIRE_RIGHTS) === "true";
+export function requiresPermissions(call: ServerCall): boolean {
+  return call.metadata(REQUIRE_PERMISSIONS) === "true";
 }
 
 /**
@@ -103,7 +103,7 @@ export function requiresRights(call: ServerCall): boolean {
  * A stream that was opened while authentication was off has shown nobody's password. Once it is on, only a certificate can say
  * who the caller is.
  */
-export class StandingCaller {
+export class StreamCaller {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
   readonly #call: ServerCall;
   /** Without the auth revision of a signed token, which would let every change end the stream. Null until it is known. */
@@ -123,7 +123,8 @@ export class StandingCaller {
     const { auth } = this.#member.state;
     if (!auth.isEnabled) return null;
     if (this.#identity === null) {
-      if (!new Callers(this.#member).identify(this.#call) || isStranger(this.#call)) return "InvalidAuthToken";
+      if (!new Authenticator(this.#member).identify(this.#call) || hasInvalidToken(this.#call))
+        return "InvalidAuthToken";
       this.#remember();
       return this.#identity === null ? "UserEmpty" : null;
     }

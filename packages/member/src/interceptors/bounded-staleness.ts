@@ -32,8 +32,8 @@ import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { failWith } from "../responses/respond.ts";
 import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state-machine/key-permissions.ts";
-import { type Gate, REFUSED, refuseTooMany } from "./auth-interceptor.ts";
-import { type Stay, WaitingRoom } from "./request-buffer.ts";
+import { type AuthInterceptor, REJECTED_STREAM, rejectTooMany } from "./auth-interceptor.ts";
+import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 
 type ServedMember = Pick<MemberView, "freshness" | "options" | "state">;
 type Handler = Exclude<Method, { readonly kind: "stream" }>;
@@ -51,15 +51,15 @@ const ANY_AGE = Number.POSITIVE_INFINITY;
 
 export class BoundedReads {
   readonly #member: ServedMember;
-  readonly #gate: Gate;
-  readonly #room = new WaitingRoom();
+  readonly #authInterceptor: AuthInterceptor;
+  readonly #buffer = new RequestBuffer();
   readonly #range = new RangeView();
   /** The greatest age that was read last. Clients send the same one again and again. */
   #lastAge: { readonly text: string; readonly ms: number | string } = { text: "0", ms: 0 };
 
-  constructor(member: ServedMember, gate: Gate) {
+  constructor(member: ServedMember, authInterceptor: AuthInterceptor) {
     this.#member = member;
-    this.#gate = gate;
+    this.#authInterceptor = authInterceptor;
   }
 
   /** Wraps the bounds around a method that reads keys, and returns any other as it is. The result belongs inside the gate. */
@@ -72,7 +72,7 @@ export class BoundedReads {
 
   /** Hot: a call without a bound costs two look-ups (bench/range.ts). */
   #read(path: string, method: Handler, inspect: Inspect): Method {
-    const gated = this.#gate.guard(path, method) as Handler;
+    const authenticated = this.#authInterceptor.guard(path, method) as Handler;
     return {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
@@ -85,33 +85,33 @@ export class BoundedReads {
         const bound = read.isSerializable ? asked : { maxAgeMs: ANY_AGE, minRevision: asked.minRevision };
         const ageMs = this.#member.freshness.ageWithin(bound);
         if (ageMs === null && read.refusal !== null) return failWith(call, read.refusal);
-        if (ageMs === null) return this.#wait(gated, call, bound, read, buffer.subarray(start, end));
+        if (ageMs === null) return this.#wait(authenticated, call, bound, read, buffer.subarray(start, end));
         call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
         method.handle(call, buffer, start, end);
       },
     };
   }
 
-  #wait(gated: Handler, call: ServerCall, bound: Bound, read: Read, request: Uint8Array): void {
-    const stay = this.#room.enter(call);
-    if (!stay.add(request, 0, request.length)) return stay.refuse();
+  #wait(authenticated: Handler, call: ServerCall, bound: Bound, read: Read, request: Uint8Array): void {
+    const buffered = this.#buffer.open(call);
+    if (!buffered.add(request, 0, request.length)) return buffered.refuse();
     this.#member.freshness.wait(call, bound, (ageMs) => {
-      const [copy] = stay.leave();
+      const [copy] = buffered.take();
       if (!call.isOpen) return;
       call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
-      gated.handle(call, copy!, 0, copy!.length);
+      authenticated.handle(call, copy!, 0, copy!.length);
     });
   }
 
   #watch(path: string, method: Extract<Method, { readonly kind: "stream" }>): Method {
-    const gated = this.#gate.guard(path, method) as typeof method;
+    const authenticated = this.#authInterceptor.guard(path, method) as typeof method;
     return {
       kind: "stream",
       open: (call) => {
         if (!hasBound(call)) return method.open(call);
         const bound = this.#boundOf(call);
-        if (bound === null) return REFUSED;
-        return new BoundedWatch(this.#member, this.#room, bound, this.#inspectWatch, gated.open(call));
+        if (bound === null) return REJECTED_STREAM;
+        return new BoundedWatch(this.#member, this.#buffer, bound, this.#inspectWatch, authenticated.open(call));
       },
     };
   }
@@ -172,16 +172,22 @@ const STREAM_WAITING_BYTES_MAX = 64 * 1024;
 /** Lets each watcher of a stream begin only while the member is within the stream's bound. Later messages wait behind it. */
 class BoundedWatch implements StreamHandler {
   readonly #member: ServedMember;
-  readonly #room: WaitingRoom;
+  readonly #buffer: RequestBuffer;
   readonly #bound: Bound;
   readonly #inspect: Inspect;
   readonly #inner: StreamHandler;
-  #waiting: Stay | null = null;
+  #waiting: BufferedCall | null = null;
   #isPaused = false;
 
-  constructor(member: ServedMember, room: WaitingRoom, bound: Bound, inspect: Inspect, inner: StreamHandler) {
+  constructor(
+    member: ServedMember,
+    requestBuffer: RequestBuffer,
+    bound: Bound,
+    inspect: Inspect,
+    inner: StreamHandler,
+  ) {
     this.#member = member;
-    this.#room = room;
+    this.#buffer = requestBuffer;
     this.#bound = bound;
     this.#inspect = inspect;
     this.#inner = inner;
@@ -200,7 +206,7 @@ class BoundedWatch implements StreamHandler {
       this.#begin(call, ageMs);
       return this.#inner.message(call, buffer, start, end);
     }
-    const waiting = this.#room.enter(call);
+    const waiting = this.#buffer.open(call);
     this.#waiting = waiting;
     this.#hold(waiting, call, buffer, start, end);
     this.#wait(waiting, call);
@@ -211,17 +217,17 @@ class BoundedWatch implements StreamHandler {
     this.#inner.halfClosed(call);
   }
 
-  #hold(waiting: Stay, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
-    if (call.isOpen && !waiting.add(buffer, start, end)) refuseTooMany(call);
+  #hold(waiting: BufferedCall, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    if (call.isOpen && !waiting.add(buffer, start, end)) rejectTooMany(call);
     if (this.#isPaused || waiting.sizeBytes < STREAM_WAITING_BYTES_MAX) return;
     this.#isPaused = true;
     call.pauseMessages();
   }
 
   /** Waits for the messages that are there. Those that come meanwhile need newer data, and so a wait of their own. */
-  #wait(waiting: Stay, call: ServerCall): void {
+  #wait(waiting: BufferedCall, call: ServerCall): void {
     const count = waiting.messageCount;
-    if (call.isOpen) this.#member.freshness.wait(call, this.#bound, (ageMs) => this.#goOn(call, count, ageMs));
+    if (call.isOpen) this.#member.freshness.wait(call, this.#bound, (ageMs) => this.#resume(call, count, ageMs));
   }
 
   #begin(call: ServerCall, ageMs: number): void {
@@ -229,8 +235,8 @@ class BoundedWatch implements StreamHandler {
     this.#member.freshness.keep(call, this.#bound.maxAgeMs);
   }
 
-  #goOn(call: ServerCall, count: number, ageMs: number): void {
-    const messages = this.#waiting!.leave();
+  #resume(call: ServerCall, count: number, ageMs: number): void {
+    const messages = this.#waiting!.take();
     this.#waiting = null;
     if (!call.isOpen) return;
     this.#begin(call, ageMs);
@@ -239,7 +245,7 @@ class BoundedWatch implements StreamHandler {
     const wasPaused = this.#isPaused;
     this.#isPaused = false;
     if (later.length > 0) {
-      const waiting = this.#room.enter(call);
+      const waiting = this.#buffer.open(call);
       this.#waiting = waiting;
       for (const message of later) this.#hold(waiting, call, message, 0, message.length);
       this.#wait(waiting, call);

@@ -16,7 +16,7 @@ export function rememberCaller(call: ServerCall, caller: Caller): void {
 
 /**
  * The caller's identity, or null for an anonymous caller. Unary calls with an invalid token never get here; streams check
- * {@link isStranger} themselves.
+ * {@link hasInvalidToken} themselves.
  */
 export function callerOf(call: Pick<ServerCall, "state">): Identity | null {
   const { state } = call;
@@ -55,6 +55,6 @@ export function addressOf({ connection }: Pick<ServerCall, "connection">): Clien
 }
 
 /** True if the caller's token is invalid. */
-export function isStranger(call: ServerCall): boolean {
+export function hasInvalidToken(call: ServerCall): boolean {
   return call.state === "stranger";
 }

@@ -11,7 +11,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { NO_NODE } from "@quorate/raft";
-import { conditionOf } from "../services/maintenance/member-status.ts";
+import { memberStatusOf } from "../services/maintenance/member-status.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { LEADER_WAITS_MAX } from "./leader-waits.ts";
@@ -96,7 +96,7 @@ test("an observer lets calls wait out a failover, too", async () => {
 
 test("health checks wait out a failover, also one whose read the old leader never answered", async () => {
   const cluster = await SimulatedCluster.serving(3);
-  const condition = conditionOf(cluster.followers[0]!.member, { render: () => "", checked: () => {} });
+  const condition = memberStatusOf(cluster.followers[0]!.member, { render: () => "", checked: () => {} });
   const heard: unknown[] = [];
   condition.probeRead(false, (problem) => heard.push(problem));
   killLeader(cluster);

@@ -15,7 +15,7 @@ import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { WaitingRoom } from "./request-buffer.ts";
+import { RequestBuffer } from "./request-buffer.ts";
 
 /** Raft begins another election within this many election timeouts, if the first has failed. */
 const ELECTION_TIMEOUTS = 2;
@@ -36,7 +36,7 @@ export class LeaderWaits {
   readonly #consensus: Pick<Consensus, "leader">;
   readonly #options: LeaderWaitsOptions;
   readonly #flush: () => void;
-  readonly #room = new WaitingRoom("NoLeader");
+  readonly #buffer = new RequestBuffer("NoLeader");
   #waits: Wait[] = [];
   /** Monotonic time until which calls wait. It is Infinity while there is a leader, and in the past before the first one. */
   #untilMs = Number.NEGATIVE_INFINITY;
@@ -48,16 +48,16 @@ export class LeaderWaits {
     this.#flush = flush;
   }
 
-  /** Calls `goOn` with a copy of `request` when a leader is known, or fails the call with "no leader". `request` is borrowed. */
-  hold(call: ServerCall, request: Uint8Array, goOn: (request: Buffer) => void): void {
-    const stay = this.#room.enter(call);
-    if (!this.#mayWait || !stay.add(request, 0, request.length)) return stay.refuse();
+  /** Calls `resume` with a copy of `request` when a leader is known, or fails the call with "no leader". `request` is borrowed. */
+  hold(call: ServerCall, request: Uint8Array, resume: (request: Buffer) => void): void {
+    const buffered = this.#buffer.open(call);
+    if (!this.#mayWait || !buffered.add(request, 0, request.length)) return buffered.refuse();
     const halfwayMs = (this.#options.clock.monotonicMs() + call.deadlineMs) / 2;
     const done = (hasLeader: boolean): void => {
-      const [copy] = stay.leave();
+      const [copy] = buffered.take();
       if (!call.isOpen) return;
-      if (hasLeader) goOn(copy!);
-      else stay.refuse();
+      if (hasLeader) resume(copy!);
+      else buffered.refuse();
     };
     this.#waits.push({ call, untilMs: Math.min(this.#untilMs, halfwayMs), done });
   }

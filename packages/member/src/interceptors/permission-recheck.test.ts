@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Pace } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type Reviewed, RightsReview } from "./permission-recheck.ts";
+import { PermissionRecheck, type RecheckedStream } from "./permission-recheck.ts";
 
 /** A stream with so many ranges to judge. */
-class Stream implements Reviewed {
+class Stream implements RecheckedStream {
   isHeld = false;
   reviewedCount = 0;
   readonly #ranges: number;
@@ -20,7 +20,7 @@ class Stream implements Reviewed {
     this.#left = this.#ranges;
   }
 
-  review(pace: Pace): boolean {
+  recheck(pace: Pace): boolean {
     const judged = Math.min(this.#left, pace.left);
     this.#left -= judged;
     pace.left -= judged;
@@ -31,9 +31,9 @@ class Stream implements Reviewed {
   }
 }
 
-function scene(counts: readonly number[]): { world: ManualPlatform; review: RightsReview; streams: Stream[] } {
+function scene(counts: readonly number[]): { world: ManualPlatform; review: PermissionRecheck; streams: Stream[] } {
   const world = new ManualPlatform();
-  const review = new RightsReview(world, () => {});
+  const review = new PermissionRecheck(world, () => {});
   const streams = counts.map((count) => new Stream(count));
   for (const each of streams) review.add(each);
   return { world, review, streams };

@@ -11,34 +11,34 @@
 import { Pace, Slices, type Timers } from "@quorate/platform";
 
 /** Something that stays open and shows data for as long as its caller may see them. */
-export interface Reviewed {
+export interface RecheckedStream {
   /** Shows nothing more until it was reviewed. May be called again before that, and the review then begins anew. */
   hold(): void;
   /**
    * Goes on if the caller may still see what it asked for; otherwise ends what it may not see. Returns false if the pace was used
    * up before everything was judged: it is called again then.
    */
-  review(pace: Pace): boolean;
+  recheck(pace: Pace): boolean;
 }
 
 /** Ranges that are judged in one turn, which takes about a millisecond. */
-const JUDGED_AT_ONCE = 1000;
+const RANGES_PER_SLICE = 1000;
 
-export class RightsReview {
+export class PermissionRecheck {
   /** Sends what was said in a slice. */
   readonly #flush: () => void;
-  readonly #open = new Set<Reviewed>();
+  readonly #open = new Set<RecheckedStream>();
   /** Goes round through all that is open. */
-  #round: Iterator<Reviewed>;
+  #round: Iterator<RecheckedStream>;
   /** The one whose review is under way. */
-  #current: Reviewed | null = null;
+  #current: RecheckedStream | null = null;
   /** How many are still to be reviewed, at most. */
   #left = 0;
   readonly #pace = new Pace(0);
   readonly #slices: Slices;
 
   constructor(timers: Timers, flush: () => void) {
-    this.#slices = new Slices(timers, () => this.#reviewSome());
+    this.#slices = new Slices(timers, () => this.#recheckSome());
     this.#flush = flush;
     this.#round = this.#open.values();
   }
@@ -49,13 +49,13 @@ export class RightsReview {
   }
 
   /** Call when the caller has been found to have the rights, and {@link remove} at the end. */
-  add(reviewed: Reviewed): void {
-    this.#open.add(reviewed);
+  add(stream: RecheckedStream): void {
+    this.#open.add(stream);
   }
 
-  remove(reviewed: Reviewed): void {
-    this.#open.delete(reviewed);
-    if (this.#current === reviewed) this.#current = null;
+  remove(stream: RecheckedStream): void {
+    this.#open.delete(stream);
+    if (this.#current === stream) this.#current = null;
   }
 
   /** Call at once when users, roles or authentication have changed. */
@@ -70,12 +70,12 @@ export class RightsReview {
   }
 
   /** Returns false if all were reviewed. */
-  #reviewSome(): boolean {
-    this.#pace.left = JUDGED_AT_ONCE;
+  #recheckSome(): boolean {
+    this.#pace.left = RANGES_PER_SLICE;
     while (this.#left > 0 && this.#pace.left > 0) {
       this.#current ??= this.#next();
       if (this.#current === null) this.#left = 0;
-      else if (this.#current.review(this.#pace)) {
+      else if (this.#current.recheck(this.#pace)) {
         this.#current = null;
         this.#left--;
       }
@@ -84,7 +84,7 @@ export class RightsReview {
     return this.#left > 0;
   }
 
-  #next(): Reviewed | null {
+  #next(): RecheckedStream | null {
     const { done, value } = this.#round.next();
     if (done !== true) return value;
     this.#round = this.#open.values();

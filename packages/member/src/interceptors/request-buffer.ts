@@ -12,16 +12,16 @@ import type { CallOwner, ServerCall } from "@quorate/rpc";
 import { failWith } from "../responses/respond.ts";
 
 /** Room for eight of the largest requests. */
-const ROOM_BYTES = 16 * 1024 * 1024;
+const BUFFER_BYTES_MAX = 16 * 1024 * 1024;
 /** Rough cost of a message besides its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256;
 
-export class WaitingRoom {
+export class RequestBuffer {
   /** The error of a call for which there is no room. */
   readonly refusal: ErrorKind;
   #usedBytes = 0;
   /** Those that have messages here, in the order they came. */
-  readonly #stays = new Set<Stay>();
+  readonly #calls = new Set<BufferedCall>();
   readonly #connections = new Tally();
 
   constructor(refusal: ErrorKind = "TooManyRequests") {
@@ -33,21 +33,21 @@ export class WaitingRoom {
   }
 
   /** Lets the messages of a call wait. Until the stay is left, it takes the place of the call's owner. */
-  enter(call: ServerCall): Stay {
-    return new Stay(this, call);
+  open(call: ServerCall): BufferedCall {
+    return new BufferedCall(this, call);
   }
 
-  /** Takes room for a message, if need be that of another stay. Returns false if `stay` itself has to go. */
-  take(stay: Stay, bytes: number): boolean {
-    this.#change(stay, bytes);
-    this.#stays.add(stay);
-    while (this.#usedBytes > ROOM_BYTES) {
-      const greediest = this.#connections.most();
-      let newest = stay;
-      for (const each of this.#stays) if (each.connection === greediest) newest = each;
-      if (stay.connection === greediest) newest = stay;
-      if (newest === stay) {
-        this.#change(stay, -bytes);
+  /** Takes room for a message, if need be that of another stay. Returns false if `buffered` itself has to go. */
+  take(buffered: BufferedCall, bytes: number): boolean {
+    this.#change(buffered, bytes);
+    this.#calls.add(buffered);
+    while (this.#usedBytes > BUFFER_BYTES_MAX) {
+      const heaviest = this.#connections.most();
+      let newest = buffered;
+      for (const each of this.#calls) if (each.connection === heaviest) newest = each;
+      if (buffered.connection === heaviest) newest = buffered;
+      if (newest === buffered) {
+        this.#change(buffered, -bytes);
         return false;
       }
       newest.refuse();
@@ -55,27 +55,27 @@ export class WaitingRoom {
     return true;
   }
 
-  giveBack(stay: Stay, bytes: number): void {
-    this.#stays.delete(stay);
-    this.#change(stay, -bytes);
+  release(buffered: BufferedCall, bytes: number): void {
+    this.#calls.delete(buffered);
+    this.#change(buffered, -bytes);
   }
 
-  #change({ connection }: Stay, bytes: number): void {
+  #change({ connection }: BufferedCall, bytes: number): void {
     this.#usedBytes += bytes;
     this.#connections.change(connection, bytes);
   }
 }
 
 /** The waiting messages of one call. */
-export class Stay implements CallOwner {
-  readonly #room: WaitingRoom;
+export class BufferedCall implements CallOwner {
+  readonly #buffer: RequestBuffer;
   readonly #call: ServerCall;
   readonly #owner: CallOwner | null;
   #messages: Buffer[] = [];
   #bytes = 0;
 
-  constructor(room: WaitingRoom, call: ServerCall) {
-    this.#room = room;
+  constructor(requestBuffer: RequestBuffer, call: ServerCall) {
+    this.#buffer = requestBuffer;
     this.#call = call;
     this.#owner = call.owner;
     call.owner = this;
@@ -97,16 +97,16 @@ export class Stay implements CallOwner {
   /** Keeps a copy of the message. Returns false if there is no room for it. */
   add(buffer: Uint8Array, start: number, end: number): boolean {
     const bytes = end - start + MESSAGE_OVERHEAD_BYTES;
-    if (!this.#room.take(this, bytes)) return false;
+    if (!this.#buffer.take(this, bytes)) return false;
     this.#bytes += bytes;
     this.#messages.push(Buffer.from(buffer.subarray(start, end)));
     return true;
   }
 
   /** Ends the stay and returns the messages in order; none if the call was cancelled meanwhile. */
-  leave(): Buffer[] {
+  take(): Buffer[] {
     if (this.#call.owner === this) this.#call.owner = this.#owner;
-    this.#room.giveBack(this, this.#bytes);
+    this.#buffer.release(this, this.#bytes);
     this.#bytes = 0;
     const messages = this.#messages;
     this.#messages = [];
@@ -115,13 +115,13 @@ export class Stay implements CallOwner {
 
   /** Ends the call with the room's error. Its service is told as if the client had gone. */
   refuse(): void {
-    this.leave();
-    failWith(this.#call, this.#room.refusal);
+    this.take();
+    failWith(this.#call, this.#buffer.refusal);
     this.#owner?.cancelled(this.#call, "cancelled");
   }
 
   cancelled(call: ServerCall, reason: "cancelled" | "deadline" | "connection"): void {
-    this.leave();
+    this.take();
     this.#owner?.cancelled(call, reason);
   }
 

@@ -23,7 +23,7 @@ import type { MemberOptions } from "../member-options.ts";
 import { failWith } from "../responses/respond.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
-export interface FreshnessParts {
+export interface StalenessTrackerDeps {
   readonly consensus: Pick<Consensus, "mayReadNow" | "read" | "readRounds">;
   readonly state: Pick<StateMachine, "store">;
   readonly counters: Pick<MemberCounters, "boundRefusals" | "boundWaits" | "boundWatchesEnded">;
@@ -31,14 +31,14 @@ export interface FreshnessParts {
   readonly flush: () => void;
 }
 
-export type FreshnessOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "timers">;
+export type StalenessTrackerOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "timers">;
 
 /** A read that has used this much of its bound begins a round without waiting for it, so that a steady flow of reads never waits. */
 const READ_RENEWAL = 0.75;
 /** Streams begin a round at this part of their bound, which leaves the rest of it for an election. */
 const STREAM_RENEWAL = 0.25;
 /** No stream is ended before a round has been asked for in vain for this many ticks. */
-const STREAM_PATIENCE_TICKS = 3;
+const STREAM_GRACE_TICKS = 3;
 
 interface Wait {
   readonly call: ServerCall;
@@ -47,67 +47,71 @@ interface Wait {
   readonly sinceTick: number;
   /** Rounds with a higher number began after the call had come. */
   readonly lastRound: number;
-  readonly goOn: (ageMs: number) => void;
+  readonly resume: (ageMs: number) => void;
 }
 
-export class Freshness {
-  readonly #parts: FreshnessParts;
-  readonly #options: FreshnessOptions;
+export class StalenessTracker {
+  readonly #deps: StalenessTrackerDeps;
+  readonly #options: StalenessTrackerOptions;
   /** Tells very many calls over several turns. */
-  readonly #over: ReadWaiters;
+  readonly #readyWaiters: ReadWaiters;
   /** The waiting room of bounded-staleness.ts limits their number. Calls that have ended are dropped at the next tick. */
   #waits: Wait[] = [];
   /** The lowest revision that a call waits for. */
   #awaitedRevision: number = Number.POSITIVE_INFINITY;
   /** The number of the confirmed round by which the waits were judged last. */
-  #judgedRound = 0;
+  #evaluatedRound = 0;
   /** The greatest age of each stream that has one, in milliseconds. */
   readonly #streams = new Map<ServerCall, number>();
   #leastStreamAgeMs: number = Number.POSITIVE_INFINITY;
   /** A lone voter needs no rounds. This is when it last had everything, for the times at which it is busy applying. */
-  #alone: Omit<RoundStart, "number"> = { startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
-  #isAsking = false;
+  #lastCurrentAsSoleVoter: Omit<RoundStart, "number"> = {
+    startedMs: Number.NEGATIVE_INFINITY,
+    startedWallMs: Number.NEGATIVE_INFINITY,
+  };
+  #isReadIndexPending = false;
   #ticks = 0;
   /** For how many ticks a round has been asked for, and none was confirmed. */
   #unansweredTicks = 0;
   #isStopped = false;
 
-  constructor(parts: FreshnessParts, options: FreshnessOptions) {
-    this.#parts = parts;
+  constructor(deps: StalenessTrackerDeps, options: StalenessTrackerOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#over = new ReadWaiters(options.timers, parts.flush);
+    this.#readyWaiters = new ReadWaiters(options.timers, deps.flush);
   }
 
   /** The member has every write that was confirmed more than this many milliseconds ago. Infinity before its first round. */
   get ageMs(): number {
-    const { consensus } = this.#parts;
+    const { consensus } = this.#deps;
     if (consensus.mayReadNow) return 0;
     const { clock } = this.#options;
     const { confirmed } = consensus.readRounds;
-    const { startedMs, startedWallMs } = this.#alone.startedMs > confirmed.startedMs ? this.#alone : confirmed;
+    const { startedMs, startedWallMs } =
+      this.#lastCurrentAsSoleVoter.startedMs > confirmed.startedMs ? this.#lastCurrentAsSoleVoter : confirmed;
     return Math.max(clock.monotonicMs() - startedMs, Math.abs(clock.wallMs() - startedWallMs));
   }
 
   /** The member's age in milliseconds if a call with this bound may be answered at once. Otherwise null: then {@link wait}. */
   ageWithin({ maxAgeMs, minRevision }: Bound): number | null {
     const { ageMs } = this;
-    if (this.#parts.state.store.revision < minRevision || !this.#isWithin(ageMs, maxAgeMs)) return null;
-    if (ageMs > maxAgeMs * READ_RENEWAL) this.#ask();
+    if (this.#deps.state.store.revision < minRevision || !this.#isWithin(ageMs, maxAgeMs)) return null;
+    if (ageMs > maxAgeMs * READ_RENEWAL) this.#requestReadIndex();
     return ageMs;
   }
 
   /**
-   * Calls `goOn` when the member is within the bound, with its age as of now. Otherwise it ends the call and tells its owner: after
+   * Calls `resume` when the member is within the bound, with its age as of now. Otherwise it ends the call and tells its owner: after
    * an election timeout, or at once if the member has been asking in vain for so long.
    */
-  wait(call: ServerCall, bound: Bound, goOn: (ageMs: number) => void): void {
-    const { consensus, counters } = this.#parts;
+  wait(call: ServerCall, bound: Bound, resume: (ageMs: number) => void): void {
+    const { consensus, counters } = this.#deps;
     if (this.#isStopped) return end(call, "Stopped");
-    if (this.#unansweredTicks > this.#options.electionTicks) return this.#refuse(call, bound);
+    if (this.#unansweredTicks > this.#options.electionTicks) return this.#reject(call, bound);
     counters.boundWaits++;
     const sinceMs = this.#options.clock.monotonicMs();
-    this.#waits.push({ call, bound, sinceMs, sinceTick: this.#ticks, lastRound: consensus.readRounds.count, goOn });
-    if (consensus.mayReadNow) return this.#judge();
+    this.#waits.push({ call, bound, sinceMs, sinceTick: this.#ticks, lastRound: consensus.readRounds.count, resume });
+    if (consensus.mayReadNow) return this.#evaluateWaits();
     this.#await(bound);
   }
 
@@ -121,53 +125,53 @@ export class Freshness {
 
   /** Call at the end of each turn. Hot: without a new round or waiting calls it costs two comparisons. */
   release(): void {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     const { number } = consensus.readRounds.confirmed;
-    const isNewRound = number !== this.#judgedRound;
+    const isNewRound = number !== this.#evaluatedRound;
     if (isNewRound) {
-      this.#judgedRound = number;
+      this.#evaluatedRound = number;
       this.#unansweredTicks = 0;
     }
     if (this.#waits.length === 0) return;
-    if (isNewRound || !this.#isAsking || state.store.revision >= this.#awaitedRevision) this.#judge();
+    if (isNewRound || !this.#isReadIndexPending || state.store.revision >= this.#awaitedRevision) this.#evaluateWaits();
   }
 
   /** Call once a heartbeat. */
   tick(): void {
     this.#ticks++;
-    this.#unansweredTicks = this.#isAsking ? this.#unansweredTicks + 1 : 0;
+    this.#unansweredTicks = this.#isReadIndexPending ? this.#unansweredTicks + 1 : 0;
     if (this.#waits.length === 0 && this.#streams.size === 0) return;
-    if (this.#parts.consensus.mayReadNow) {
+    if (this.#deps.consensus.mayReadNow) {
       const { clock } = this.#options;
-      this.#alone = { startedMs: clock.monotonicMs(), startedWallMs: clock.wallMs() };
+      this.#lastCurrentAsSoleVoter = { startedMs: clock.monotonicMs(), startedWallMs: clock.wallMs() };
     }
-    this.#judge();
-    this.#keepStreams();
-    this.#parts.flush();
+    this.#evaluateWaits();
+    this.#enforceStreamBounds();
+    this.#deps.flush();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#streams.clear();
     for (const { call } of this.#waits.splice(0)) end(call, "Stopped");
-    this.#over.stop();
+    this.#readyWaiters.stop();
   }
 
   /** A round that began at this very time may lack a write of the same instant, so an age that equals the bound is too much. */
   #isWithin(ageMs: number, maxAgeMs: number): boolean {
-    return ageMs < maxAgeMs || maxAgeMs === Number.POSITIVE_INFINITY || this.#parts.consensus.mayReadNow;
+    return ageMs < maxAgeMs || maxAgeMs === Number.POSITIVE_INFINITY || this.#deps.consensus.mayReadNow;
   }
 
   #await({ minRevision }: Bound): void {
-    if (minRevision > this.#parts.state.store.revision) {
+    if (minRevision > this.#deps.state.store.revision) {
       this.#awaitedRevision = Math.min(this.#awaitedRevision, minRevision);
     }
-    this.#ask();
+    this.#requestReadIndex();
   }
 
   /** Lets each waiting call go on, ends it, or keeps it. */
-  #judge(): void {
-    const { consensus, state } = this.#parts;
+  #evaluateWaits(): void {
+    const { consensus, state } = this.#deps;
     const { ageMs } = this;
     const nowMs = this.#options.clock.monotonicMs();
     const waits = this.#waits;
@@ -180,59 +184,59 @@ export class Freshness {
       const isCurrent = consensus.mayReadNow || consensus.readRounds.confirmed.number > wait.lastRound;
       const ageThenMs = isCurrent ? 0 : Math.max(0, ageMs - (nowMs - wait.sinceMs));
       if (state.store.revision >= bound.minRevision && (isCurrent || this.#isWithin(ageThenMs, bound.maxAgeMs))) {
-        ready.push({ readReady: () => wait.goOn(ageThenMs), readFailed: () => end(call, "Stopped") });
+        ready.push({ readReady: () => wait.resume(ageThenMs), readFailed: () => end(call, "Stopped") });
       } else if (isCurrent) end(call, "FutureRevision");
-      else if (this.#ticks - wait.sinceTick > this.#options.electionTicks) this.#refuse(call, bound);
+      else if (this.#ticks - wait.sinceTick > this.#options.electionTicks) this.#reject(call, bound);
       else {
         this.#waits.push(wait);
         this.#await(bound);
       }
     }
-    this.#over.tell(ready, null);
+    this.#readyWaiters.tell(ready, null);
   }
 
-  #keepStreams(): void {
+  #enforceStreamBounds(): void {
     const { ageMs } = this;
-    const isFailing = this.#unansweredTicks >= STREAM_PATIENCE_TICKS;
+    const isFailing = this.#unansweredTicks >= STREAM_GRACE_TICKS;
     if ((isFailing && ageMs > this.#leastStreamAgeMs) || this.#ticks % this.#options.electionTicks === 0) {
       this.#leastStreamAgeMs = Number.POSITIVE_INFINITY;
       for (const [call, maxAgeMs] of this.#streams) {
         if (call.isOpen && isFailing && ageMs > maxAgeMs) {
-          this.#parts.counters.boundWatchesEnded++;
-          endBehind(call, tooOld(ageMs, maxAgeMs));
+          this.#deps.counters.boundWatchesEnded++;
+          failLagging(call, tooStaleText(ageMs, maxAgeMs));
         }
         if (call.isOpen) this.#leastStreamAgeMs = Math.min(this.#leastStreamAgeMs, maxAgeMs);
         else this.#streams.delete(call);
       }
     }
-    if (ageMs > this.#leastStreamAgeMs * STREAM_RENEWAL) this.#ask();
+    if (ageMs > this.#leastStreamAgeMs * STREAM_RENEWAL) this.#requestReadIndex();
   }
 
-  #ask(): void {
-    if (this.#isAsking || this.#isStopped) return;
-    this.#isAsking = true;
-    this.#parts.consensus.read(this.#asker);
+  #requestReadIndex(): void {
+    if (this.#isReadIndexPending || this.#isStopped) return;
+    this.#isReadIndexPending = true;
+    this.#deps.consensus.read(this.#readIndexWaiter);
   }
 
   /** Whatever became of the round, the end of the turn judges the waits, and asks again for those that are left. */
-  readonly #asker: ReadWaiter = {
+  readonly #readIndexWaiter: ReadWaiter = {
     readReady: () => {
-      this.#isAsking = false;
+      this.#isReadIndexPending = false;
     },
     readFailed: () => {
-      this.#isAsking = false;
+      this.#isReadIndexPending = false;
     },
   };
 
-  #refuse(call: ServerCall, { maxAgeMs, minRevision }: Bound): void {
-    const { revision } = this.#parts.state.store;
-    this.#parts.counters.boundRefusals++;
-    if (revision >= minRevision) endBehind(call, tooOld(this.ageMs, maxAgeMs));
-    else endBehind(call, `it has revision ${revision}, and at least ${minRevision} was asked for`);
+  #reject(call: ServerCall, { maxAgeMs, minRevision }: Bound): void {
+    const { revision } = this.#deps.state.store;
+    this.#deps.counters.boundRefusals++;
+    if (revision >= minRevision) failLagging(call, tooStaleText(this.ageMs, maxAgeMs));
+    else failLagging(call, `it has revision ${revision}, and at least ${minRevision} was asked for`);
   }
 }
 
-function tooOld(ageMs: number, maxAgeMs: number): string {
+function tooStaleText(ageMs: number, maxAgeMs: number): string {
   const age = ageMs === Number.POSITIVE_INFINITY ? "of any age" : `${ageText(ageMs)} old`;
   return `its data may be ${age}, and at most ${formatDuration(maxAgeMs)} is allowed`;
 }
@@ -244,7 +248,7 @@ function end(call: ServerCall, error: "FutureRevision" | "Stopped"): void {
   call.owner?.cancelled(call, "cancelled");
 }
 
-function endBehind(call: ServerCall, why: string): void {
+function failLagging(call: ServerCall, why: string): void {
   call.fail(StatusCode.Unavailable, `${BEHIND}: ${why}`);
   call.owner?.cancelled(call, "cancelled");
 }

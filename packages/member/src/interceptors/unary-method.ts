@@ -1,12 +1,12 @@
 /**
  * The common frame of unary methods that are not hot. It decodes the request and turns exceptions into a status. A method then
- * answers at once ({@link answer}), after a read round ({@link afterRead}) or after an entry was applied ({@link proposeFor}).
+ * answers at once ({@link respond}), after a read round ({@link afterRead}) or after an entry was applied ({@link proposeFor}).
  */
 import type { ErrorKind, RaftOp } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Method, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { answerWriter, failThrown, failWith, respondWith } from "../responses/respond.ts";
+import { failThrown, failWith, respondWith, responseWriter } from "../responses/respond.ts";
 import type { Outcome } from "../state-machine/apply-result.ts";
 
 /** Makes a unary method. `handle` gets the decoded request and may throw errors of the API. */
@@ -31,15 +31,15 @@ export function unary<Request extends object>(
 }
 
 /** Ends the call with a response, unless it has ended already. */
-export function answer<Response extends object>(
+export function respond<Response extends object>(
   call: ServerCall,
   type: MessageType<Response>,
   response: Init<Response>,
 ): void {
   if (!call.isOpen) return;
-  answerWriter.reset();
-  type.write(answerWriter, response);
-  respondWith(call, answerWriter);
+  responseWriter.reset();
+  type.write(responseWriter, response);
+  respondWith(call, responseWriter);
 }
 
 /** The header of a response. The Cluster service gives revision 0, all others the store's. */
@@ -88,7 +88,7 @@ export function afterRead(
   call: ServerCall,
   ready: () => void,
 ): void {
-  const turnCame = (): void => {
+  const run = (): void => {
     if (!call.isOpen) return;
     try {
       ready();
@@ -98,15 +98,15 @@ export function afterRead(
   };
   member.consensus.read({
     readReady: () => {
-      if (member.requestTurns.mayBegin()) turnCame();
-      else member.requestTurns.wait({ call, sizeBytes: 0, turnCame });
+      if (member.requestTurns.mayBegin()) run();
+      else member.requestTurns.wait({ call, sizeBytes: 0, run });
     },
     readFailed: (reason) => failWith(call, reason),
   });
 }
 
 /** Makes a unary method wait, with a copy of its request, until a turn has time for it. Streams are returned as they are. */
-export function inTurn(member: Pick<MemberView, "requestTurns">, method: Method): Method {
+export function scheduled(member: Pick<MemberView, "requestTurns">, method: Method): Method {
   if (method.kind !== "unary") return method;
   return {
     kind: "unary",
@@ -114,8 +114,8 @@ export function inTurn(member: Pick<MemberView, "requestTurns">, method: Method)
       const { requestTurns } = member;
       if (requestTurns.mayBegin()) return method.handle(call, buffer, start, end);
       const request = Buffer.from(buffer.subarray(start, end));
-      const turnCame = (): void => method.handle(call, request, 0, request.length);
-      requestTurns.wait({ call, sizeBytes: request.length, turnCame });
+      const run = (): void => method.handle(call, request, 0, request.length);
+      requestTurns.wait({ call, sizeBytes: request.length, run });
     },
   };
 }

@@ -34,7 +34,7 @@ interface LeaderDutiesParts {
   readonly certainty: Pick<LeaderCertainty, "confirm">;
   readonly proposals: Pick<Proposals, "proposeOwn">;
   readonly counters: MemberCounters;
-  readonly longReads: Pick<LongReads, "goOn">;
+  readonly longReads: Pick<LongReads, "resume">;
 }
 
 interface LeaderDutiesOptions extends VersionMonitorOptions {
@@ -76,7 +76,7 @@ export class LeaderDuties {
     lessor.promote(this.#electionMs);
     if (lessor.startClocks()) {
       const step = (): boolean => lessor.startClocks();
-      this.#parts.longReads.goOn({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
+      this.#parts.longReads.resume({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
     }
     this.#versions.check();
   }

@@ -16,7 +16,7 @@ import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Proposals } from "../proposals/proposals.ts";
 import type { Space } from "../proposals/space-quota.ts";
-import { runWalk } from "../responses/space-usage-scan.ts";
+import { runSpaceScan } from "../responses/space-usage-scan.ts";
 import { RevisionAges } from "./revision-ages.ts";
 
 export interface RecentHistoryParts extends Pick<MemberView, "consensus" | "longReads" | "state"> {
@@ -76,7 +76,7 @@ export class RecentHistory {
     if (store.pendingCompactions > 0 || store.isWriting || this.#options.clock.monotonicMs() < this.#retryAtMs) return;
     this.#isBusy = true;
     const walk = new CompactionEstimator(store);
-    runWalk(this.#parts, walk, null, (obstacle) => {
+    runSpaceScan(this.#parts, walk, null, (obstacle) => {
       const { historyBytes } = store.index;
       // The figures are of no use if somebody else has compacted meanwhile.
       if (obstacle !== null || store.compactRevision !== walk.compactRevision) return this.#pause();

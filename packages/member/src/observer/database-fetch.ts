@@ -14,36 +14,36 @@ import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetworkOwner } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { MemberLine } from "./member-connection.ts";
+import type { MemberConnection } from "./member-connection.ts";
 import type { FetchedDatabase, UpstreamLink } from "./replication-stream.ts";
 
-export interface DatabaseFetchParts {
+export interface DatabaseFetchDeps {
   readonly observerId: bigint;
   readonly consensus: Pick<Consensus, "lastEntry" | "term">;
   readonly link: Pick<UpstreamLink, "fetchDatabase">;
   readonly snapshots: Pick<PeerNetworkOwner, "receiveSnapshot">;
 }
 
-export interface DatabaseFetchOwner {
+export interface DatabaseFetchListener {
   /** The file has come from this member, and is being read. */
-  arrived(giver: MemberLine): void;
+  arrived(donor: MemberConnection): void;
   /** Raft may have forgotten its leader over the snapshot, and has to be told again within this call. */
   ended(): void;
 }
 
 /** After a failure the next attempt waits: 1, 3, 7 … ticks, up to so many election timeouts. */
-const PAUSE_ELECTIONS_MAX = 30;
+const BACKOFF_ELECTIONS_MAX = 30;
 
 export class DatabaseFetch {
   /** How many databases were fetched and installed. */
   count = 0;
-  readonly #parts: DatabaseFetchParts;
+  readonly #deps: DatabaseFetchDeps;
   readonly #options: Pick<MemberOptions, "electionTicks" | "log">;
-  readonly #owner: DatabaseFetchOwner;
+  readonly #listener: DatabaseFetchListener;
   /** Not null from the request for a database until raft has heard of it. `index` is the database's once it has come, and 0 before. */
-  #underWay: { readonly giver: MemberLine; readonly cancel: () => void; index: number } | null = null;
+  #underWay: { readonly donor: MemberConnection; readonly cancel: () => void; index: number } | null = null;
   /** How often each member's database could not be fetched since the last success. */
-  #failures = new WeakMap<MemberLine, number>();
+  #failures = new WeakMap<MemberConnection, number>();
   /** In ticks. */
   readonly #backoff: Backoff;
   #failureCount = 0;
@@ -51,14 +51,14 @@ export class DatabaseFetch {
   #isStopped = false;
 
   constructor(
-    parts: DatabaseFetchParts,
+    deps: DatabaseFetchDeps,
     options: Pick<MemberOptions, "electionTicks" | "log">,
-    owner: DatabaseFetchOwner,
+    listener: DatabaseFetchListener,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#options = options;
-    this.#owner = owner;
-    this.#backoff = new Backoff({ minMs: 1, maxMs: PAUSE_ELECTIONS_MAX * options.electionTicks + 1 });
+    this.#listener = listener;
+    this.#backoff = new Backoff({ minMs: 1, maxMs: BACKOFF_ELECTIONS_MAX * options.electionTicks + 1 });
   }
 
   get isUnderWay(): boolean {
@@ -66,38 +66,40 @@ export class DatabaseFetch {
   }
 
   /** The index of this member's database that is being read; 0 if there is none. */
-  indexFrom(line: MemberLine): number {
-    return line === this.#underWay?.giver ? this.#underWay.index : 0;
+  indexFrom(connection: MemberConnection): number {
+    return connection === this.#underWay?.donor ? this.#underWay.index : 0;
   }
 
   /**
-   * Returns the members among `lines` that may be asked for their database now. Only those that have failed least often count, because
+   * Returns the members among `connections` that may be asked for their database now. Only those that have failed least often count, because
    * a member's standing does not show that its database is damaged, or that its disk has no room for a copy.
    */
-  giversAmong(lines: readonly MemberLine[]): MemberLine[] {
+  donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     if (this.#waitTicks > 0) return [];
-    const ahead = lines.filter(({ standing }) => standing!.appliedIndex > this.#parts.consensus.lastEntry.index);
-    const fewest = Math.min(...ahead.map((line) => this.#failuresOf(line)));
-    return ahead.filter((line) => this.#failuresOf(line) === fewest);
+    const ahead = connections.filter(
+      ({ standing: status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index,
+    );
+    const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
+    return ahead.filter((connection) => this.#failuresOf(connection) === fewest);
   }
 
-  begin(giver: MemberLine): void {
-    const { consensus, link } = this.#parts;
+  begin(donor: MemberConnection): void {
+    const { consensus, link } = this.#deps;
     const lastIndex = consensus.lastEntry.index;
     this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
-      "remote-peer-id": idText(giver.standing!.id),
+      "remote-peer-id": idText(donor.standing!.id),
       "last-index": lastIndex,
     });
-    const cancel = link.fetchDatabase(giver.urls, lastIndex + 1, (outcome) => {
+    const cancel = link.fetchDatabase(donor.urls, lastIndex + 1, (outcome) => {
       if (outcome instanceof Error) this.#end(outcome);
       else this.#install(outcome);
     });
-    this.#underWay = { giver, cancel, index: 0 };
+    this.#underWay = { donor, cancel, index: 0 };
   }
 
   /** Gives a transfer up whose giver's line has ended. A giver that is merely silent may be busy with the file. */
-  checkGiver(): void {
-    if (this.#underWay?.giver.standing === null) this.#underWay.cancel();
+  checkDonor(): void {
+    if (this.#underWay?.donor.standing === null) this.#underWay.cancel();
   }
 
   /** Call once a heartbeat. */
@@ -110,16 +112,16 @@ export class DatabaseFetch {
     this.#underWay?.cancel();
   }
 
-  #failuresOf(line: MemberLine): number {
-    return this.#failures.get(line) ?? 0;
+  #failuresOf(connection: MemberConnection): number {
+    return this.#failures.get(connection) ?? 0;
   }
 
   #install({ path, metadata, checkpoint }: FetchedDatabase): void {
-    const { consensus, observerId, snapshots } = this.#parts;
+    const { consensus, observerId, snapshots } = this.#deps;
     this.#options.log.info("reading the database of a member", { "checkpoint-bytes": checkpoint?.length ?? 0 });
     const underWay = this.#underWay!;
     underWay.index = metadata.index;
-    this.#owner.arrived(underWay.giver);
+    this.#listener.arrived(underWay.donor);
     // Raft takes the sender for its leader, and who leads may change while the file is read.
     const message = new Message(MessageType.Snap, observerId, NO_NODE);
     message.term = term(Math.max(consensus.term, metadata.term));
@@ -130,7 +132,7 @@ export class DatabaseFetch {
   #end(error: Error | null): void {
     const { log } = this.#options;
     if (this.#isStopped) return;
-    const { giver } = this.#underWay!;
+    const { donor } = this.#underWay!;
     this.#underWay = null;
     if (error === null) {
       this.count++;
@@ -138,10 +140,10 @@ export class DatabaseFetch {
       this.#failureCount = 0;
     } else {
       log.warn("failed to get the database of a member", { error });
-      this.#failures.set(giver, this.#failuresOf(giver) + 1);
+      this.#failures.set(donor, this.#failuresOf(donor) + 1);
       this.#failureCount++;
     }
     this.#waitTicks = this.#backoff.delayMs(this.#failureCount + 1) - 1;
-    this.#owner.ended();
+    this.#listener.ended();
   }
 }

@@ -5,7 +5,7 @@
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
 /** What an observer has said on one line. */
-export interface ObserverWords {
+export interface LastObserverStatus {
   readonly hello: ObserverHello;
   readonly progress: ObserverProgress;
   /** The time since it last said anything, in steps of a heartbeat. */
@@ -14,10 +14,10 @@ export interface ObserverWords {
 
 const REMEMBERED_MS = 3_600_000;
 
-export class Departures {
+export class DisconnectedObservers {
   readonly #countMax: number;
   /** By id, in the order in which their lines have ended. */
-  readonly #departed = new Map<bigint, Omit<ObserverWords, "silentMs"> & { readonly heardMs: number }>();
+  readonly #disconnected = new Map<bigint, Omit<LastObserverStatus, "silentMs"> & { readonly heardMs: number }>();
 
   /** Beyond `countMax` observers the earliest are forgotten. */
   constructor(countMax: number) {
@@ -25,26 +25,26 @@ export class Departures {
   }
 
   /** Those that were heard within the last hour. `nowMs` is of the same clock in all calls. */
-  list(nowMs: number): ObserverWords[] {
-    return [...this.#departed.values()]
+  list(nowMs: number): LastObserverStatus[] {
+    return [...this.#disconnected.values()]
       .map(({ hello, progress, heardMs }) => ({ hello, progress, silentMs: nowMs - heardMs }))
       .filter(({ silentMs }) => silentMs < REMEMBERED_MS);
   }
 
-  add({ hello, progress, silentMs }: ObserverWords, nowMs: number): void {
+  add({ hello, progress, silentMs }: LastObserverStatus, nowMs: number): void {
     const heardMs = nowMs - silentMs;
     // A line that has broken unnoticed may end after its successor.
-    if (heardMs < (this.#departed.get(hello.id)?.heardMs ?? heardMs)) return;
-    this.#departed.delete(hello.id);
-    this.#departed.set(hello.id, { hello, progress, heardMs });
-    if (this.#departed.size > this.#countMax) this.#departed.delete(this.#departed.keys().next().value!);
+    if (heardMs < (this.#disconnected.get(hello.id)?.heardMs ?? heardMs)) return;
+    this.#disconnected.delete(hello.id);
+    this.#disconnected.set(hello.id, { hello, progress, heardMs });
+    if (this.#disconnected.size > this.#countMax) this.#disconnected.delete(this.#disconnected.keys().next().value!);
   }
 
   /** Forgets an observer that has come back. Without its data it has another id, but the same name and addresses. */
-  returned({ id, name, clientUrls }: ObserverHello): void {
-    for (const { hello } of this.#departed.values()) {
+  reconnected({ id, name, clientUrls }: ObserverHello): void {
+    for (const { hello } of this.#disconnected.values()) {
       const isSame = hello.id === id || (hello.name === name && hello.clientUrls.join() === clientUrls.join());
-      if (isSame) this.#departed.delete(hello.id);
+      if (isSame) this.#disconnected.delete(hello.id);
     }
   }
 }

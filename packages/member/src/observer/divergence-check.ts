@@ -33,7 +33,7 @@ export function positionOf(history: History, last: { readonly index: number; rea
 }
 
 /** False if the member's history shows that it does not lead through this position. The member has applied `position.index`. */
-export function leadsThrough(history: History, position: LogPosition): boolean {
+export function containsPosition(history: History, position: LogPosition): boolean {
   const at = index(position.index);
   if (at === 0) return true;
   if ((history.logStorage.term(at) ?? position.term) !== position.term) return false;

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { Departures } from "./disconnected-observers.ts";
-import { observingReportOf } from "./health-reports.ts";
+import { DisconnectedObservers } from "./disconnected-observers.ts";
+import { observerReportOf } from "./health-reports.ts";
 
 async function observed() {
   const cluster = await SimulatedCluster.serving(3);
@@ -13,7 +13,7 @@ async function observed() {
 }
 
 function listedAt({ member }: ClusterMachine) {
-  return observingReportOf(member).observers!.listed;
+  return observerReportOf(member).observers!.listed;
 }
 
 test("a member reports whom an observer follows, and which members it does not reach", async () => {
@@ -32,7 +32,7 @@ test("an observer that is cut off knows for how long, and members remember it un
   const { cluster, observer } = await observed();
   cluster.cutOff(observer);
   cluster.advance(15_000);
-  const { source, behindMs, lines } = observingReportOf(observer.member).upstream!;
+  const { source, behindMs, lines } = observerReportOf(observer.member).upstream!;
   assert.equal(source, null);
   assert.ok(behindMs > 13_000 && lines.every(({ problem }) => problem !== null));
   assert.equal(listedAt(cluster.leader)[0]!.line, "broken");
@@ -56,14 +56,14 @@ test("an observer that stops in order says goodbye to every member", async () =>
 });
 
 test("departures are remembered for an hour, up to a number, and until one of that name and address comes", () => {
-  const departures = new Departures(2);
+  const departures = new DisconnectedObservers(2);
   const helloOf = (id: bigint, name: string) => ObserverHello.decode(ObserverHello.encode({ id, name }));
   for (const id of [1n, 2n, 3n]) {
     departures.add({ hello: helloOf(id, `o${id}`), progress: ObserverProgress.zero(), silentMs: 0 }, 0);
   }
   const idsAt = (nowMs: number): bigint[] => departures.list(nowMs).map(({ hello }) => hello.id);
   assert.deepEqual(idsAt(0), [2n, 3n]);
-  departures.returned(helloOf(9n, "o2"));
+  departures.reconnected(helloOf(9n, "o2"));
   assert.deepEqual(idsAt(3_599_000), [3n]);
   assert.deepEqual(idsAt(3_600_000), []);
 });

@@ -8,11 +8,11 @@ import type { ConnectedObserver } from "./replication-sender.ts";
 /** A cluster has fewer members, and an observer's own list is taken as it comes. */
 const UNREACHED_MAX = 16;
 
-export function observingReportOf(
+export function observerReportOf(
   member: Pick<MemberView, "feeds" | "isObserver" | "options" | "state" | "upstream">,
 ): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
   if (member.upstream !== null) return { isObserver: true, upstream: upstreamReportOf(member.upstream, member) };
-  const { observers, departed } = member.feeds;
+  const { observers, disconnected: departed } = member.feeds;
   const listed = [
     ...observers.map((each) => seenOf(each, "open")),
     ...departed.map((each) => seenOf(each, each.isLeaving ? "closed" : "broken")),
@@ -43,7 +43,7 @@ function seenOf(observer: ConnectedObserver, line: SeenObserver["line"]): SeenOb
 }
 
 function upstreamReportOf(
-  { sourceId, entriesBehind, behindMs, isFetching, lines }: NonNullable<MemberView["upstream"]>,
+  { sourceId, entriesBehind, behindMs, isFetching, connections: lines }: NonNullable<MemberView["upstream"]>,
   { options, state }: Pick<MemberView, "options" | "state">,
 ): UpstreamReport {
   return {
@@ -55,10 +55,10 @@ function upstreamReportOf(
     isFetching,
     lines: lines
       .filter(({ memberId }) => memberId !== NO_NODE)
-      .map(({ memberId, standing, problem }) => ({
+      .map(({ memberId, standing: status, problem }) => ({
         id: idText(memberId),
         name: state.membership.member(memberId)?.name ?? "",
-        problem: standing === null ? problem || "it says nothing" : null,
+        problem: status === null ? problem || "it says nothing" : null,
       })),
   };
 }

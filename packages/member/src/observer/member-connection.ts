@@ -3,22 +3,28 @@
 import type { MemberStanding } from "@quorate/api/messages";
 import { Backoff } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
-import { FrameKind, isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./replication-stream.ts";
+import {
+  FrameKind,
+  isMalformed,
+  type ReplicationStream,
+  SILENT_ELECTIONS_MAX,
+  type UpstreamLink,
+} from "./replication-stream.ts";
 
-export interface MemberLineOwner {
+export interface MemberConnectionListener {
   /** Makes the first frame of each line. */
   hello(): Uint8Array;
   /** May throw what {@link isMalformed} knows, which ends the line. */
-  received(line: MemberLine, frame: Uint8Array): void;
-  ended(line: MemberLine): void;
+  received(line: MemberConnection, frame: Uint8Array): void;
+  ended(line: MemberConnection): void;
 }
 
-type MemberLineOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
+type MemberConnectionOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
 /** The pause between two dials doubles up to so many election timeouts: the member may be an etcd, which has no such lines. */
-const PAUSE_ELECTIONS_MAX = 2;
+const BACKOFF_ELECTIONS_MAX = 2;
 
-export class MemberLine {
+export class MemberConnection {
   readonly urls: readonly string[];
   /** The last that has come on the line that is open; null if there is none. */
   standing: MemberStanding | null = null;
@@ -31,42 +37,42 @@ export class MemberLine {
   /** Why the last line has ended; "" while the member is connected, and before the first one. */
   problem = "";
   readonly #link: Pick<UpstreamLink, "dial">;
-  readonly #options: MemberLineOptions;
-  readonly #owner: MemberLineOwner;
-  #line: Line | null = null;
+  readonly #options: MemberConnectionOptions;
+  readonly #listener: MemberConnectionListener;
+  #stream: ReplicationStream | null = null;
   /** Silence is counted in ticks, so that an observer that has stood still does not take all members for dead. */
   #silentTicks = 0;
-  #ticksSinceStanding = 0;
-  #pauseTicks = 1;
+  #ticksSinceStatus = 0;
+  #backoffTicks = 1;
   #failureCount = 0;
 
   constructor(
     urls: readonly string[],
     link: Pick<UpstreamLink, "dial">,
-    options: MemberLineOptions,
-    owner: MemberLineOwner,
+    options: MemberConnectionOptions,
+    listener: MemberConnectionListener,
   ) {
     this.urls = urls;
     this.#link = link;
     this.#options = options;
-    this.#owner = owner;
+    this.#listener = listener;
   }
 
   /** The member has said how it stands, and has not been silent for an election timeout. */
-  get isHeard(): boolean {
+  get isResponsive(): boolean {
     return this.standing !== null && this.#silentTicks < this.#electionTicks;
   }
 
   /** Entries have held up the member's standing for so long that they are late themselves. */
   get isBackedUp(): boolean {
-    return this.isBusy && this.#ticksSinceStanding > 2 * this.#electionTicks;
+    return this.isBusy && this.#ticksSinceStatus > 2 * this.#electionTicks;
   }
 
   /** Opens a line if there is none. */
   dial(): void {
-    if (this.#line !== null) return;
+    if (this.#stream !== null) return;
     this.#silentTicks = 0;
-    this.#line = this.#link.dial(this.urls, {
+    this.#stream = this.#link.dial(this.urls, {
       received: (frame) => this.#received(frame),
       arriving: () => {
         this.#silentTicks = 0;
@@ -74,29 +80,29 @@ export class MemberLine {
       },
       closed: (why) => this.#end(why),
     });
-    this.send(this.#owner.hello());
+    this.send(this.#listener.hello());
     this.flush();
   }
 
   /** Without a line the frame is lost. */
   send(frame: Uint8Array): void {
-    this.#line?.send(frame);
+    this.#stream?.send(frame);
   }
 
   flush(): void {
-    this.#line?.flush();
+    this.#stream?.flush();
   }
 
   get waitingBytes(): number {
-    return this.#line?.waitingBytes ?? 0;
+    return this.#stream?.waitingBytes ?? 0;
   }
 
   /** Call once a heartbeat. */
   tick(): void {
     this.#silentTicks++;
-    this.#ticksSinceStanding++;
-    if (this.#line === null) {
-      if (this.#silentTicks >= this.#pauseTicks) this.dial();
+    this.#ticksSinceStatus++;
+    if (this.#stream === null) {
+      if (this.#silentTicks >= this.#backoffTicks) this.dial();
     } else if (this.#silentTicks > SILENT_ELECTIONS_MAX * this.#electionTicks) {
       this.#end("it has fallen silent");
     }
@@ -104,8 +110,8 @@ export class MemberLine {
 
   /** The owner is not told. */
   close(): void {
-    this.#line?.close();
-    this.#line = null;
+    this.#stream?.close();
+    this.#stream = null;
     this.standing = null;
     this.confirmedTerm = 0;
     this.#silentTicks = 0;
@@ -121,14 +127,14 @@ export class MemberLine {
     const { clock, log } = this.#options;
     this.#silentTicks = 0;
     this.isBusy = frame[0] !== FrameKind.Standing;
-    if (!this.isBusy) this.#ticksSinceStanding = 0;
+    if (!this.isBusy) this.#ticksSinceStatus = 0;
     if (this.standing === null) {
       this.sinceMs = clock.monotonicMs();
       this.problem = "";
       log.info("connected to a member", { "remote-peer-urls": this.urls });
     }
     try {
-      this.#owner.received(this, frame);
+      this.#listener.received(this, frame);
     } catch (error) {
       if (!isMalformed(error)) throw error;
       this.#end(error.message);
@@ -141,10 +147,10 @@ export class MemberLine {
     this.problem = why;
     const hasLasted = this.standing !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
     this.#failureCount = hasLasted ? 0 : this.#failureCount + 1;
-    this.#pauseTicks = new Backoff({ minMs: 1, maxMs: PAUSE_ELECTIONS_MAX * electionTicks }).delayMs(
+    this.#backoffTicks = new Backoff({ minMs: 1, maxMs: BACKOFF_ELECTIONS_MAX * electionTicks }).delayMs(
       this.#failureCount + 1,
     );
     this.close();
-    this.#owner.ended(this);
+    this.#listener.ended(this);
   }
 }

@@ -26,7 +26,7 @@ import {
 } from "@quorate/api/messages";
 import { Message, MessageType } from "@quorate/raft";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { leadsThrough, positionOf } from "./divergence-check.ts";
+import { containsPosition, positionOf } from "./divergence-check.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -105,7 +105,7 @@ test("a member never names its old leader for a term that it has only just enter
   refusal.term = (term + 1) as typeof refusal.term;
   cluster.isLost = () => true;
   follower.member.consensus.step(refusal);
-  follower.member.feeds.tellStanding();
+  follower.member.feeds.broadcastStatus();
   cluster.settle();
   assert.equal(observer.member.consensus.term, term);
 });
@@ -372,14 +372,14 @@ test("an observer that is ahead of a cluster that was begun again finds that out
 test("a history with more new revisions than new entries does not lead through an observer's position", async () => {
   const { cluster, observer } = await observed({}, 1);
   put(cluster, observer, "1");
-  const historyOf = ({ parts, member }: ClusterMachine) => ({ logStorage: parts.logStorage, state: member.state });
+  const historyOf = ({ parts: deps, member }: ClusterMachine) => ({ logStorage: deps.logStorage, state: member.state });
   const position = positionOf(historyOf(observer), observer.member.consensus.lastEntry);
   for (let i = 0; i < 3; i++) put(cluster, cluster.leader, "2");
   const history = historyOf(cluster.leader);
-  assert.ok(leadsThrough(history, position));
+  assert.ok(containsPosition(history, position));
   const { backend, store } = history.state;
   const raised = { ...history, state: { backend, store: { revision: store.revision + 1000 } } };
-  assert.ok(!leadsThrough(raised, position));
+  assert.ok(!containsPosition(raised, position));
 });
 
 test("a learner that was started as an observer serves what other learners refuse", async () => {

@@ -37,22 +37,22 @@ import type { LineLimits, MemberOptions } from "../member-options.ts";
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
 import type { Space } from "../proposals/space-quota.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { Departures, type ObserverWords } from "./disconnected-observers.ts";
-import { type History, leadsThrough } from "./divergence-check.ts";
+import { DisconnectedObservers, type LastObserverStatus } from "./disconnected-observers.ts";
+import { containsPosition, type History } from "./divergence-check.ts";
 import {
   FrameKind,
   frameOf,
   isMalformed,
-  LINE_LIMITS,
-  type Line,
-  type LineOwner,
+  keepaliveTicksOf,
+  type ReplicationStream,
+  type ReplicationStreamListener,
   raftFrameOf,
   SILENT_ELECTIONS_MAX,
+  STREAM_LIMITS,
   windowBytesOf,
-  wordTicksOf,
 } from "./replication-stream.ts";
 
-export interface FeedsParts extends History {
+export interface ReplicationSenderDeps extends History {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "backend" | "membership" | "store">;
   readonly consensus: Pick<Consensus, "appliedIndex" | "hurry" | "leaderInRaft" | "read" | "relay" | "term">;
@@ -60,7 +60,7 @@ export interface FeedsParts extends History {
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
 
-export type FeedsOptions = Pick<
+export type ReplicationSenderOptions = Pick<
   MemberOptions,
   "electionTicks" | "heartbeatMs" | "identity" | "lineLimits" | "log" | "maxLearners" | "timers"
 >;
@@ -77,236 +77,239 @@ export const OBSERVERS_MAX = 512;
 const READS_MAX = 64;
 const HELLO_BYTES_MAX = 4096;
 
-export class Feeds {
-  readonly #parts: FeedsParts;
-  readonly #options: FeedsOptions;
-  readonly #departures = new Departures(OBSERVERS_MAX);
+export class ReplicationSender {
+  readonly #deps: ReplicationSenderDeps;
+  readonly #options: ReplicationSenderOptions;
+  readonly #disconnected = new DisconnectedObservers(OBSERVERS_MAX);
   readonly #limits: LineLimits;
-  #feeds: readonly Feed[] = [];
+  #sessions: readonly ObserverSession[] = [];
   /** The frame that was made last in this turn. Observers that keep up all get the same one. */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
   #ticks = 0;
   #isStopped = false;
 
-  constructor(parts: FeedsParts, options: FeedsOptions) {
-    this.#parts = parts;
+  constructor(deps: ReplicationSenderDeps, options: ReplicationSenderOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#limits = options.lineLimits ?? LINE_LIMITS;
+    this.#limits = options.lineLimits ?? STREAM_LIMITS;
   }
 
   /** False if {@link accept} may not be called: the member stops, or has as many observers as it can have. */
   get hasRoom(): boolean {
-    return !this.#isStopped && this.#feeds.length < OBSERVERS_MAX;
+    return !this.#isStopped && this.#sessions.length < OBSERVERS_MAX;
   }
 
   /** Each once, by its line that has spoken last. */
   get observers(): ConnectedObserver[] {
     const byId = new Map<bigint, ConnectedObserver>();
-    for (const feed of this.#feeds.toSorted((a, b) => b.silentTicks - a.silentTicks)) {
-      if (feed.hello !== null) byId.set(feed.hello.id, observerOf(this.#wordsOf(feed)));
+    for (const session of this.#sessions.toSorted((a, b) => b.silentTicks - a.silentTicks)) {
+      if (session.hello !== null) byId.set(session.hello.id, observerOf(this.#lastStatusOf(session)));
     }
     return [...byId.values()];
   }
 
   /** The observers that had a line within the last hour and have none now, as they were last heard. */
-  get departed(): ConnectedObserver[] {
-    const connected = new Set(this.#feeds.map(({ hello }) => hello?.id));
-    return this.#departures.list(this.#nowMs).flatMap((each) => (connected.has(each.hello.id) ? [] : observerOf(each)));
+  get disconnected(): ConnectedObserver[] {
+    const connected = new Set(this.#sessions.map(({ hello }) => hello?.id));
+    return this.#disconnected
+      .list(this.#nowMs)
+      .flatMap((each) => (connected.has(each.hello.id) ? [] : observerOf(each)));
   }
 
   /** Observers that follow this member, or read its database, still need the entries after this index; Infinity if there is none. */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
-    for (const { sentIndex, progress } of this.#feeds)
+    for (const { sentIndex, progress } of this.#sessions)
       least = Math.min(least, sentIndex ?? (progress.fetchedIndex || least));
     return least;
   }
 
   /** Takes over a line that an observer has opened. */
-  accept(line: Line): LineOwner {
-    const feed = new Feed(line, this.#limits.windowBytes);
-    this.#feeds = [...this.#feeds, feed];
+  accept(stream: ReplicationStream): ReplicationStreamListener {
+    const session = new ObserverSession(stream, this.#limits.windowBytes);
+    this.#sessions = [...this.#sessions, session];
     return {
       received: (frame) => {
-        feed.silentTicks = 0;
+        session.silentTicks = 0;
         try {
-          this.#take(feed, frame);
+          this.#handleFrame(session, frame);
         } catch (error) {
           if (!isMalformed(error)) throw error;
-          return this.#end(feed, error.message);
+          return this.#end(session, error.message);
         }
-        line.flush();
+        stream.flush();
       },
       arriving: () => {
-        feed.silentTicks = 0;
+        session.silentTicks = 0;
       },
-      closed: (why) => this.#end(feed, why),
+      closed: (why) => this.#end(session, why),
     };
   }
 
   /** Call at the end of each turn, when clients have their answers. Hot. */
   sendEntries(): void {
-    const feeds = this.#feeds;
-    for (let i = 0; i < feeds.length; i++) if (this.#feed(feeds[i]!)) feeds[i]!.line.flush();
+    const feeds = this.#sessions;
+    for (let i = 0; i < feeds.length; i++) if (this.#replicate(feeds[i]!)) feeds[i]!.line.flush();
     this.#shared = null;
   }
 
   /** Call once a heartbeat. */
   tick(): void {
     const { electionTicks } = this.#options;
-    for (const feed of this.#feeds) {
-      if (++feed.silentTicks > SILENT_ELECTIONS_MAX * electionTicks) this.#end(feed, "it has fallen silent");
-      else if (feed.hello !== null) this.#checkIdentity(feed, feed.hello);
+    for (const session of this.#sessions) {
+      if (++session.silentTicks > SILENT_ELECTIONS_MAX * electionTicks) this.#end(session, "it has fallen silent");
+      else if (session.hello !== null) this.#checkIdentity(session, session.hello);
     }
-    if (++this.#ticks % wordTicksOf(electionTicks) === 0) this.tellStanding();
+    if (++this.#ticks % keepaliveTicksOf(electionTicks) === 0) this.broadcastStatus();
   }
 
   /** Call when the leader has changed. */
-  tellStanding(): void {
-    for (const feed of this.#feeds) {
+  broadcastStatus(): void {
+    for (const session of this.#sessions) {
       // An observer that reads nothing gets nothing more.
-      if (feed.hello === null || feed.line.waitingBytes > this.#limits.windowBytes) continue;
-      this.#tell(feed);
-      feed.line.flush();
+      if (session.hello === null || session.line.waitingBytes > this.#limits.windowBytes) continue;
+      this.#sendStatus(session);
+      session.line.flush();
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { line } of this.#feeds) line.close();
-    this.#feeds = [];
+    for (const { line: stream } of this.#sessions) stream.close();
+    this.#sessions = [];
   }
 
   get #nowMs(): number {
     return this.#ticks * this.#options.heartbeatMs;
   }
 
-  #wordsOf({ hello, progress, silentTicks }: Feed): ObserverWords {
+  #lastStatusOf({ hello, progress, silentTicks }: ObserverSession): LastObserverStatus {
     return { hello: hello!, progress, silentMs: silentTicks * this.#options.heartbeatMs };
   }
 
-  #take(feed: Feed, frame: Uint8Array): void {
+  #handleFrame(session: ObserverSession, frame: Uint8Array): void {
     const kind = frame[0];
-    if ((feed.hello === null) !== (kind === FrameKind.Hello))
+    if ((session.hello === null) !== (kind === FrameKind.Hello))
       throw new MalformedMessage("a line begins with one hello");
     switch (kind) {
       case FrameKind.Hello:
         if (frame.length > HELLO_BYTES_MAX) throw new MalformedMessage("its name and URLs are too long");
-        feed.hello = ObserverHello.decode(frame, 1);
-        feed.unchecked = feed.hello.position ?? null;
-        this.#departures.returned(feed.hello);
-        this.#options.log.info("an observer has connected", fieldsOf(feed.hello));
-        feed.helloTick = this.#ticks;
-        this.#checkIdentity(feed, feed.hello);
-        this.#check(feed);
-        return this.#tell(feed);
+        session.hello = ObserverHello.decode(frame, 1);
+        session.unchecked = session.hello.position ?? null;
+        this.#disconnected.reconnected(session.hello);
+        this.#options.log.info("an observer has connected", fieldsOf(session.hello));
+        session.helloTick = this.#ticks;
+        this.#checkIdentity(session, session.hello);
+        this.#check(session);
+        return this.#sendStatus(session);
       case FrameKind.Follow:
-        if (feed.hasDiverged) return;
-        feed.unchecked = LogPosition.decode(frame, 1);
-        feed.sentIndex = index(feed.unchecked.index);
-        feed.window.reset();
-        this.#feed(feed);
+        if (session.hasDiverged) return;
+        session.unchecked = LogPosition.decode(frame, 1);
+        session.sentIndex = index(session.unchecked.index);
+        session.window.reset();
+        this.#replicate(session);
         return;
       case FrameKind.Progress:
-        feed.progress = ObserverProgress.decode(frame, 1);
-        if (feed.progress.source !== this.#parts.memberId) feed.sentIndex = null;
-        feed.window.freeUpTo(index(feed.progress.storedIndex));
-        this.#feed(feed);
+        session.progress = ObserverProgress.decode(frame, 1);
+        if (session.progress.source !== this.#deps.memberId) session.sentIndex = null;
+        session.window.freeUpTo(index(session.progress.storedIndex));
+        this.#replicate(session);
         return;
       case FrameKind.Read:
-        return this.#read(feed, ObserverRead.decode(frame, 1));
+        return this.#read(session, ObserverRead.decode(frame, 1));
       case FrameKind.Proposals:
-        if (!feed.hasDiverged) this.#relay(decodeMessage(frame, 1));
+        if (!session.hasDiverged) this.#relay(decodeMessage(frame, 1));
         return;
       default:
     }
   }
 
   /** Sends what the observer lacks and has room for. Returns whether anything was sent. */
-  #feed(feed: Feed): boolean {
-    const { consensus, logStorage } = this.#parts;
-    if (feed.unchecked !== null && !this.#check(feed)) {
-      this.#tell(feed);
+  #replicate(session: ObserverSession): boolean {
+    const { consensus, logStorage } = this.#deps;
+    if (session.unchecked !== null && !this.#check(session)) {
+      this.#sendStatus(session);
       return true;
     }
-    const before = feed.sentIndex;
-    while (feed.sentIndex !== null && feed.sentIndex < consensus.appliedIndex && !feed.window.isFull()) {
-      const from = nextIndex(feed.sentIndex);
+    const before = session.sentIndex;
+    while (session.sentIndex !== null && session.sentIndex < consensus.appliedIndex && !session.window.isFull()) {
+      const from = nextIndex(session.sentIndex);
       if (from < logStorage.firstIndex()) {
         // The observer sees from this that it needs another member's entries, or a database.
-        feed.sentIndex = null;
-        this.#tell(feed);
+        session.sentIndex = null;
+        this.#sendStatus(session);
         break;
       }
-      if (feed.line.waitingBytes > this.#limits.windowBytes) break;
+      if (session.line.waitingBytes > this.#limits.windowBytes) break;
       if (this.#shared?.from !== from) {
         const message = new Message(MessageType.App, NO_NODE, NO_NODE);
         message.entries = logStorage.entries(from, index(consensus.appliedIndex + 1), this.#limits.frameBytes)!;
         this.#shared = { from, last: message.entries.at(-1)!.index, frame: raftFrameOf(FrameKind.Entries, message) };
       }
       const { last, frame } = this.#shared;
-      feed.line.send(frame);
-      feed.window.add(last, windowBytesOf(frame));
-      feed.sentIndex = last;
+      session.line.send(frame);
+      session.window.add(last, windowBytesOf(frame));
+      session.sentIndex = last;
     }
-    return feed.sentIndex !== before;
+    return session.sentIndex !== before;
   }
 
   /** Compares the observer's position with this member's history, once that has come so far. False if they turn out to differ. */
-  #check(feed: Feed): boolean {
-    const position = feed.unchecked;
-    if (position !== null && position.index <= this.#parts.consensus.appliedIndex) {
-      feed.unchecked = null;
-      if (!leadsThrough(this.#parts, position)) this.#refuse(feed);
+  #check(session: ObserverSession): boolean {
+    const position = session.unchecked;
+    if (position !== null && position.index <= this.#deps.consensus.appliedIndex) {
+      session.unchecked = null;
+      if (!containsPosition(this.#deps, position)) this.#markDiverged(session);
     }
-    return !feed.hasDiverged;
+    return !session.hasDiverged;
   }
 
   /** A line outlives a process whose machine has lost power, so an observer is a copy only if the earlier line goes on speaking. */
-  #checkIdentity(feed: Feed, { id, historyId, process }: ObserverHello): void {
+  #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
     const own = identity?.historyId ?? 0n;
-    if (own !== 0n && historyId !== 0n && historyId !== own) this.#refuse(feed);
-    if (this.#ticks !== feed.helloTick + 2 * electionTicks) return;
-    const isOriginal = ({ hello, silentTicks, isDuplicate }: Feed): boolean =>
+    if (own !== 0n && historyId !== 0n && historyId !== own) this.#markDiverged(session);
+    if (this.#ticks !== session.helloTick + 2 * electionTicks) return;
+    const isOriginal = ({ hello, silentTicks, isDuplicate }: ObserverSession): boolean =>
       hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
-    feed.isDuplicate = this.#feeds.slice(0, this.#feeds.indexOf(feed)).some(isOriginal);
-    if (feed.isDuplicate) log.warn("an observer is a copy of another one that runs", fieldsOf(feed.hello!));
+    session.isDuplicate = this.#sessions.slice(0, this.#sessions.indexOf(session)).some(isOriginal);
+    if (session.isDuplicate) log.warn("an observer is a copy of another one that runs", fieldsOf(session.hello!));
   }
 
-  #refuse(feed: Feed): void {
-    if (!feed.hasDiverged) this.#options.log.warn("an observer has entries of another history", fieldsOf(feed.hello!));
-    feed.hasDiverged = true;
-    feed.unchecked = null;
-    feed.sentIndex = null;
+  #markDiverged(session: ObserverSession): void {
+    if (!session.hasDiverged)
+      this.#options.log.warn("an observer has entries of another history", fieldsOf(session.hello!));
+    session.hasDiverged = true;
+    session.unchecked = null;
+    session.sentIndex = null;
   }
 
-  #read(feed: Feed, { context, index: lastIndex, term, source }: ObserverRead): void {
-    const { consensus } = this.#parts;
-    if (feed.readCount >= READS_MAX || feed.hasDiverged) return;
-    feed.readCount++;
+  #read(session: ObserverSession, { context, index: lastIndex, term, source }: ObserverRead): void {
+    const { consensus } = this.#deps;
+    if (session.readCount >= READS_MAX || session.hasDiverged) return;
+    session.readCount++;
     this.#hurry(source);
     consensus.read({
       readReady: () => {
-        feed.readCount--;
-        if (!this.#feeds.includes(feed)) return;
+        session.readCount--;
+        if (!this.#sessions.includes(session)) return;
         // A majority has just confirmed that nothing is committed beyond this index, and that no later term has a leader.
-        if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#refuse(feed);
+        if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
-        if (this.#check(feed)) feed.line.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
-        else this.#tell(feed);
-        feed.line.flush();
+        if (this.#check(session)) session.line.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
+        else this.#sendStatus(session);
+        session.line.flush();
       },
       // The observer asks again, or hears that the leader has changed.
       readFailed: () => {
-        feed.readCount--;
+        session.readCount--;
       },
     });
   }
 
   /** `message.from` names the observer's source. */
   #relay(message: Message): void {
-    const { consensus, space } = this.#parts;
+    const { consensus, space } = this.#deps;
     if (message.type !== MessageType.Prop || message.entries.length === 0) throw new MalformedMessage("no proposals");
     checkForwarded(message);
     this.#hurry(message.from);
@@ -318,46 +321,46 @@ export class Feeds {
 
   /** An observer's client waits for entries that reach it through this source. */
   #hurry(source: NodeId): void {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     if (state.membership.member(source) !== undefined) consensus.hurry(source);
   }
 
-  #tell(feed: Feed): void {
-    const { memberId, consensus, logStorage, state, network } = this.#parts;
+  #sendStatus(session: ObserverSession): void {
+    const { memberId, consensus, logStorage, state, network } = this.#deps;
     const { electionTicks, heartbeatMs, maxLearners } = this.#options;
     const { leaderInRaft: leader, term, appliedIndex } = consensus;
     // A learner remembers a leader that is gone.
     const isLost = state.membership.member(memberId)?.isLearner !== false && network.activeSinceMs(leader) === null;
-    const standing: MemberStanding = {
+    const status: MemberStanding = {
       id: memberId,
       leader: isLost && leader !== memberId ? NO_NODE : leader,
       term,
       firstIndex: logStorage.firstIndex(),
       appliedIndex,
-      isFeeding: feed.sentIndex !== null,
-      isQueued: feed.sentIndex !== null && feed.window.sizeBytes > 4 * this.#limits.confirmedBytes,
-      hasDiverged: feed.hasDiverged,
+      isFeeding: session.sentIndex !== null,
+      isQueued: session.sentIndex !== null && session.window.sizeBytes > 4 * this.#limits.confirmedBytes,
+      hasDiverged: session.hasDiverged,
       electionTimeoutMs: electionTicks * heartbeatMs,
       maxLearners,
       historyId: this.#options.identity?.historyId ?? 0n,
-      isDuplicate: feed.isDuplicate,
+      isDuplicate: session.isDuplicate,
     };
-    feed.line.send(frameOf(FrameKind.Standing, MemberStanding, standing));
+    session.line.send(frameOf(FrameKind.Standing, MemberStanding, status));
   }
 
-  #end(feed: Feed, why: string): void {
-    feed.line.close();
-    this.#feeds = this.#feeds.filter((each) => each !== feed);
-    if (feed.hello === null) return;
-    this.#departures.add(this.#wordsOf(feed), this.#nowMs);
-    const cause = feed.progress.isLeaving ? "it was stopped" : why;
-    this.#options.log.info("an observer's line has ended", { ...fieldsOf(feed.hello), why: cause });
+  #end(session: ObserverSession, why: string): void {
+    session.line.close();
+    this.#sessions = this.#sessions.filter((each) => each !== session);
+    if (session.hello === null) return;
+    this.#disconnected.add(this.#lastStatusOf(session), this.#nowMs);
+    const cause = session.progress.isLeaving ? "it was stopped" : why;
+    this.#options.log.info("an observer's line has ended", { ...fieldsOf(session.hello), why: cause });
   }
 }
 
 /** What a member knows of one line. */
-class Feed {
-  readonly line: Line;
+class ObserverSession {
+  readonly line: ReplicationStream;
   /** Frames of entries that the observer has not said to have stored. */
   readonly window: Inflights;
   hello: ObserverHello | null = null;
@@ -372,8 +375,8 @@ class Feed {
   readCount = 0;
   silentTicks = 0;
 
-  constructor(line: Line, windowBytes: number) {
-    this.line = line;
+  constructor(stream: ReplicationStream, windowBytes: number) {
+    this.line = stream;
     this.window = new Inflights(windowBytes, windowBytes);
   }
 }
@@ -382,7 +385,7 @@ function observerOf({
   hello: { id, name, clientUrls, version },
   progress,
   silentMs,
-}: ObserverWords): ConnectedObserver {
+}: LastObserverStatus): ConnectedObserver {
   return { id, name, clientUrls, version, ...progress, silentMs };
 }
 

@@ -23,7 +23,7 @@ import { InexactInteger, MalformedMessage as MalformedWire } from "@quorate/prot
 import { MalformedMessage, type Message, messageSizeBytes, type SnapshotMetadata, writeMessage } from "@quorate/raft";
 import type { LineLimits } from "../member-options.ts";
 
-export interface Line {
+export interface ReplicationStream {
   /** Sends the frame with the next {@link flush} at the latest. The frame must not change any more. */
   send(frame: Uint8Array): void;
   flush(): void;
@@ -32,7 +32,7 @@ export interface Line {
   close(): void;
 }
 
-export interface LineOwner {
+export interface ReplicationStreamListener {
   /** The frame is transferred. */
   received(frame: Uint8Array): void;
   /** A part of a frame has come: the other end is alive, however long the frame takes. */
@@ -46,7 +46,7 @@ export interface UpstreamLink {
   /** Peer URLs, one for each member, to try while no member of the observer's own list answers. */
   readonly seeds: readonly string[];
   /** Opens a line to the member at one of these peer URLs. Frames may be sent at once. */
-  dial(urls: readonly string[], owner: LineOwner): Line;
+  dial(urls: readonly string[], listener: ReplicationStreamListener): ReplicationStream;
   /**
    * Fetches that member's whole database, which has applied `leastIndex`, into a file that belongs to the caller. Calls back once, and
    * never synchronously. The result ends the transfer, which then fails.
@@ -80,7 +80,7 @@ export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 /** A line on which nothing has come for so many election timeouts is closed. */
 export const SILENT_ELECTIONS_MAX = 10;
 /** The window is enough for 80 MB/s at a round trip of 50 ms. */
-export const LINE_LIMITS: LineLimits = {
+export const STREAM_LIMITS: LineLimits = {
   windowBytes: 4 * 1024 * 1024,
   confirmedBytes: 128 * 1024,
   frameBytes: 1024 * 1024,
@@ -88,7 +88,7 @@ export const LINE_LIMITS: LineLimits = {
 const FRAME_BYTES_LEAST = 256;
 
 /** Each end says something after so many heartbeats, which is four times in an election timeout. */
-export function wordTicksOf(electionTicks: number): number {
+export function keepaliveTicksOf(electionTicks: number): number {
   return Math.max(1, Math.floor(electionTicks / 4));
 }
 

@@ -9,15 +9,15 @@ export interface Leader {
 }
 
 /** The leader that members name in the highest term, unless the observer has heard of a later term than that. */
-export function leaderAmong(standings: readonly MemberStanding[], knownTerm: number): Leader {
+export function leaderAmong(statuses: readonly MemberStanding[], knownTerm: number): Leader {
   let found: Leader = { id: NO_NODE, term: knownTerm };
-  for (const { leader, term } of standings) {
+  for (const { leader, term } of statuses) {
     if (leader !== NO_NODE && term >= found.term) found = { id: leader, term };
   }
   return found;
 }
 
-export interface Situation {
+export interface SourceCriteria {
   readonly observerId: bigint;
   readonly leader: Leader;
   /** The end of the observer's log. */
@@ -39,17 +39,17 @@ export interface Situation {
  *
  * Among equals the ids decide, which spreads observers evenly.
  */
-export function sourceAmong(standings: readonly MemberStanding[], situation: Situation): MemberStanding | null {
-  const { observerId, source } = situation;
-  const ranks = standings.map((each) => rankOf(each, situation));
+export function sourceAmong(statuses: readonly MemberStanding[], criteria: SourceCriteria): MemberStanding | null {
+  const { observerId, source } = criteria;
+  const ranks = statuses.map((each) => rankOf(each, criteria));
   const highest = Math.max(...ranks);
-  const best = standings.filter((_each, i) => ranks[i] === highest);
+  const best = statuses.filter((_each, i) => ranks[i] === highest);
   if (source !== null && best.includes(source)) return source;
   // The lowest bit is set in ids that are made by chance.
   return best.length === 0 ? null : best[Number((observerId >> 1n) % BigInt(best.length))]!;
 }
 
-function rankOf(member: MemberStanding, { leader, lastIndex, dueIndex, source, isSourceBusy }: Situation): number {
+function rankOf(member: MemberStanding, { leader, lastIndex, dueIndex, source, isSourceBusy }: SourceCriteria): number {
   const keepsUp = member.appliedIndex >= dueIndex || member.isQueued || (member === source && isSourceBusy);
   const isLed = member.leader === leader.id;
   const hasEntries = member.firstIndex <= lastIndex + 1;

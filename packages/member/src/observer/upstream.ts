@@ -39,21 +39,21 @@ import {
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { DatabaseFetch, type DatabaseFetchParts } from "./database-fetch.ts";
+import { DatabaseFetch, type DatabaseFetchDeps } from "./database-fetch.ts";
 import { type History, positionOf } from "./divergence-check.ts";
-import { MemberLine, type MemberLineOwner } from "./member-connection.ts";
+import { MemberConnection, type MemberConnectionListener } from "./member-connection.ts";
 import {
   FrameKind,
   frameOf,
-  LINE_LIMITS,
+  keepaliveTicksOf,
   raftFrameOf,
+  STREAM_LIMITS,
   type UpstreamLink,
   windowBytesOf,
-  wordTicksOf,
 } from "./replication-stream.ts";
 import { type Leader, leaderAmong, sourceAmong } from "./source-selection.ts";
 
-export interface UpstreamParts extends History, DatabaseFetchParts {
+export interface UpstreamDeps extends History, DatabaseFetchDeps {
   readonly consensus: Pick<Consensus, "appliedIndex" | "forgetLeader" | "lastEntry" | "step" | "term">;
   readonly link: UpstreamLink;
 }
@@ -83,7 +83,7 @@ export class ObserverCloned extends Error {
 }
 
 /** How an observer stands with one member. */
-export interface UpstreamLine {
+export interface UpstreamConnection {
   /** As in the observer's list of members; {@link NO_NODE} for a seed. */
   readonly memberId: NodeId;
   readonly urls: readonly string[];
@@ -97,22 +97,22 @@ export interface UpstreamLine {
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Upstream implements PeerNetwork {
-  readonly #parts: UpstreamParts;
+  readonly #deps: UpstreamDeps;
   readonly #options: UpstreamOptions;
   readonly #failed: (error: Error) => void;
-  readonly #lineOwner: MemberLineOwner;
+  readonly #connectionListener: MemberConnectionListener;
   readonly #fetch: DatabaseFetch;
-  readonly #wordTicks: number;
+  readonly #keepaliveTicks: number;
   readonly #confirmedBytes: number;
   /** By the id in the observer's list of members. Another member may have that address by now, and says so in its standing. */
-  readonly #members = new Map<NodeId, MemberLine>();
+  readonly #members = new Map<NodeId, MemberConnection>();
   /** There are lines to the link's seeds only while no other is of use. */
-  #seeds: readonly MemberLine[] = [];
-  #lines: readonly MemberLine[] = [];
+  #seeds: readonly MemberConnection[] = [];
+  #connections: readonly MemberConnection[] = [];
   #leader: Leader = { id: NO_NODE, term: 0 };
-  #source: MemberLine | null = null;
+  #source: MemberConnection | null = null;
   /** The line for proposals and reads. */
-  #route: MemberLine | null = null;
+  #route: MemberConnection | null = null;
   #storedIndex: number;
   /** The part of the source's window that the entries take of which it has not heard yet that they are stored. */
   #unconfirmedBytes = 0;
@@ -127,18 +127,18 @@ export class Upstream implements PeerNetwork {
   #isStopped = false;
 
   /** `failed` gets {@link ObserverDiverged}, {@link ObserverCloned}, or an error that names a setting which differs from the cluster's. */
-  constructor(parts: UpstreamParts, options: UpstreamOptions, failed: (error: Error) => void) {
-    this.#parts = parts;
+  constructor(deps: UpstreamDeps, options: UpstreamOptions, failed: (error: Error) => void) {
+    this.#deps = deps;
     this.#options = options;
     this.#failed = failed;
-    this.#wordTicks = wordTicksOf(options.electionTicks);
-    this.#confirmedBytes = (options.lineLimits ?? LINE_LIMITS).confirmedBytes;
-    this.#storedIndex = parts.logStorage.lastIndex();
-    this.#lineOwner = {
+    this.#keepaliveTicks = keepaliveTicksOf(options.electionTicks);
+    this.#confirmedBytes = (options.lineLimits ?? STREAM_LIMITS).confirmedBytes;
+    this.#storedIndex = deps.logStorage.lastIndex();
+    this.#connectionListener = {
       hello: () => {
         const { name, advertiseClientUrls: clientUrls } = options;
         return frameOf(FrameKind.Hello, ObserverHello, {
-          id: parts.observerId,
+          id: deps.observerId,
           name,
           clientUrls,
           position: this.#position,
@@ -147,18 +147,18 @@ export class Upstream implements PeerNetwork {
           process: options.identity?.process ?? 0n,
         });
       },
-      received: (line, frame) => this.#received(line, frame),
-      ended: () => this.#reconsider(),
+      received: (connection, frame) => this.#received(connection, frame),
+      ended: () => this.#reevaluate(),
     };
-    this.#fetch = new DatabaseFetch(parts, options, {
+    this.#fetch = new DatabaseFetch(deps, options, {
       // The giver sees only that the transfer has ended, and reading may take longer than it keeps the next entries by itself.
-      arrived: (giver) => {
-        this.#tellProgress(giver);
-        giver.flush();
+      arrived: (donor) => {
+        this.#sendProgress(donor);
+        donor.flush();
       },
       ended: () => {
         this.#leader = { id: NO_NODE, term: 0 };
-        this.#reconsider();
+        this.#reevaluate();
       },
     });
   }
@@ -182,7 +182,7 @@ export class Upstream implements PeerNetwork {
   get entriesBehind(): number {
     // On a slow link the word of how far the source has come waits behind the entries.
     const leastCount = this.#source?.isBackedUp === true ? 1 : 0;
-    return Math.max(leastCount, this.#dueIndex - this.#parts.consensus.appliedIndex);
+    return Math.max(leastCount, this.#dueIndex - this.#deps.consensus.appliedIndex);
   }
 
   /** For how long it has been behind or without a source; 0 while it keeps up. */
@@ -190,20 +190,22 @@ export class Upstream implements PeerNetwork {
     return (this.#ticks - this.#keptUpTick) * this.#options.heartbeatMs;
   }
 
-  get lines(): UpstreamLine[] {
+  get connections(): UpstreamConnection[] {
     const seeds = this.#seeds.map((seed) => [NO_NODE, seed] as const);
-    return [...this.#members, ...seeds].map(([memberId, { urls, isHeard, standing, problem }]) => ({
-      memberId,
-      urls,
-      standing: isHeard ? standing : null,
-      problem,
-    }));
+    return [...this.#members, ...seeds].map(
+      ([memberId, { urls, isResponsive: isHeard, standing: status, problem }]) => ({
+        memberId,
+        urls,
+        standing: isHeard ? status : null,
+        problem,
+      }),
+    );
   }
 
   /** Tells the members that this observer is about to stop in order, so that none reports it as lost. */
-  sayGoodbye(): void {
+  announceShutdown(): void {
     this.#isLeaving = true;
-    for (const line of this.#lines) this.#tellProgress(line);
+    for (const connection of this.#connections) this.#sendProgress(connection);
     this.flush();
   }
 
@@ -211,7 +213,7 @@ export class Upstream implements PeerNetwork {
     if (message.type === MessageType.AppResp) return this.#stored(message.index);
     const route = this.#route;
     if (route === null || route.waitingBytes > WAITING_BYTES_MAX) return;
-    if (message.type === MessageType.ReadIndex) return this.#ask(route, message.entries[0]!.data);
+    if (message.type === MessageType.ReadIndex) return this.#requestReadIndex(route, message.entries[0]!.data);
     if (message.type !== MessageType.Prop) return;
     const proposals = new Message(MessageType.Prop, NO_NODE, this.sourceId);
     proposals.term = message.term;
@@ -220,19 +222,19 @@ export class Upstream implements PeerNetwork {
   }
 
   flush(): void {
-    const lines = this.#lines;
-    for (let i = 0; i < lines.length; i++) lines[i]!.flush();
+    const connections = this.#connections;
+    for (let i = 0; i < connections.length; i++) connections[i]!.flush();
   }
 
   addPeer(id: NodeId, urls: readonly string[]): void {
     if (this.#isStopped || this.#members.get(id)?.urls.join() === urls.join()) return;
     this.removePeer(id);
-    const line = new MemberLine(urls, this.#parts.link, this.#options, this.#lineOwner);
-    this.#members.set(id, line);
-    this.#listLines();
+    const connection = new MemberConnection(urls, this.#deps.link, this.#options, this.#connectionListener);
+    this.#members.set(id, connection);
+    this.#listConnections();
     // Not now: an entry may be half applied, and the hello tells what is applied.
     this.#options.timers.nextTurn(() => {
-      if (this.#lines.includes(line)) line.dial();
+      if (this.#connections.includes(connection)) connection.dial();
     });
   }
 
@@ -242,117 +244,123 @@ export class Upstream implements PeerNetwork {
   removePeer(id: NodeId): void {
     this.#members.get(id)?.close();
     if (!this.#members.delete(id)) return;
-    this.#listLines();
-    this.#options.timers.nextTurn(() => this.#reconsider());
+    this.#listConnections();
+    this.#options.timers.nextTurn(() => this.#reevaluate());
   }
 
   activeSinceMs(id: NodeId): number | null {
-    return this.#lines.find((each) => each.isHeard && each.standing!.id === id)?.sinceMs ?? null;
+    return this.#connections.find((each) => each.isResponsive && each.standing!.id === id)?.sinceMs ?? null;
   }
 
   /** Call once a heartbeat. */
   tick(): void {
     const { electionTicks } = this.#options;
-    for (const line of this.#lines) if (!this.#isStopped) line.tick();
+    for (const connection of this.#connections) if (!this.#isStopped) connection.tick();
     if (this.#isStopped) return;
     this.#fetch.tick();
     if (++this.#ticks % electionTicks === 0) {
       this.#dueIndex = this.#highestIndex;
-      this.#highestIndex = Math.max(0, ...this.#usable().map(({ standing }) => standing!.appliedIndex));
-      this.#tendSeeds();
-      for (const line of this.#lines) this.#doubtLeader(line);
-      this.#judgeRejection();
+      this.#highestIndex = Math.max(0, ...this.#usable().map(({ standing: status }) => status!.appliedIndex));
+      this.#updateSeeds();
+      for (const connection of this.#connections) this.#verifyLeader(connection);
+      this.#checkRejection();
     }
-    this.#reconsider();
+    this.#reevaluate();
     if (this.#source !== null && this.entriesBehind === 0) this.#keptUpTick = this.#ticks;
-    if (this.#ticks % this.#wordTicks !== 0) return;
-    for (const line of this.#lines)
-      if (line.standing !== null && line.waitingBytes < this.#confirmedBytes) this.#tellProgress(line);
+    if (this.#ticks % this.#keepaliveTicks !== 0) return;
+    for (const connection of this.#connections)
+      if (connection.standing !== null && connection.waitingBytes < this.#confirmedBytes)
+        this.#sendProgress(connection);
     this.flush();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#fetch.stop();
-    for (const line of this.#lines) line.close();
-    this.#lines = [];
+    for (const connection of this.#connections) connection.close();
+    this.#connections = [];
   }
 
   get #position(): LogPosition {
-    return positionOf(this.#parts, this.#parts.consensus.lastEntry);
+    return positionOf(this.#deps, this.#deps.consensus.lastEntry);
   }
 
-  #listLines(): void {
-    if (!this.#isStopped) this.#lines = [...this.#members.values(), ...this.#seeds];
+  #listConnections(): void {
+    if (!this.#isStopped) this.#connections = [...this.#members.values(), ...this.#seeds];
   }
 
-  #heard(): MemberLine[] {
-    return this.#lines.filter(({ isHeard }) => isHeard);
+  #responsive(): MemberConnection[] {
+    return this.#connections.filter(({ isResponsive: isHeard }) => isHeard);
   }
 
   /** A member has the history of its leader, even if it has not come far enough to see that the observer's is another. */
-  #usable(): MemberLine[] {
-    const heard = this.#heard();
-    const foreign = heard.flatMap(({ standing }) => (standing!.hasDiverged ? [standing!.id] : []));
-    return heard.filter(({ standing }) => {
-      const { id, leader, maxLearners } = standing!;
+  #usable(): MemberConnection[] {
+    const responsive = this.#responsive();
+    const foreign = responsive.flatMap(({ standing: status }) => (status!.hasDiverged ? [status!.id] : []));
+    return responsive.filter(({ standing: status }) => {
+      const { id, leader, maxLearners } = status!;
       return !foreign.includes(id) && !foreign.includes(leader) && maxLearners === this.#options.maxLearners;
     });
   }
 
   /** All members that the observer knows may have been replaced while it was away. */
-  #tendSeeds(): void {
-    const isLost = ![...this.#members.values()].some(({ isHeard }) => isHeard);
-    const { link } = this.#parts;
+  #updateSeeds(): void {
+    const isLost = ![...this.#members.values()].some(({ isResponsive: isHeard }) => isHeard);
+    const { link } = this.#deps;
     const known = [...this.#members.values()].flatMap(({ urls }) => urls);
     const wanted = isLost ? link.seeds.filter((url) => !known.includes(url)) : [];
     // The seeds may change, as DNS does. One that answers stays in any case, until a member does.
-    const kept = this.#seeds.filter(({ urls, isHeard }) => wanted.includes(urls[0]!) || (isLost && isHeard));
+    const kept = this.#seeds.filter(
+      ({ urls, isResponsive: isHeard }) => wanted.includes(urls[0]!) || (isLost && isHeard),
+    );
     for (const seed of this.#seeds) if (!kept.includes(seed)) seed.close();
     const added = wanted.filter((url) => !kept.some(({ urls }) => urls[0] === url));
-    this.#seeds = [...kept, ...added.map((url) => new MemberLine([url], link, this.#options, this.#lineOwner))];
-    this.#listLines();
+    this.#seeds = [
+      ...kept,
+      ...added.map((url) => new MemberConnection([url], link, this.#options, this.#connectionListener)),
+    ];
+    this.#listConnections();
   }
 
   /**
    * Asks each leader once for a read index that nobody waits for. If the observer is ahead of that cluster, only this shows it: a member
    * that merely lags looks the same, but no majority confirms it. A leader without a line is asked through its followers.
    */
-  #doubtLeader(line: MemberLine): void {
-    const { standing } = line;
-    if (standing === null || standing.leader === NO_NODE || line.confirmedTerm === standing.term) return;
-    if (standing.leader !== standing.id && this.activeSinceMs(standing.leader) !== null) return;
-    this.#ask(line, NO_BYTES);
-    line.flush();
+  #verifyLeader(connection: MemberConnection): void {
+    const { standing: status } = connection;
+    if (status === null || status.leader === NO_NODE || connection.confirmedTerm === status.term) return;
+    if (status.leader !== status.id && this.activeSinceMs(status.leader) !== null) return;
+    this.#requestReadIndex(connection, NO_BYTES);
+    connection.flush();
   }
 
-  #ask(line: MemberLine, context: Uint8Array): void {
-    const { consensus } = this.#parts;
+  #requestReadIndex(connection: MemberConnection, context: Uint8Array): void {
+    const { consensus } = this.#deps;
     const read = { context, index: consensus.lastEntry.index, term: consensus.term, source: this.sourceId };
-    line.send(frameOf(FrameKind.Read, ObserverRead, read));
+    connection.send(frameOf(FrameKind.Read, ObserverRead, read));
   }
 
-  #received(line: MemberLine, frame: Uint8Array): void {
+  #received(connection: MemberConnection, frame: Uint8Array): void {
     if (frame[0] === FrameKind.Standing) {
-      const standing = MemberStanding.decode(frame, 1);
+      const status = MemberStanding.decode(frame, 1);
       // The source has stopped, or has not got the request yet. Entries that come twice do no harm.
-      if (line === this.#source && !standing.isFeeding) this.#source = null;
-      line.standing = standing;
-      return this.#reconsider();
+      if (connection === this.#source && !status.isFeeding) this.#source = null;
+      connection.standing = status;
+      return this.#reevaluate();
     }
-    if (line.standing === null) throw new MalformedMessage("a line begins with the member's standing");
-    if (frame[0] === FrameKind.Entries && line === this.#source) {
+    if (connection.standing === null) throw new MalformedMessage("a line begins with the member's standing");
+    if (frame[0] === FrameKind.Entries && connection === this.#source) {
       this.#unconfirmedBytes += windowBytesOf(frame);
       this.#append(decodeMessage(frame, 1).entries);
     } else if (frame[0] === FrameKind.ReadIndex) {
-      line.confirmedTerm = line.standing.term;
+      connection.confirmedTerm = connection.standing.term;
       this.#confirmRead(ObserverReadIndex.decode(frame, 1));
     }
   }
 
   /** Gives raft those of these committed entries that it lacks. Without any, it only hears who leads. */
   #append(entries: readonly Entry[]): void {
-    const { consensus, observerId } = this.#parts;
+    const { consensus, observerId } = this.#deps;
     const last = consensus.lastEntry;
     const knownCount = entries.length === 0 ? 0 : last.index + 1 - entries[0]!.index;
     // They answer an earlier request, and those for the present one follow.
@@ -366,11 +374,11 @@ export class Upstream implements PeerNetwork {
     const isNewTerm = message.term > this.#leader.term;
     if (isNewTerm) message.from = NO_NODE;
     consensus.step(message);
-    if (isNewTerm) this.#reconsider();
+    if (isNewTerm) this.#reevaluate();
   }
 
   #confirmRead({ context, index: readIndex }: ObserverReadIndex): void {
-    const { consensus, observerId } = this.#parts;
+    const { consensus, observerId } = this.#deps;
     if (context.length === 0 || this.#leader.id === NO_NODE) return;
     const message = new Message(MessageType.ReadIndexResp, observerId, this.#leader.id);
     message.term = term(consensus.term);
@@ -382,59 +390,59 @@ export class Upstream implements PeerNetwork {
   #stored(storedIndex: number): void {
     this.#storedIndex = Math.max(this.#storedIndex, storedIndex);
     if (this.#source === null || this.#unconfirmedBytes < this.#confirmedBytes) return;
-    if (storedIndex >= this.#parts.consensus.lastEntry.index) this.#unconfirmedBytes = 0;
-    this.#tellProgress(this.#source);
+    if (storedIndex >= this.#deps.consensus.lastEntry.index) this.#unconfirmedBytes = 0;
+    this.#sendProgress(this.#source);
   }
 
-  #tellProgress(line: MemberLine): void {
-    const { appliedIndex } = this.#parts.consensus;
+  #sendProgress(connection: MemberConnection): void {
+    const { appliedIndex } = this.#deps.consensus;
     const progress: ObserverProgress = {
       source: this.sourceId,
       storedIndex: this.#storedIndex,
-      fetchedIndex: this.#fetch.indexFrom(line),
+      fetchedIndex: this.#fetch.indexFrom(connection),
       appliedIndex,
       entriesBehind: this.entriesBehind,
       behindMs: Math.round(this.behindMs),
       isFetching: this.isFetching,
-      unreached: [...this.#members].flatMap(([id, { isHeard }]) => (isHeard ? [] : id)),
+      unreached: [...this.#members].flatMap(([id, { isResponsive: isHeard }]) => (isHeard ? [] : id)),
       isLeaving: this.#isLeaving,
     };
-    line.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
+    connection.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
   }
 
   /** Decides anew who leads, where requests go and whom the observer follows. */
-  #reconsider(): void {
+  #reevaluate(): void {
     if (this.#isStopped) return;
     const usable = this.#usable();
     const before = this.#leader;
     const leader = leaderAmong(
-      usable.map(({ standing }) => standing!),
-      this.#parts.consensus.term,
+      usable.map(({ standing: status }) => status!),
+      this.#deps.consensus.term,
     );
     this.#leader = leader;
-    const led = usable.filter(({ standing }) => standing!.leader === leader.id && standing!.term === leader.term);
-    if (leader.id !== before.id || leader.term !== before.term) this.#tellLeader();
-    if (this.#fetch.isUnderWay) this.#fetch.checkGiver();
+    const led = usable.filter(({ standing: status }) => status!.leader === leader.id && status!.term === leader.term);
+    if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
+    if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
     // A follower that forwards a request hears at once when it is committed, so the source is the best of them.
-    const direct = led.find(({ standing }) => standing!.id === leader.id);
+    const direct = led.find(({ standing: status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();
   }
 
-  #tellLeader(): void {
-    if (this.#leader.id === NO_NODE) this.#parts.consensus.forgetLeader();
+  #reportLeaderToRaft(): void {
+    if (this.#leader.id === NO_NODE) this.#deps.consensus.forgetLeader();
     else this.#append(NO_ENTRIES);
   }
 
   /** Ends the observer if it is a copy, or if, twice in a row, the only members with a leader are those that it cannot follow. */
-  #judgeRejection(): void {
+  #checkRejection(): void {
     const { maxLearners } = this.#options;
-    if (this.#heard().some(({ standing }) => standing!.isDuplicate)) {
+    if (this.#responsive().some(({ standing: status }) => status!.isDuplicate)) {
       this.stop();
       return this.#failed(new ObserverCloned("another observer runs with this one's id, so this one is a copy of it"));
     }
-    const led = this.#heard().flatMap(({ standing }) => (standing!.leader === NO_NODE ? [] : [standing!]));
+    const led = this.#responsive().flatMap(({ standing: status }) => (status!.leader === NO_NODE ? [] : [status!]));
     const other = led.find((each) => each.maxLearners !== maxLearners);
     const hasDiverged = led.some((each) => each.hasDiverged);
     const wasRejected = this.#isRejected;
@@ -451,37 +459,37 @@ export class Upstream implements PeerNetwork {
       );
   }
 
-  #chooseSource(usable: readonly MemberLine[]): void {
-    const { consensus } = this.#parts;
+  #chooseSource(usable: readonly MemberConnection[]): void {
+    const { consensus } = this.#deps;
     // At the start the members get a moment to answer, or the quickest would be everybody's source.
-    const isEarly = this.#ticks < this.#wordTicks;
-    if (isEarly && this.#lines.some(({ standing, problem }) => standing === null && problem === "")) return;
+    const isEarly = this.#ticks < this.#keepaliveTicks;
+    if (isEarly && this.#connections.some(({ standing: status, problem }) => status === null && problem === "")) return;
     const lastIndex = consensus.lastEntry.index;
     const old = this.#source;
-    const line = this.#bestOf(usable);
-    if (line === old) return;
-    this.#source = line === null || line.standing!.firstIndex > lastIndex + 1 ? null : line;
-    if (old !== null) this.#tellProgress(old);
-    if (line === null) return;
+    const connection = this.#bestOf(usable);
+    if (connection === old) return;
+    this.#source = connection === null || connection.standing!.firstIndex > lastIndex + 1 ? null : connection;
+    if (old !== null) this.#sendProgress(old);
+    if (connection === null) return;
     if (this.#source === null) {
-      const giver = this.#bestOf(this.#fetch.giversAmong(usable));
-      if (giver !== null) this.#fetch.begin(giver);
+      const donor = this.#bestOf(this.#fetch.donorsAmong(usable));
+      if (donor !== null) this.#fetch.begin(donor);
       return;
     }
     this.#options.log.info("following a member", { "remote-peer-id": idText(this.sourceId), "last-index": lastIndex });
     this.#unconfirmedBytes = 0;
-    line.send(frameOf(FrameKind.Follow, LogPosition, this.#position));
+    connection.send(frameOf(FrameKind.Follow, LogPosition, this.#position));
   }
 
-  #bestOf(lines: readonly MemberLine[]): MemberLine | null {
-    const { consensus, observerId } = this.#parts;
+  #bestOf(connections: readonly MemberConnection[]): MemberConnection | null {
+    const { consensus, observerId } = this.#deps;
     const source = this.#source?.standing ?? null;
     const isSourceBusy = this.#source?.isBusy === true;
     const lastIndex = consensus.lastEntry.index;
     const best = sourceAmong(
-      lines.map(({ standing }) => standing!),
+      connections.map(({ standing: status }) => status!),
       { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source, isSourceBusy },
     );
-    return lines.find(({ standing }) => standing === best) ?? null;
+    return connections.find(({ standing: status }) => status === best) ?? null;
   }
 }

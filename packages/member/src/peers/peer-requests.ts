@@ -13,7 +13,7 @@ import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import type { MemberView } from "../member-view.ts";
-import type { Feeds } from "../observer/replication-sender.ts";
+import type { ReplicationSender } from "../observer/replication-sender.ts";
 
 /** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
 export interface PeerRequests {
@@ -38,7 +38,7 @@ export interface PeerRequests {
   /** Gives the whole database to an observer, or to a member whose own is damaged. Needs no leader. */
   database(wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void;
   /** Takes the lines of observers. */
-  readonly feeds: Pick<Feeds, "accept" | "hasRoom">;
+  readonly feeds: Pick<ReplicationSender, "accept" | "hasRoom">;
 }
 
 export interface DatabaseWish {

@@ -1,6 +1,6 @@
 /**
  * Sends an answer with very many records without ever having all its bytes in memory. Its other fields are written first, by a
- * {@link PartedWriter}, which only notes where the records belong. They are copied from the store piece by piece, as fast as the
+ * {@link ChunkedWriter}, which only notes where the records belong. They are copied from the store piece by piece, as fast as the
  * client takes them. Meanwhile a {@link ReadPin} keeps compactions from removing them.
  *
  * gRPC and protobuf put lengths first. That works because the size of all records is known before the first is copied.
@@ -15,11 +15,11 @@ import { failTooLarge, respondWith } from "./respond.ts";
 
 /** Tag and length in front of a record take at most this. */
 const RECORD_HEAD_BYTES_MAX = 6;
-/** Shorter lists are written at once, also by a {@link PartedWriter}. */
-const LISTED_MIN_BYTES = 256;
+/** Shorter lists are written at once, also by a {@link ChunkedWriter}. */
+const DEFERRED_MIN_BYTES = 256;
 
 /** A list of records that is only noted. Each record becomes a field with this tag of one byte. */
-interface Listed {
+interface DeferredRecords {
   /** Its place: the position in the written bytes before which the records belong. */
   at: number;
   readonly tag: number;
@@ -27,9 +27,9 @@ interface Listed {
   readonly sizeBytes: number;
 }
 
-/** Writes all records as fields with a tag of one byte. A {@link PartedWriter} may only note them. */
+/** Writes all records as fields with a tag of one byte. A {@link ChunkedWriter} may only note them. */
 export function writeRecords(writer: Writer, tag: number, records: RecordList): void {
-  if (writer instanceof PartedWriter && records.framedBytes() >= LISTED_MIN_BYTES) writer.list(tag, records);
+  if (writer instanceof ChunkedWriter && records.framedBytes() >= DEFERRED_MIN_BYTES) writer.list(tag, records);
   else writeSomeRecords(writer, tag, records, 0, records.length);
 }
 
@@ -54,19 +54,19 @@ function writeRecord(writer: Writer, tag: number, records: RecordList, i: number
  *     lists                                     ▲             ▲
  *                                               the records of one range, noted with their size
  */
-export class PartedWriter extends Writer {
-  readonly lists: Listed[] = [];
-  #listedBytes = 0;
+export class ChunkedWriter extends Writer {
+  readonly lists: DeferredRecords[] = [];
+  #deferredBytes = 0;
 
   /** Size of the whole answer, the noted records included. */
   get totalBytes(): number {
-    return this.position + this.#listedBytes;
+    return this.position + this.#deferredBytes;
   }
 
   list(tag: number, records: RecordList): void {
     const sizeBytes = records.framedBytes();
     this.lists.push({ at: this.position, tag, records, sizeBytes });
-    this.#listedBytes += sizeBytes;
+    this.#deferredBytes += sizeBytes;
   }
 
   override finish(start: number): void {
@@ -86,12 +86,12 @@ export class PartedWriter extends Writer {
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
 /** Larger answers are sent in pieces. */
-export const WHOLE_BYTES_MAX: number = 256 * 1024;
+export const UNCHUNKED_BYTES_MAX: number = 256 * 1024;
 /** Records copied for one answer in one turn. Each may have to be fetched from the disk's cache, which takes up to 20 µs. */
 export const TURN_RECORDS = 1000;
 /** Copying and sending this much takes as long as finding a record. */
 const BYTES_PER_RECORD = 4096;
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 /** How much of {@link TURN_RECORDS} is used up by copying `count` records of `sizeBytes` in all. */
 export function copyingCost(count: number, sizeBytes: number): number {
@@ -99,11 +99,11 @@ export function copyingCost(count: number, sizeBytes: number): number {
 }
 
 /** Sends the answer in `writer`. All its records must be readable at `revision` now. */
-export function respondParted(member: ServedMember, call: ServerCall, writer: PartedWriter, revision: number): void {
+export function respondChunked(member: ServedMember, call: ServerCall, writer: ChunkedWriter, revision: number): void {
   const { totalBytes } = writer;
   if (totalBytes > MESSAGE_SIZE_MAX) failTooLarge(call, totalBytes);
   else if (writer.lists.length === 0) respondWith(call, writer);
-  else if (call.isOpen) call.respondFrom(totalBytes, new PartedBody(member, call, writer, revision));
+  else if (call.isOpen) call.respondFrom(totalBytes, new ChunkedBody(member, call, writer, revision));
 }
 
 /**
@@ -111,15 +111,15 @@ export function respondParted(member: ServedMember, call: ServerCall, writer: Pa
  * copied or the call has ended. One turn copies at most {@link TURN_RECORDS}; for more the answer waits for its next slice among
  * all long reads.
  */
-class PartedBody implements BodySource {
+class ChunkedBody implements BodySource {
   /** Memory that the lists of records take. */
   readonly heldBytes: number;
   readonly #member: ServedMember;
   readonly #call: ServerCall;
-  readonly #written: PartedWriter;
+  readonly #written: ChunkedWriter;
   readonly #pin: ReadPin;
   readonly #beganMs: number;
-  readonly #piece = new Writer(PIECE_BYTES);
+  readonly #chunk = new Writer(CHUNK_BYTES);
   /** How many bytes of the piece were handed to the connection. */
   #sent = 0;
   /** How many of the written bytes have been copied into pieces. */
@@ -130,7 +130,7 @@ class PartedBody implements BodySource {
   #recordsLeft = TURN_RECORDS;
   isReleased = false;
 
-  constructor(member: ServedMember, call: ServerCall, written: PartedWriter, revision: number) {
+  constructor(member: ServedMember, call: ServerCall, written: ChunkedWriter, revision: number) {
     this.#member = member;
     this.#call = call;
     this.#written = written;
@@ -147,19 +147,19 @@ class PartedBody implements BodySource {
   /** Returns the next bytes, borrowed until the next read; null if they come later. A record may take several reads. */
   read(maxBytes: number): Uint8Array | null {
     this.#pin.read();
-    const piece = this.#piece;
-    if (this.#sent === piece.position) {
+    const chunk = this.#chunk;
+    if (this.#sent === chunk.position) {
       if (this.#pin.isReplaced) {
         // The rest was in a database that is closed, and the announced length can't be kept.
         this.#call.cutOff();
         return null;
       }
       if (this.#recordsLeft <= 0) {
-        this.#member.longReads.goOn(new NextRecords(this));
+        this.#member.longReads.resume(new NextRecords(this));
         return null;
       }
       try {
-        this.#fill(Math.min(maxBytes, PIECE_BYTES));
+        this.#fill(Math.min(maxBytes, CHUNK_BYTES));
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
         // The client asks again, and is told the reason then (large-response.ts).
@@ -168,8 +168,8 @@ class PartedBody implements BodySource {
       }
     }
     const start = this.#sent;
-    this.#sent = Math.min(piece.position, start + maxBytes);
-    return piece.buffer.subarray(start, this.#sent);
+    this.#sent = Math.min(chunk.position, start + maxBytes);
+    return chunk.buffer.subarray(start, this.#sent);
   }
 
   /** Called when everything was read, the client has gone, or the answer was cut off. */
@@ -182,7 +182,7 @@ class PartedBody implements BodySource {
   }
 
   /** Call when the answer's next slice has come. */
-  goOn(): void {
+  resume(): void {
     this.#recordsLeft = TURN_RECORDS;
     this.#call.resume();
   }
@@ -193,23 +193,23 @@ class PartedBody implements BodySource {
 
   /** Copies written bytes and records into the piece, until it has `goalBytes` or this turn's share is used up. */
   #fill(goalBytes: number): void {
-    const piece = this.#piece;
+    const chunk = this.#chunk;
     const { buffer, lists, position: end } = this.#written;
-    piece.reset();
+    chunk.reset();
     this.#sent = 0;
-    while (piece.position < goalBytes && this.#recordsLeft > 0) {
+    while (chunk.position < goalBytes && this.#recordsLeft > 0) {
       const list = lists[this.#nextList];
-      const stop = Math.min(list?.at ?? end, this.#copied + PIECE_BYTES);
+      const stop = Math.min(list?.at ?? end, this.#copied + CHUNK_BYTES);
       if (this.#copied < stop) {
-        piece.raw(buffer, this.#copied, stop);
+        chunk.raw(buffer, this.#copied, stop);
         this.#copied = stop;
       } else if (list === undefined) {
         this.#pin.release();
         return;
       } else if (this.#nextRecord < list.records.length) {
-        const before = piece.position;
-        writeRecord(piece, list.tag, list.records, this.#nextRecord++);
-        this.#recordsLeft -= copyingCost(1, piece.position - before);
+        const before = chunk.position;
+        writeRecord(chunk, list.tag, list.records, this.#nextRecord++);
+        this.#recordsLeft -= copyingCost(1, chunk.position - before);
       } else {
         this.#nextList++;
         this.#nextRecord = 0;
@@ -222,9 +222,9 @@ class PartedBody implements BodySource {
 class NextRecords implements LongRead {
   /** The connection counts the answer's memory already. */
   readonly heldBytes = 0;
-  readonly #body: PartedBody;
+  readonly #body: ChunkedBody;
 
-  constructor(body: PartedBody) {
+  constructor(body: ChunkedBody) {
     this.#body = body;
   }
 
@@ -237,7 +237,7 @@ class NextRecords implements LongRead {
   }
 
   step(): boolean {
-    this.#body.goOn();
+    this.#body.resume();
     return false;
   }
 
@@ -247,7 +247,7 @@ class NextRecords implements LongRead {
 }
 
 /** Time between two checks. A client is given up if it was in a compaction's way at the last one and has read nothing since. */
-const LOOK_MS = 30_000;
+const CHECK_INTERVAL_MS = 30_000;
 
 /**
  * Pins a revision against compaction while an answer is sent that reads it, as fast as the client takes it. A client may be as
@@ -262,7 +262,7 @@ export class ReadPin {
   readonly #giveUp: () => void;
   #timer: Timer | null;
   #hasRead = false;
-  #wasInTheWay = false;
+  #wasBlockingCompaction = false;
 
   /** `giveUp` ends the call and releases the pin. */
   constructor(member: Pick<MemberView, "options" | "state">, revision: number, giveUp: () => void) {
@@ -271,7 +271,7 @@ export class ReadPin {
     this.#revision = revision;
     this.#giveUp = giveUp;
     this.#store.pin(revision);
-    this.#timer = member.options.timers.after(LOOK_MS, this.#look);
+    this.#timer = member.options.timers.after(CHECK_INTERVAL_MS, this.#check);
   }
 
   /** True if the database with the revision has been replaced: nothing can be read from it any more. */
@@ -292,14 +292,14 @@ export class ReadPin {
     if (!this.isReplaced) this.#member.state.unpin(this.#revision);
   }
 
-  readonly #look = (): void => {
-    const isInTheWay = this.#store.compactRevision > this.#revision;
-    if (isInTheWay && this.#wasInTheWay && !this.#hasRead) {
+  readonly #check = (): void => {
+    const isBlockingCompaction = this.#store.compactRevision > this.#revision;
+    if (isBlockingCompaction && this.#wasBlockingCompaction && !this.#hasRead) {
       this.#giveUp();
       return;
     }
-    this.#wasInTheWay = isInTheWay;
+    this.#wasBlockingCompaction = isBlockingCompaction;
     this.#hasRead = false;
-    this.#timer = this.#member.options.timers.after(LOOK_MS, this.#look);
+    this.#timer = this.#member.options.timers.after(CHECK_INTERVAL_MS, this.#check);
   };
 }

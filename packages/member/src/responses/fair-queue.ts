@@ -37,8 +37,8 @@ export class FairQueue<Item> {
   readonly #sourceOf: (item: Item) => unknown;
   /** In the order they came. */
   #entries: Entry<Item>[] = [];
-  readonly #owners = new Lines<Entry<Item>>();
-  readonly #sources = new Lines<Entry<Item>>();
+  readonly #owners = new RoundRobinQueues<Entry<Item>>();
+  readonly #sources = new RoundRobinQueues<Entry<Item>>();
   #isOwnersTurn = true;
 
   constructor({
@@ -70,14 +70,14 @@ export class FairQueue<Item> {
   add(owner: string | null, item: Item): Item | null {
     let displaced: Entry<Item> | null = null;
     if (this.#isOwnFull(owner)) {
-      displaced = this.#drawn(crowdOf(this.#owners.of(owner), [({ source }) => source]));
+      displaced = this.#pickVictim(crowdOf(this.#owners.of(owner), [({ source }) => source]));
     } else if (this.#entries.length >= this.#max) {
       // An owner's name may be made up, the connection is not.
-      const newcomer = { item, owner, source: this.#sourceOf(item) };
-      const ofSource = this.#sources.longestWith(newcomer.source, newcomer);
-      const ofBoth = this.#owners.longestWith(owner, newcomer).filter(({ source }) => source === ofSource[0]!.source);
-      displaced = this.#drawn(ofBoth.length > 0 ? ofBoth : ofSource);
-      if (displaced === newcomer) return item;
+      const added = { item, owner, source: this.#sourceOf(item) };
+      const ofSource = this.#sources.longestWith(added.source, added);
+      const ofBoth = this.#owners.longestWith(owner, added).filter(({ source }) => source === ofSource[0]!.source);
+      displaced = this.#pickVictim(ofBoth.length > 0 ? ofBoth : ofSource);
+      if (displaced === added) return item;
     }
     if (displaced !== null) this.#remove(displaced, false);
     this.put(owner, item);
@@ -97,12 +97,12 @@ export class FairQueue<Item> {
   next(): Item | undefined {
     // With a single owner, or a single source, only the others can take turns.
     const isOwnersTurn = this.#sources.count === 1 || (this.#isOwnersTurn && this.#owners.count > 1);
-    const line = (isOwnersTurn ? this.#owners : this.#sources).first();
-    if (line === undefined) return undefined;
+    const queue = (isOwnersTurn ? this.#owners : this.#sources).first();
+    if (queue === undefined) return undefined;
     this.#isOwnersTurn = !isOwnersTurn;
     const next = isOwnersTurn
-      ? this.#sources.longestWaiting(line, ({ source }) => source)
-      : this.#owners.longestWaiting(line, ({ owner }) => owner);
+      ? this.#sources.longestWaiting(queue, ({ source }) => source)
+      : this.#owners.longestWaiting(queue, ({ owner }) => owner);
     this.#remove(next, true);
     return next.item;
   }
@@ -113,16 +113,16 @@ export class FairQueue<Item> {
     if (unwanted.length === 0) return [];
     const left = new Set(unwanted);
     this.#entries = this.#entries.filter((entry) => !left.has(entry));
-    for (const entry of unwanted) this.#gone(entry, false);
+    for (const entry of unwanted) this.#unlink(entry, false);
     return unwanted.map(({ item }) => item);
   }
 
   #remove(entry: Entry<Item>, isServed: boolean): void {
     this.#entries.splice(this.#entries.indexOf(entry), 1);
-    this.#gone(entry, isServed);
+    this.#unlink(entry, isServed);
   }
 
-  #gone(entry: Entry<Item>, isServed: boolean): void {
+  #unlink(entry: Entry<Item>, isServed: boolean): void {
     this.#owners.remove(entry.owner, entry, isServed);
     this.#sources.remove(entry.source, entry, isServed);
   }
@@ -131,60 +131,60 @@ export class FairQueue<Item> {
     return owner !== null && this.#owners.of(owner).length >= this.#maxPerOwner;
   }
 
-  #drawn(crowd: readonly Entry<Item>[]): Entry<Item> {
-    return crowd[this.#random === null ? crowd.length - 1 : this.#random.below(crowd.length)]!;
+  #pickVictim(heaviest: readonly Entry<Item>[]): Entry<Item> {
+    return heaviest[this.#random === null ? heaviest.length - 1 : this.#random.below(heaviest.length)]!;
   }
 }
 
 /** The items by their owners, or by their sources. Each has a line, and whoever comes new waits for a turn behind the others. */
-class Lines<Each> {
+class RoundRobinQueues<Each> {
   /** In the order of their next turns. */
-  readonly #lines = new Map<unknown, { readonly items: Each[]; readonly since: number }>();
+  readonly #queues = new Map<unknown, { readonly items: Each[]; readonly since: number }>();
   #now = 0;
 
   get count(): number {
-    return this.#lines.size;
+    return this.#queues.size;
   }
 
   of(key: unknown): readonly Each[] {
-    return this.#lines.get(key)?.items ?? [];
+    return this.#queues.get(key)?.items ?? [];
   }
 
   /** The line whose turn has come; undefined if there is none. */
   first(): readonly Each[] | undefined {
-    return this.#lines.values().next().value?.items;
+    return this.#queues.values().next().value?.items;
   }
 
   /** The one of these items whose line here has waited longest for a turn; of those in one line the first. */
   longestWaiting(items: readonly Each[], keyOf: (item: Each) => unknown): Each {
     let longest = items[0] as Each;
-    if (this.#lines.size === 1) return longest;
+    if (this.#queues.size === 1) return longest;
     let since = Number.POSITIVE_INFINITY;
     for (const item of items) {
-      const line = this.#lines.get(keyOf(item))!;
-      if (line.since < since) [longest, since] = [item, line.since];
+      const queue = this.#queues.get(keyOf(item))!;
+      if (queue.since < since) [longest, since] = [item, queue.since];
     }
     return longest;
   }
 
-  /** The longest line if `newcomer` joins the line of this key; of several the one that came last. */
-  longestWith(key: unknown, newcomer: Each): readonly Each[] {
-    let longest: readonly Each[] = [...this.of(key), newcomer];
-    for (const { items } of this.#lines.values()) if (items.length > longest.length) longest = items;
+  /** The longest line if `added` joins the line of this key; of several the one that came last. */
+  longestWith(key: unknown, added: Each): readonly Each[] {
+    let longest: readonly Each[] = [...this.of(key), added];
+    for (const { items } of this.#queues.values()) if (items.length > longest.length) longest = items;
     return longest;
   }
 
   add(key: unknown, item: Each): void {
-    const line = this.#lines.get(key);
-    if (line === undefined) this.#lines.set(key, { items: [item], since: this.#now++ });
-    else line.items.push(item);
+    const queue = this.#queues.get(key);
+    if (queue === undefined) this.#queues.set(key, { items: [item], since: this.#now++ });
+    else queue.items.push(item);
   }
 
   remove(key: unknown, item: Each, isServed: boolean): void {
-    const { items } = this.#lines.get(key)!;
+    const { items } = this.#queues.get(key)!;
     items.splice(items.indexOf(item), 1);
     if (items.length > 0 && !isServed) return;
-    this.#lines.delete(key);
-    if (items.length > 0) this.#lines.set(key, { items, since: this.#now++ });
+    this.#queues.delete(key);
+    if (items.length > 0) this.#queues.set(key, { items, since: this.#now++ });
   }
 }

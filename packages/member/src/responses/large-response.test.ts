@@ -29,7 +29,7 @@ import type { RecordList } from "@quorate/mvcc";
 import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { LISTED_AT_ONCE, respondRecords } from "./large-response.ts";
+import { LIST_ITEMS_PER_SLICE, respondRecords } from "./large-response.ts";
 import { SLICE_KEYS } from "./long-reads.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
@@ -227,7 +227,7 @@ test("an answer that no message can hold is refused as etcd does, as soon as tha
   assert.ok(measured < 2_200_000, `${measured} records looked at`);
 });
 
-const COUNT = LISTED_AT_ONCE * 3 + 1;
+const COUNT = LIST_ITEMS_PER_SLICE * 3 + 1;
 const TIME_TO_LIVE = "/etcdserverpb.Lease/LeaseTimeToLive";
 
 /** Runs turns until a request that goes through the log is applied and its long list has begun. */

@@ -14,9 +14,9 @@ import type { RecordList, Store } from "@quorate/mvcc";
 import { MESSAGE_SIZE_MAX, Writer } from "@quorate/protobuf";
 import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { copyingCost, PartedWriter, respondParted, TURN_RECORDS, WHOLE_BYTES_MAX } from "./chunked-response.ts";
+import { ChunkedWriter, copyingCost, respondChunked, TURN_RECORDS, UNCHUNKED_BYTES_MAX } from "./chunked-response.ts";
 import { type LongRead, SLICE_KEYS } from "./long-reads.ts";
-import { answerWriter, failThrown, failTooLarge, failWith, respondWith } from "./respond.ts";
+import { failThrown, failTooLarge, failWith, respondWith, responseWriter } from "./respond.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
@@ -31,7 +31,7 @@ interface Scan {
 
 /** Continues `scan` in later turns and then calls `found`, which answers. The caller's permission has been checked. */
 export function scanLater(member: ServedMember, call: ServerCall, scan: Scan, found: () => void): void {
-  member.longReads.add(new Scanning(member, call, scan, found));
+  member.longReads.add(new ScanStep(member, call, scan, found));
 }
 
 /**
@@ -47,20 +47,20 @@ export function respondRecords(
 ): void {
   let count = 0;
   for (const records of lists) count += records.length;
-  const answer = { lists, revision, write };
-  if (count <= SLICE_KEYS) respondMeasured(member, call, answer);
-  else member.longReads.add(new Measuring(member, call, answer));
+  const response = { lists, revision, write };
+  if (count <= SLICE_KEYS) respondMeasured(member, call, response);
+  else member.longReads.add(new MeasureStep(member, call, response));
 }
 
-interface FoundAnswer {
+interface PendingResponse {
   readonly lists: readonly RecordList[];
   readonly revision: number;
   readonly write: (writer: Writer) => void;
 }
 
 /** Sends an answer that is too large for a message as an error, a large one in pieces, and any other whole. */
-function respondMeasured(member: ServedMember, call: ServerCall, answer: FoundAnswer): void {
-  const { lists, write } = answer;
+function respondMeasured(member: ServedMember, call: ServerCall, response: PendingResponse): void {
+  const { lists, write } = response;
   let count = 0;
   let sizeBytes = 0;
   for (const records of lists) {
@@ -69,24 +69,24 @@ function respondMeasured(member: ServedMember, call: ServerCall, answer: FoundAn
   }
   if (sizeBytes > MESSAGE_SIZE_MAX) {
     failTooLarge(call, sizeBytes);
-  } else if (sizeBytes > WHOLE_BYTES_MAX || count > TURN_RECORDS) {
-    if (member.state.damage.text === null) respondInPieces(member, call, answer);
-    else member.longReads.add(new Checking(member, call, answer));
+  } else if (sizeBytes > UNCHUNKED_BYTES_MAX || count > TURN_RECORDS) {
+    if (member.state.damage.text === null) respondInChunks(member, call, response);
+    else member.longReads.add(new VerifyStep(member, call, response));
   } else {
-    answerWriter.reset();
-    write(answerWriter);
-    respondWith(call, answerWriter);
+    responseWriter.reset();
+    write(responseWriter);
+    respondWith(call, responseWriter);
   }
 }
 
-function respondInPieces(member: ServedMember, call: ServerCall, { revision, write }: FoundAnswer): void {
-  const writer = new PartedWriter();
+function respondInChunks(member: ServedMember, call: ServerCall, { revision, write }: PendingResponse): void {
+  const writer = new ChunkedWriter();
   write(writer);
-  respondParted(member, call, writer, revision);
+  respondChunked(member, call, writer, revision);
 }
 
 /** A step towards an answer. It pins the revision, if there is one, and ends early with the call or if the store is replaced. */
-abstract class AnswerStep implements LongRead {
+abstract class ResponseStep implements LongRead {
   abstract readonly heldBytes: number;
   protected readonly member: ServedMember;
   protected readonly call: ServerCall;
@@ -140,7 +140,7 @@ abstract class AnswerStep implements LongRead {
 }
 
 /** Continues a scan. */
-class Scanning extends AnswerStep {
+class ScanStep extends ResponseStep {
   readonly #scan: Scan;
   readonly #found: () => void;
   /** Auth revision at which the caller was allowed to read; null if auth was off. Later changes may have taken that back. */
@@ -167,21 +167,21 @@ class Scanning extends AnswerStep {
 }
 
 /** Adds up the sizes of the records, because an answer begins with its length. */
-class Measuring extends AnswerStep {
+class MeasureStep extends ResponseStep {
   readonly heldBytes: number;
-  readonly #answer: FoundAnswer;
+  readonly #response: PendingResponse;
   #nextList = 0;
   /** Size of the records in the lists before `#nextList`. */
   #sizeBytes = 0;
 
-  constructor(member: ServedMember, call: ServerCall, answer: FoundAnswer) {
-    super(member, call, answer.revision);
-    this.#answer = answer;
-    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
+  constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
+    super(member, call, response.revision);
+    this.#response = response;
+    this.heldBytes = response.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
   }
 
   protected override work(): boolean {
-    const { lists } = this.#answer;
+    const { lists } = this.#response;
     for (let left = SLICE_KEYS; left > 0 && this.#nextList < lists.length; ) {
       const records = lists[this.#nextList]!;
       const isMore = records.measure(left);
@@ -196,7 +196,7 @@ class Measuring extends AnswerStep {
       left -= records.length;
     }
     if (this.#nextList < lists.length) return true;
-    respondMeasured(this.member, this.call, this.#answer);
+    respondMeasured(this.member, this.call, this.#response);
     return false;
   }
 }
@@ -205,20 +205,20 @@ class Measuring extends AnswerStep {
  * Reads all records of an answer from a database that is known to be damaged. Once the first piece is sent, an answer can only be
  * cut off, and its client would ask again and again without learning why.
  */
-class Checking extends AnswerStep {
+class VerifyStep extends ResponseStep {
   readonly heldBytes: number;
-  readonly #answer: FoundAnswer;
+  readonly #response: PendingResponse;
   #nextList = 0;
   #nextRecord = 0;
 
-  constructor(member: ServedMember, call: ServerCall, answer: FoundAnswer) {
-    super(member, call, answer.revision);
-    this.#answer = answer;
-    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
+  constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
+    super(member, call, response.revision);
+    this.#response = response;
+    this.heldBytes = response.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
   }
 
   protected override work(): boolean {
-    const { lists } = this.#answer;
+    const { lists } = this.#response;
     let left = TURN_RECORDS;
     for (; this.#nextList < lists.length; this.#nextList++, this.#nextRecord = 0) {
       const records = lists[this.#nextList]!;
@@ -227,40 +227,40 @@ class Checking extends AnswerStep {
         left -= copyingCost(1, records.toBytes(this.#nextRecord++).length);
       }
     }
-    respondInPieces(this.member, this.call, this.#answer);
+    respondInChunks(this.member, this.call, this.#response);
     return false;
   }
 }
 
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 /** A slice ends early when it has written this much. */
-const SLICE_BYTES = 4 * PIECE_BYTES;
+const SLICE_BYTES = 4 * CHUNK_BYTES;
 
 /** Shorter lists are answered within a turn, sorted. Longer ones are written in slices of this many things, unsorted. */
-export const LISTED_AT_ONCE = 4096;
+export const LIST_ITEMS_PER_SLICE = 4096;
 
 /**
  * Answers `call` with the bytes of `head`, followed by what `write` writes for each thing. If `write` returns an error, the call
- * ends with it. `things` is iterated over several turns, so its iterator must bear changes in between.
+ * ends with it. `items` is iterated over several turns, so its iterator must bear changes in between.
  */
-export function respondList<Thing>(
+export function respondList<Item>(
   member: ServedMember,
   call: ServerCall,
   head: Uint8Array,
-  things: Iterable<Thing>,
-  write: (writer: Writer, thing: Thing) => ErrorKind | null,
+  items: Iterable<Item>,
+  write: (writer: Writer, item: Item) => ErrorKind | null,
 ): void {
-  member.longReads.add(new LongList(member, call, head, things, write));
+  member.longReads.add(new LongList(member, call, head, items, write));
 }
 
 /** Lists things. The answer is kept whole, and sent as fast as the client takes it. */
-class LongList<Thing> extends AnswerStep implements BodySource {
+class LongList<Item> extends ResponseStep implements BodySource {
   heldBytes = 0;
-  readonly #things: Iterator<Thing>;
-  readonly #write: (writer: Writer, thing: Thing) => ErrorKind | null;
-  readonly #pieces: Uint8Array[] = [];
-  #writer = new Writer(PIECE_BYTES);
-  #nextPiece = 0;
+  readonly #items: Iterator<Item>;
+  readonly #write: (writer: Writer, item: Item) => ErrorKind | null;
+  readonly #chunks: Uint8Array[] = [];
+  #writer = new Writer(CHUNK_BYTES);
+  #nextChunk = 0;
   /** How many bytes of that piece have been read. */
   #read = 0;
 
@@ -268,41 +268,41 @@ class LongList<Thing> extends AnswerStep implements BodySource {
     member: ServedMember,
     call: ServerCall,
     head: Uint8Array,
-    things: Iterable<Thing>,
-    write: (writer: Writer, thing: Thing) => ErrorKind | null,
+    items: Iterable<Item>,
+    write: (writer: Writer, item: Item) => ErrorKind | null,
   ) {
     super(member, call, null);
-    this.#things = things[Symbol.iterator]();
+    this.#items = items[Symbol.iterator]();
     this.#write = write;
     this.#writer.raw(head, 0, head.length);
   }
 
   protected override work(): boolean {
     const enoughBytes = this.heldBytes + SLICE_BYTES;
-    for (let i = 0; i < LISTED_AT_ONCE && this.heldBytes < enoughBytes; i++) {
-      const { done, value } = this.#things.next();
+    for (let i = 0; i < LIST_ITEMS_PER_SLICE && this.heldBytes < enoughBytes; i++) {
+      const { done, value } = this.#items.next();
       if (done === true) {
         this.#seal();
         this.#respond();
         return false;
       }
-      const refused = this.#write(this.#writer, value);
-      if (refused !== null) {
-        failWith(this.call, refused);
+      const rejection = this.#write(this.#writer, value);
+      if (rejection !== null) {
+        failWith(this.call, rejection);
         return false;
       }
-      if (this.#writer.position >= PIECE_BYTES) this.#seal();
+      if (this.#writer.position >= CHUNK_BYTES) this.#seal();
     }
     return true;
   }
 
   protected override ended(): void {
-    this.#things.return?.();
+    this.#items.return?.();
   }
 
   #seal(): void {
     if (this.#writer.position === 0) return;
-    this.#pieces.push(this.#writer.copy());
+    this.#chunks.push(this.#writer.copy());
     this.heldBytes += this.#writer.position;
     this.#writer.reset();
   }
@@ -313,14 +313,14 @@ class LongList<Thing> extends AnswerStep implements BodySource {
   }
 
   read(maxBytes: number): Uint8Array {
-    const piece = this.#pieces[this.#nextPiece]!;
+    const chunk = this.#chunks[this.#nextChunk]!;
     const start = this.#read;
-    const end = Math.min(piece.length, start + maxBytes);
+    const end = Math.min(chunk.length, start + maxBytes);
     this.#read = end;
-    if (end === piece.length) {
-      this.#nextPiece++;
+    if (end === chunk.length) {
+      this.#nextChunk++;
       this.#read = 0;
     }
-    return piece.subarray(start, end);
+    return chunk.subarray(start, end);
   }
 }

@@ -44,7 +44,7 @@ export class LongReads {
   /** Those that wait for their next slice. */
   readonly #reads = new FairQueue<LongRead>({ sourceOf: connectionOf });
   /** Those that have begun to answer. */
-  readonly #begun = new WeakSet<LongRead>();
+  readonly #responding = new WeakSet<LongRead>();
   #heldBytes = 0;
   readonly #slices: Slices;
   #isStopped = false;
@@ -65,14 +65,14 @@ export class LongReads {
     if (this.#reads.size >= READS_MAX) this.#dropUnwanted();
     this.#put(read);
     if (this.#reads.size <= READS_MAX) return;
-    const others = [...this.#reads.items()].filter((each) => !this.#begun.has(each));
-    this.#refuse(crowdOf(others, [holderOf, connectionOf]).at(-1)!);
+    const others = [...this.#reads.items()].filter((each) => !this.#responding.has(each));
+    this.#reject(crowdOf(others, [holderOf, connectionOf]).at(-1)!);
   }
 
   /** Continues a read that has begun to answer, which is never refused for the number of reads. */
-  goOn(read: LongRead): void {
+  resume(read: LongRead): void {
     if (this.#isStopped) return read.abandon("stopped");
-    this.#begun.add(read);
+    this.#responding.add(read);
     this.#put(read);
   }
 
@@ -89,14 +89,14 @@ export class LongReads {
     for (; read?.isWanted === false; read = this.#reads.next()) this.#abandon(read, "gone");
     if (read === undefined) return false;
     const heldBefore = read.heldBytes;
-    const goesOn = read.step();
+    const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;
-    if (!goesOn) this.#heldBytes -= read.heldBytes;
+    if (!hasMore) this.#heldBytes -= read.heldBytes;
     // Its own slice may have stopped the member.
     else if (this.#isStopped) read.abandon("stopped");
     else {
       this.#reads.put(ownerOf(read), read);
-      if (this.#heldBytes > HELD_BYTES_MAX) this.#makeRoom(read);
+      if (this.#heldBytes > HELD_BYTES_MAX) this.#shedLoad(read);
     }
     this.#flush();
     return this.#reads.size > 0;
@@ -109,13 +109,13 @@ export class LongReads {
   }
 
   /** Refuses a read of whoever holds the most memory: `latest`, which needed more, if it is one of them. */
-  #makeRoom(latest: LongRead): void {
+  #shedLoad(latest: LongRead): void {
     const heldBytesOf = ({ heldBytes }: LongRead): number => heldBytes;
-    const crowd = crowdOf(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);
-    this.#refuse(crowd.includes(latest) ? latest : crowdOf(crowd, [(read) => read], heldBytesOf).at(-1)!);
+    const heaviest = crowdOf(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);
+    this.#reject(heaviest.includes(latest) ? latest : crowdOf(heaviest, [(read) => read], heldBytesOf).at(-1)!);
   }
 
-  #refuse(read: LongRead): void {
+  #reject(read: LongRead): void {
     this.#reads.removeIf((each) => each === read);
     this.#abandon(read, "tooMuch");
   }

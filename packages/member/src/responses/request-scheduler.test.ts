@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ServerPeer } from "@quorate/rpc";
 import { FakeCall } from "../testing/fake-call.ts";
-import { RequestTurns } from "./request-scheduler.ts";
+import { RequestScheduler } from "./request-scheduler.ts";
 
 /** A call on this client's connection. */
 function callOf(client: ServerPeer): FakeCall {
@@ -14,7 +14,7 @@ function callOf(client: ServerPeer): FakeCall {
 
 class Scene {
   readonly world = new ManualPlatform();
-  readonly turns = new RequestTurns(this.world, this.world, () => {});
+  readonly turns = new RequestScheduler(this.world, this.world, () => {});
   /** Names of the requests that were answered. Each takes half a millisecond. */
   done: string[] = [];
   /** Runs in the middle of each request's work. */
@@ -34,7 +34,7 @@ class Scene {
       call.end();
     };
     if (this.turns.mayBegin()) work();
-    else this.turns.wait({ call, sizeBytes, turnCame: work });
+    else this.turns.wait({ call, sizeBytes, run: work });
     return call;
   }
 

@@ -16,12 +16,12 @@ import { type Clock, Slices, type Timers } from "@quorate/platform";
 import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
 import { failWith } from "./respond.ts";
 
-/** A request that waits, with a copy of its bytes. While it waits, {@link RequestTurns} is the owner of its call. */
+/** A request that waits, with a copy of its bytes. While it waits, {@link RequestScheduler} is the owner of its call. */
 export interface WaitingRequest {
   readonly call: ServerCall;
   readonly sizeBytes: number;
   /** Called when its turn has come. {@link RequestTurns.mayBegin} is true during the call. */
-  turnCame(): void;
+  run(): void;
 }
 
 /** Time in one turn for requests that are answered as they are read, and the least for those that have waited. */
@@ -33,10 +33,10 @@ const MS_PER_OTHER_MS = 1.5;
 /** Memory for all waiting requests. One client may have as much of it as it leaves free for the others. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** A line is shortened when half of its places are over, and at least this many. */
-const OVER_MIN = 64;
+const FINISHED_MIN = 64;
 
 /** The requests of one client, in the order they came. */
-class Line {
+class ClientQueue {
   requests: WaitingRequest[] = [];
   /** Index of the first request that has not had its turn. */
   next = 0;
@@ -45,12 +45,12 @@ class Line {
   sizeBytes = 0;
 }
 
-export class RequestTurns implements CallOwner {
+export class RequestScheduler implements CallOwner {
   readonly #clock: Clock;
   readonly #slices: Slices;
   /** Sends the answers that were given to waiting requests. */
   readonly #flush: () => void;
-  readonly #lines = new Map<ServerPeer, Line>();
+  readonly #queues = new Map<ServerPeer, ClientQueue>();
   /** The clients that have a line, in the order of their turns, from `#nextClient` on. */
   #clients: ServerPeer[] = [];
   #nextClient = 0;
@@ -70,13 +70,13 @@ export class RequestTurns implements CallOwner {
 
   /** Number of clients whose requests wait. */
   get clientCount(): number {
-    return this.#lines.size;
+    return this.#queues.size;
   }
 
   /** True if there is time for the work of one more request. If not, {@link wait}. */
   mayBegin(): boolean {
     if (this.#isServing) return true;
-    if (this.#lines.size > 0) return false;
+    if (this.#queues.size > 0) return false;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs < MS_PER_TURN) return true;
     // The millisecond is over. If `#turn` is still due it was this turn's, otherwise one of long ago.
@@ -92,19 +92,19 @@ export class RequestTurns implements CallOwner {
     if (!call.isOpen) return;
     if (this.#isStopped) return failWith(call, "Stopped");
     const client = call.connection;
-    let line = this.#lines.get(client);
+    let queue = this.#queues.get(client);
     // A request that waits alone may have any size.
-    if (this.#sizeBytes > 0 && (line?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
+    if (this.#sizeBytes > 0 && (queue?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
       return failWith(call, "TooManyRequests");
     }
-    if (line === undefined) {
-      if (this.#lines.size === 0) this.#otherSinceMs = this.#workedMs();
-      line = new Line();
-      this.#lines.set(client, line);
+    if (queue === undefined) {
+      if (this.#queues.size === 0) this.#otherSinceMs = this.#workedMs();
+      queue = new ClientQueue();
+      this.#queues.set(client, queue);
       this.#clients.push(client);
     }
-    line.requests.push(request);
-    line.sizeBytes += sizeBytes;
+    queue.requests.push(request);
+    queue.sizeBytes += sizeBytes;
     this.#sizeBytes += sizeBytes;
     call.owner = this;
     this.#slices.begin();
@@ -113,34 +113,34 @@ export class RequestTurns implements CallOwner {
   /** Ends the calls of all waiting requests, and of those still to come. */
   stop(): void {
     this.#isStopped = true;
-    const lines = [...this.#lines.values()];
-    this.#lines.clear();
+    const queues = [...this.#queues.values()];
+    this.#queues.clear();
     this.#clients = [];
     this.#nextClient = 0;
-    for (const { requests, next } of lines) {
+    for (const { requests, next } of queues) {
       for (let i = next; i < requests.length; i++) failWith(requests[i]!.call, "Stopped");
     }
   }
 
   /** Called when the call of a waiting request has ended. */
   cancelled(call: ServerCall): void {
-    const line = this.#lines.get(call.connection);
-    if (line === undefined) return;
-    line.ended++;
-    this.#tidy(line);
+    const queue = this.#queues.get(call.connection);
+    if (queue === undefined) return;
+    queue.ended++;
+    this.#compact(queue);
   }
 
   /** Serves requests that wait. Returns false if none is left. */
   #turn(): boolean {
-    if (this.#lines.size === 0) return false;
+    if (this.#queues.size === 0) return false;
     const beganMs = this.#workedMs();
     const shareMs = Math.min(Math.max(MS_PER_TURN, (beganMs - this.#otherSinceMs) * MS_PER_OTHER_MS), MS_PER_TURN_MAX);
     this.#isServing = true;
     this.#serve(beganMs + shareMs);
     this.#isServing = false;
-    if (this.#lines.size > 0) this.#otherSinceMs = this.#workedMs();
+    if (this.#queues.size > 0) this.#otherSinceMs = this.#workedMs();
     this.#flush();
-    return this.#lines.size > 0;
+    return this.#queues.size > 0;
   }
 
   /** Serves waiting requests until the thread's working time has reached `untilMs`. */
@@ -149,8 +149,8 @@ export class RequestTurns implements CallOwner {
       // A thread never works longer than time passes, so this cheaper clock tells when to ask for the working time again.
       const askAgainMs = this.#clock.monotonicMs() + leftMs;
       do {
-        this.#next()?.turnCame();
-        if (this.#lines.size === 0) return;
+        this.#next()?.run();
+        if (this.#queues.size === 0) return;
       } while (this.#clock.monotonicMs() < askAgainMs);
     }
   }
@@ -163,22 +163,22 @@ export class RequestTurns implements CallOwner {
   /** Takes the next client's next request out of its line. null if all of that client's calls have ended. */
   #next(): WaitingRequest | null {
     const client = this.#clients[this.#nextClient++]!;
-    if (this.#nextClient >= OVER_MIN && this.#nextClient * 2 >= this.#clients.length) {
+    if (this.#nextClient >= FINISHED_MIN && this.#nextClient * 2 >= this.#clients.length) {
       this.#clients = this.#clients.slice(this.#nextClient);
       this.#nextClient = 0;
     }
-    const line = this.#lines.get(client)!;
+    const queue = this.#queues.get(client)!;
     let request: WaitingRequest | null = null;
-    while (request === null && line.next < line.requests.length) {
-      const first = line.requests[line.next++]!;
-      line.sizeBytes -= first.sizeBytes;
+    while (request === null && queue.next < queue.requests.length) {
+      const first = queue.requests[queue.next++]!;
+      queue.sizeBytes -= first.sizeBytes;
       this.#sizeBytes -= first.sizeBytes;
       if (first.call.isOpen) request = first;
-      else line.ended--;
+      else queue.ended--;
     }
-    if (line.next === line.requests.length) this.#lines.delete(client);
+    if (queue.next === queue.requests.length) this.#queues.delete(client);
     else {
-      this.#tidy(line);
+      this.#compact(queue);
       this.#clients.push(client);
     }
     if (request !== null) request.call.owner = null;
@@ -186,21 +186,21 @@ export class RequestTurns implements CallOwner {
   }
 
   /** Forgets requests that have had their turn, and those whose calls have ended, once there are many of them. */
-  #tidy(line: Line): void {
-    const over = line.next + line.ended;
-    if (over < OVER_MIN || over * 2 < line.requests.length) return;
+  #compact(queue: ClientQueue): void {
+    const finished = queue.next + queue.ended;
+    if (finished < FINISHED_MIN || finished * 2 < queue.requests.length) return;
     const waiting: WaitingRequest[] = [];
     let sizeBytes = 0;
-    for (let i = line.next; i < line.requests.length; i++) {
-      const request = line.requests[i]!;
+    for (let i = queue.next; i < queue.requests.length; i++) {
+      const request = queue.requests[i]!;
       if (!request.call.isOpen) continue;
       waiting.push(request);
       sizeBytes += request.sizeBytes;
     }
-    this.#sizeBytes += sizeBytes - line.sizeBytes;
-    line.requests = waiting;
-    line.next = 0;
-    line.ended = 0;
-    line.sizeBytes = sizeBytes;
+    this.#sizeBytes += sizeBytes - queue.sizeBytes;
+    queue.requests = waiting;
+    queue.next = 0;
+    queue.ended = 0;
+    queue.sizeBytes = sizeBytes;
   }
 }

@@ -6,7 +6,7 @@ import type { ServerCall } from "@quorate/rpc";
 import { damageText } from "../state-machine/corruption-tracker.ts";
 
 /** Shared by all services: reset it, encode an answer and send it without returning in between. Sending copies the bytes. */
-export const answerWriter: Writer = new Writer(64 * 1024);
+export const responseWriter: Writer = new Writer(64 * 1024);
 
 /** Ends the call with the message in `writer`. */
 export function respondWith(call: ServerCall, writer: Writer): void {
@@ -32,7 +32,7 @@ export function failTooLarge(call: ServerCall, sizeBytes: number): void {
 }
 
 /** Ends a call whose answer needs records that are damaged. */
-export function failDamaged(call: ServerCall, error: StorageCorruptError): void {
+export function failCorrupt(call: ServerCall, error: StorageCorruptError): void {
   if (!call.isOpen) return;
   const done = call.isCarriedOut ? "the request was carried out, but its answer cannot be read: " : "";
   call.fail(StatusCode.DataLoss, `etcdserver: ${done}${damageText(error)}`);
@@ -57,7 +57,7 @@ function failWithThrown(call: ServerCall, error: unknown, malformed: string): vo
     return;
   }
   if (error instanceof TooManyValues) return failWith(call, "RequestTooLarge");
-  if (error instanceof StorageCorruptError) return failDamaged(call, error);
+  if (error instanceof StorageCorruptError) return failCorrupt(call, error);
   if (!(error instanceof RequestRefusal)) throw error;
   failWith(call, error.kind);
 }

@@ -4,25 +4,25 @@ import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { type LongReads, SLICE_KEYS } from "./long-reads.ts";
 
-export interface WalkParts {
+export interface SpaceScanDeps {
   readonly longReads: LongReads;
   readonly state: Pick<StateMachine, "store" | "unpin">;
 }
 
 /** Why a walk has not come to its end: as for any long read, or a snapshot from the leader has replaced the store. */
-export type WalkObstacle = "gone" | "tooMuch" | "stopped" | "replaced";
+export type SpaceScanFailure = "gone" | "tooMuch" | "stopped" | "replaced";
 
 /** `walk` was made in this turn, from bytes that stay as they are. `done` is called once, in a later turn unless the walk is refused. */
-export function runWalk(
-  { longReads, state }: WalkParts,
+export function runSpaceScan(
+  { longReads, state }: SpaceScanDeps,
   walk: RecordSizeScan,
   caller: ServerCall | null,
-  done: (obstacle: WalkObstacle | null) => void,
+  done: (failure: SpaceScanFailure | null) => void,
 ): void {
   const { store } = state;
-  const end = (obstacle: WalkObstacle | null): false => {
+  const end = (failure: SpaceScanFailure | null): false => {
     if (state.store === store) state.unpin(walk.compactRevision);
-    done(obstacle);
+    done(failure);
     return false;
   };
   store.pin(walk.compactRevision);

@@ -5,7 +5,7 @@
 import { KEY_VERSIONS } from "@quorate/api";
 import type { Method } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
-import { type AdmissionOptions, admitted } from "../interceptors/admission.ts";
+import { type AdmissionOptions, withInterceptors } from "../interceptors/admission.ts";
 import type { MemberView } from "../member-view.ts";
 import type { LeaderLink } from "../peers/peer-requests.ts";
 import { authMethods } from "./auth/auth.ts";
@@ -20,7 +20,7 @@ import { lockMethods } from "./locks/lock.ts";
 import { backupListMethod, type ListBackups } from "./maintenance/backup-list.ts";
 import { type DismissUnmerged, dismissUnmergedMethod } from "./maintenance/dismiss-unmerged-writes.ts";
 import { Health, healthMethods } from "./maintenance/grpc-health.ts";
-import { type AskCluster, type ProcessReport, reportMethod } from "./maintenance/health-report.ts";
+import { type CollectClusterReport, type ProcessReport, reportMethod } from "./maintenance/health-report.ts";
 import { maintenanceMethods } from "./maintenance/maintenance.ts";
 import { spaceMethods } from "./space/space.ts";
 import { trafficMethods } from "./traffic/top-clients.ts";
@@ -36,7 +36,7 @@ export interface ServiceOptions extends AdmissionOptions {
   /** Gives the process's part of the member's report. Default: nothing. */
   readonly ofProcess?: () => ProcessReport;
   /** Asks all members for their reports, on behalf of a client that cannot reach them. Default: nobody is asked. */
-  readonly askCluster?: AskCluster;
+  readonly collectClusterReport?: CollectClusterReport;
 }
 
 /** All methods, with the checks of interceptors/admission.ts around them. */
@@ -51,15 +51,15 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     backupListMethod(member, options.listBackups),
     ...authMethods(member),
     ...healthMethods(health),
-    reportMethod(member, options.ofProcess, options.askCluster),
+    reportMethod(member, options.ofProcess, options.collectClusterReport),
     dismissUnmergedMethod(member, options.dismissUnmerged),
     ...historyMethods(member),
     ...spaceMethods(member),
     ...trafficMethods(member),
   ];
   // Locks and elections call the other services through the same checks, but are not counted as clients.
-  const local = new LocalMethods(admitted(member, INNER, services), member.options.timers);
-  return admitted(member, options, [...services, ...lockMethods(local), ...electionMethods(local)]);
+  const local = new LocalMethods(withInterceptors(member, INNER, services), member.options.timers);
+  return withInterceptors(member, options, [...services, ...lockMethods(local), ...electionMethods(local)]);
 }
 
 const RANGE = "/etcdserverpb.KV/Range";
@@ -77,18 +77,18 @@ export function gatewayMethods(member: MemberView, options: AdmissionOptions = U
   const writes = new KvWrites(member, new KvReads(member));
   const put: Method = {
     kind: "unary",
-    handle: (call, buffer, start, end) => writes.tellingPut(call, buffer, start, end),
+    handle: (call, buffer, start, end) => writes.putReportingCreation(call, buffer, start, end),
   };
   const rangeStream = new Map(kvMethods(member)).get(RANGE_STREAM)!;
-  const logIn = new Map(authMethods(member)).get(AUTHENTICATE)!;
+  const authenticate = new Map(authMethods(member)).get(AUTHENTICATE)!;
   return [
-    ...admitted(member, INNER, [[RANGE, keyVersions(member)]]).map(([, method]): [string, Method] => [
+    ...withInterceptors(member, INNER, [[RANGE, keyVersions(member)]]).map(([, method]): [string, Method] => [
       KEY_VERSIONS,
       method,
     ]),
-    ...admitted(member, options, [[PUT, put]]),
-    ...admitted(member, { ...options, isForLearners: true }, [[RANGE_STREAM, rangeStream]]),
-    ...admitted(member, { ...UNCOUNTED, isForLearners: true }, [[AUTHENTICATE, logIn]]),
+    ...withInterceptors(member, options, [[PUT, put]]),
+    ...withInterceptors(member, { ...options, isForLearners: true }, [[RANGE_STREAM, rangeStream]]),
+    ...withInterceptors(member, { ...UNCOUNTED, isForLearners: true }, [[AUTHENTICATE, authenticate]]),
   ];
 }
 

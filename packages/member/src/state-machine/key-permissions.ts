@@ -9,7 +9,7 @@ import { Access, type AuthStore, type Identity } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import { type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import { callerOf, isStranger } from "../interceptors/caller-identity.ts";
+import { callerOf, hasInvalidToken } from "../interceptors/caller-identity.ts";
 
 /** The applied state that permissions depend on. */
 interface Guarded {
@@ -114,7 +114,7 @@ export function refusalOfRange(
 /** For a range. Hot. */
 export function refusalOfRead(auth: AuthStore, call: ServerCall, view: RangeView): ErrorKind | null {
   if (!auth.isEnabled) return null;
-  if (isStranger(call)) return "InvalidAuthToken";
+  if (hasInvalidToken(call)) return "InvalidAuthToken";
   const { buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd } = view;
   const caller = callerOf(call);
   const refused = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
@@ -132,7 +132,7 @@ export function refusalOfWatch(
   rangeEnd: Uint8Array,
 ): ErrorKind | null {
   if (!auth.isEnabled) return null;
-  if (isStranger(call)) return "InvalidAuthToken";
+  if (hasInvalidToken(call)) return "InvalidAuthToken";
   return refusalOfRange(auth, callerOf(call), Access.Read, key, rangeEnd);
 }
 
@@ -140,7 +140,7 @@ export function refusalOfWatch(
 export function refusalOfReadTxn(guarded: Guarded, call: ServerCall, txn: TxnInput): ErrorKind | null {
   const { auth } = guarded;
   if (!auth.isEnabled) return null;
-  if (isStranger(call)) return "InvalidAuthToken";
+  if (hasInvalidToken(call)) return "InvalidAuthToken";
   const caller = callerOf(call);
   return refusalOfTxn(guarded, caller, txn) ?? staleRevisionOf(auth, caller);
 }

@@ -6,9 +6,9 @@ import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceRep
 import { type PrefixUsage, PrefixUsageScan } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import type { Space } from "../proposals/space-quota.ts";
-import { runWalk, type WalkParts } from "../responses/space-usage-scan.ts";
+import { runSpaceScan, type SpaceScanDeps } from "../responses/space-usage-scan.ts";
 
-export interface HeaviestParts extends WalkParts {
+export interface HeaviestParts extends SpaceScanDeps {
   readonly space: Pick<Space, "usage">;
 }
 
@@ -43,7 +43,7 @@ export class HeaviestPrefixes {
       return;
     const walk = new PrefixUsageScan(state.store, NO_BYTES, state.store.revision);
     this.#isWeighing = true;
-    runWalk(this.#parts, walk, null, (obstacle) => {
+    runSpaceScan(this.#parts, walk, null, (obstacle) => {
       this.#isWeighing = false;
       if (obstacle !== null) return;
       const { total, parts } = walk.finish();

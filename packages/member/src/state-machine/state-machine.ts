@@ -385,8 +385,8 @@ export class StateMachine {
         this.#owner.flushed();
       },
       marked: (encodeMs, tookMs) => {
-        counters.markEncodeSeconds.observe(encodeMs / 1000);
-        counters.markSeconds.observe(tookMs / 1000);
+        counters.snapshotMarkerEncodeSeconds.observe(encodeMs / 1000);
+        counters.snapshotMarkerSeconds.observe(tookMs / 1000);
       },
       failed: (error) => this.#owner.failed(error),
     });

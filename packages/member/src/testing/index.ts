@@ -3,7 +3,12 @@
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
 export type { Member } from "../member.ts";
 export type { LineLimits, WatchLimits } from "../member-options.ts";
-export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "../observer/replication-stream.ts";
+export type {
+  FetchedDatabase,
+  ReplicationStream,
+  ReplicationStreamListener,
+  UpstreamLink,
+} from "../observer/replication-stream.ts";
 export { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 export type { Bootstrap } from "../startup/bootstrap.ts";

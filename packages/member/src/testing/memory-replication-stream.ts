@@ -1,13 +1,13 @@
 /** The two ends of a line between an observer and a member (observer/replication-stream.ts), for tests and the simulator. */
 import type { Timers } from "@quorate/platform";
-import type { Line, LineOwner } from "../observer/replication-stream.ts";
+import type { ReplicationStream, ReplicationStreamListener } from "../observer/replication-stream.ts";
 
 /** Calls `arrive` later, after those that it was given before, or from some moment on never. `sizeBytes` have to travel. */
 export type Carry = (arrive: () => void, sizeBytes: number) => void;
 
-export class MemoryLine implements Line {
+export class MemoryLine implements ReplicationStream {
   /** Null until the member has taken the line, and once this end is closed. */
-  owner: LineOwner | null = null;
+  owner: ReplicationStreamListener | null = null;
   waitingBytes = 0;
   readonly #carry: Carry;
   #other: MemoryLine = this;

@@ -6,10 +6,10 @@ import { OTHERS, type Usage, type UsageTables, usageIdOf } from "@quorate/api/me
 import type { GreedyClient } from "@quorate/health";
 
 /** Clients are judged by their average over this time. */
-export const GREED_MS = 15_000;
+export const HEAVY_HITTER_WINDOW_MS = 15_000;
 /** Fewer calls are a list or two, however large. */
 const CALLS_MIN = 10;
-const NAMED_MAX = 5;
+const REPORTED_MAX = 5;
 
 /** From these amounts a second on, one client takes a good part of a member's thread, or of a slow network. */
 const LIMITS = [
@@ -20,9 +20,9 @@ const LIMITS = [
 ] as const;
 
 /** `tables` have the sums of `spanMs`. The heaviest client comes first. */
-export function greedyClientsIn({ clients, details }: UsageTables, spanMs: number): GreedyClient[] {
-  const seconds = Math.max(spanMs, GREED_MS) / 1000;
-  const judged = (client: Usage): GreedyClient[] => {
+export function heavyHittersIn({ clients, details }: UsageTables, spanMs: number): GreedyClient[] {
+  const seconds = Math.max(spanMs, HEAVY_HITTER_WINDOW_MS) / 1000;
+  const findingsOf = (client: Usage): GreedyClient[] => {
     const own = details.filter((row) => usageIdOf(row, "clients") === usageIdOf(client, "clients"));
     // A backup has to read everything.
     const backup = own.find(({ method }) => method === "Snapshot");
@@ -38,6 +38,6 @@ export function greedyClientsIn({ clients, details }: UsageTables, spanMs: numbe
   };
   return clients
     .filter(({ address, calls }) => address !== OTHERS && calls >= CALLS_MIN)
-    .flatMap(judged)
-    .slice(0, NAMED_MAX);
+    .flatMap(findingsOf)
+    .slice(0, REPORTED_MAX);
 }

@@ -8,7 +8,7 @@
  */
 import { OTHERS } from "@quorate/api/messages";
 import { NO_BYTES, quoted } from "@quorate/platform";
-import { Sample } from "./sampler.ts";
+import { Sampler } from "./sampler.ts";
 
 const SLASH = 0x2f;
 
@@ -18,13 +18,13 @@ export class Prefix {
   readonly bytes: Uint8Array;
   readonly label: string;
   /** How many folders it names: 0, 1 or 2. */
-  readonly folders: number;
+  readonly segments: number;
 
   constructor(number: number, bytes: Uint8Array, label: string) {
     this.number = number;
     this.bytes = bytes;
     this.label = label;
-    this.folders = bytes.subarray(1).filter((byte) => byte === SLASH).length;
+    this.segments = bytes.subarray(1).filter((byte) => byte === SLASH).length;
   }
 }
 
@@ -36,7 +36,7 @@ const PREFIX_BYTES_MAX = 64;
 const SLOTS = 1024;
 /** Numbers begin anew here, so that they stay small integers. Far fewer prefixes are in use at a time. */
 const NUMBERS_END = 1 << 22;
-/** So many new prefixes are taken between two calls of `renew`, and beyond them one in {@link SAMPLED_ONE_IN}. */
+/** So many new prefixes are taken between two calls of `reset`, and beyond them one in {@link SAMPLED_ONE_IN}. */
 const NEW_PREFIXES_MAX = 256;
 const SAMPLED_ONE_IN = 128;
 
@@ -50,16 +50,16 @@ export class Prefixes {
   /** Keys come in runs under one prefix, and a comparison is quicker than the search. */
   #last: Prefix = NO_PREFIX;
   #nextNumber = 2;
-  readonly #sample = new Sample(NEW_PREFIXES_MAX, SAMPLED_ONE_IN);
+  readonly #sampler = new Sampler(NEW_PREFIXES_MAX, SAMPLED_ONE_IN);
 
-  renew(): void {
-    this.#sample.renew();
+  reset(): void {
+    this.#sampler.reset();
   }
 
   /** The prefix of the key `buffer[start, end)`, which is borrowed. `isCostly`: the call is never left out of a sample. Hot. */
   ofKey(buffer: Uint8Array, start: number, end: number, isCostly: boolean): Prefix {
     const cut = Math.min(end, start + PREFIX_BYTES_MAX);
-    const { bytes, folders } = this.#last;
+    const { bytes, segments: folders } = this.#last;
     const lastEnd = start + bytes.length;
     const isLast =
       folders > 0 &&
@@ -76,7 +76,7 @@ export class Prefixes {
     const slot = hash & (SLOTS - 1);
     const known = this.#slots[slot]!;
     if (known !== null && known.bytes.length === length && isAt(known.bytes, buffer, start)) return known;
-    return isCostly || this.#sample.weigh() > 0
+    return isCostly || this.#sampler.weigh() > 0
       ? this.#add(slot, buffer.subarray(start, start + length))
       : OTHER_PREFIXES;
   }

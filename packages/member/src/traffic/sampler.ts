@@ -1,19 +1,19 @@
 /** Takes everything while little comes, and a sample of a flood. */
-export class Sample {
+export class Sampler {
   readonly #exactMax: number;
   readonly #oneIn: number;
   #exactLeft: number;
   /** A congruential sequence picks the sample. A plain count could fall in step with a client's loop. */
-  #dice = 0;
+  #random = 0;
 
-  /** Between two calls of {@link renew} it takes `exactMax` things, and beyond them one in `oneIn`. */
+  /** Between two calls of {@link reset} it takes `exactMax` things, and beyond them one in `oneIn`. */
   constructor(exactMax: number, oneIn: number) {
     this.#exactMax = exactMax;
     this.#oneIn = oneIn;
     this.#exactLeft = exactMax;
   }
 
-  renew(): void {
+  reset(): void {
     this.#exactLeft = this.#exactMax;
   }
 
@@ -23,7 +23,7 @@ export class Sample {
       this.#exactLeft--;
       return 1;
     }
-    this.#dice = (Math.imul(this.#dice, 1_664_525) + 1_013_904_223) | 0;
-    return (this.#dice >>> 16) * this.#oneIn < 0x1_0000 ? this.#oneIn : 0;
+    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) | 0;
+    return (this.#random >>> 16) * this.#oneIn < 0x1_0000 ? this.#oneIn : 0;
   }
 }

@@ -20,7 +20,7 @@ import { LocalCall, LocalMethods } from "../services/locks/in-process-calls.ts";
 import { Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { GREED_MS } from "./heavy-hitters.ts";
+import { HEAVY_HITTER_WINDOW_MS } from "./heavy-hitters.ts";
 import { Traffic } from "./traffic-accounting.ts";
 
 const [PUT, RANGE] = ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"];
@@ -135,7 +135,7 @@ test("users who share a connection are told apart, and a lock counts for the use
 });
 
 /** Tells of a whole unary call, without a member. */
-function book(traffic: Traffic, from: FakeCall, path: string, request: Uint8Array, sentBytes = 30): void {
+function countCalls(traffic: Traffic, from: FakeCall, path: string, request: Uint8Array, sentBytes = 30): void {
   const fields = { path, usage: undefined, openedMs: 0, receivedBytes: request.length, sentBytes, trace: undefined };
   const call: ObservedCall = Object.assign(from, fields);
   traffic.received(call, request, 0, request.length);
@@ -149,9 +149,9 @@ test("whoever stands out in any figure outlasts a flood of clients and prefixes,
   const get = (key: string): Uint8Array => RangeRequest.encode({ key: bytes(key) });
   const letters = (i: number): string => String(i).replace(/\d/g, (digit) => "abcdefghij"[Number(digit)]!);
   for (let i = 0; i < 10_000; i++) {
-    book(traffic, clientAt("10.9.9.9", `flood-${i}`), RANGE, get(`flood/${letters(i)}/x`));
-    if (i === 3000) book(traffic, reader, RANGE, RangeRequest.encode(below("big/")), 12e6);
-    if (i >= 3000 && i % 4 === 0) book(traffic, poller, RANGE, get("flags/dark-mode"));
+    countCalls(traffic, clientAt("10.9.9.9", `flood-${i}`), RANGE, get(`flood/${letters(i)}/x`));
+    if (i === 3000) countCalls(traffic, reader, RANGE, RangeRequest.encode(below("big/")), 12e6);
+    if (i >= 3000 && i % 4 === 0) countCalls(traffic, poller, RANGE, get("flags/dark-mode"));
     nowMs += 40;
     if (i % 2000 === 0) traffic.sweep(nowMs);
   }
@@ -177,7 +177,7 @@ test("a request that is cut short counts without a prefix, and a program's name 
   const traffic = new Traffic({ monotonicMs: () => 0 });
   const client = clientAt("10.0.0.1", `\x1b[2J${"x".repeat(1000)}`);
   const whole = PutRequest.encode({ key: bytes(`app/${"k".repeat(200)}`) });
-  for (let length = 0; length <= whole.length; length++) book(traffic, client, PUT, whole.subarray(0, length));
+  for (let length = 0; length <= whole.length; length++) countCalls(traffic, client, PUT, whole.subarray(0, length));
   const { prefixes, clients } = traffic.top(1000);
   assert.deepEqual(
     prefixes.map(({ prefix, calls }) => [prefix, calls]),
@@ -193,17 +193,17 @@ test("a client that reads 12 MB without pause is greedy until it stops; one larg
   const traffic = new Traffic({ monotonicMs: () => 0 });
   const [greedy, lister, backup] = ["greedy.py", "lister", "backup"].map((name) => clientAt("10.0.0.1", name));
   const list = RangeRequest.encode(below("app/"));
-  book(traffic, lister!, RANGE, list, 1e9);
-  for (let i = 0; i < 20; i++) book(traffic, backup!, RANGE, list);
+  countCalls(traffic, lister!, RANGE, list, 1e9);
+  for (let i = 0; i < 20; i++) countCalls(traffic, backup!, RANGE, list);
   const snapshot = Object.assign(backup!, { path: "/etcdserverpb.Maintenance/Snapshot", usage: undefined });
   traffic.received(snapshot, list, 0, 0);
   traffic.sent(snapshot, 1e9);
-  for (let i = 0; i < 30; i++) book(traffic, greedy!, RANGE, list, 12e6);
+  for (let i = 0; i < 30; i++) countCalls(traffic, greedy!, RANGE, list, 12e6);
   traffic.sweep(5000);
   const forRoot = { user: "", address: "10.0.0.1", program: "greedy.py", method: "Range", prefix: "app/*" };
-  assert.deepEqual(traffic.greedyClients, [{ excess: "reads", perSecond: 24e6, forRoot }]);
-  traffic.sweep(5000 + GREED_MS);
-  assert.deepEqual(traffic.greedyClients, []);
+  assert.deepEqual(traffic.heavyHitters, [{ excess: "reads", perSecond: 24e6, forRoot }]);
+  traffic.sweep(5000 + HEAVY_HITTER_WINDOW_MS);
+  assert.deepEqual(traffic.heavyHitters, []);
 });
 
 test("a flood of reads of single keys is estimated within a few percent, and lists and puts among them stay exact", () => {

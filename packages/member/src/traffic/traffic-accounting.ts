@@ -19,10 +19,10 @@ import type { GreedyClient } from "@quorate/health";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
 import { addressOf, userOf } from "../interceptors/caller-identity.ts";
-import { GREED_MS, greedyClientsIn } from "./heavy-hitters.ts";
+import { HEAVY_HITTER_WINDOW_MS, heavyHittersIn } from "./heavy-hitters.ts";
 import { NO_PREFIX, Prefix, Prefixes, printable } from "./key-prefixes.ts";
-import { Sample } from "./sampler.ts";
-import { UsageRecord } from "./usage-history.ts";
+import { Sampler } from "./sampler.ts";
+import { UsageHistory } from "./usage-history.ts";
 
 /** Accounts between two transfers to the record. A transfer of so many holds the loop for a few milliseconds. */
 const ACCOUNTS_MAX = 2048;
@@ -37,7 +37,7 @@ const READS_PER_SAMPLE = 16;
 const [KEY_TAG, RANGE_END_TAG] = [0x0a, 0x12];
 
 /** What services and the server's hooks both see of a call. */
-type BookedCall = Pick<ServerCall, "connection" | "metadata" | "path" | "state" | "usage">;
+type CountedCall = Pick<ServerCall, "connection" | "metadata" | "path" | "state" | "usage">;
 
 /** The keys of a watcher, in the watch hub's form. */
 interface WatchedKeys {
@@ -47,9 +47,9 @@ interface WatchedKeys {
 
 export class Traffic {
   /** Those who asked too much when the last bucket was closed. */
-  greedyClients: readonly GreedyClient[] = [];
+  heavyHitters: readonly GreedyClient[] = [];
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #record: UsageRecord;
+  readonly #history: UsageHistory;
   readonly #prefixes = new Prefixes();
   readonly #methods = new Map([...METHODS_BY_PATH.values()].map((row, i) => [row.path, new CountedMethod(row, i)]));
   /** The clients and accounts since the last transfer. */
@@ -60,18 +60,18 @@ export class Traffic {
   #lastMethod: CountedMethod | undefined = undefined;
   #lastWatched: WatchedKeys | null = null;
   #lastWatchedPrefix: Prefix = NO_PREFIX;
-  readonly #readSample = new Sample(EXACT_READS_MAX, READS_PER_SAMPLE);
+  readonly #readSampler = new Sampler(EXACT_READS_MAX, READS_PER_SAMPLE);
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
-    this.#record = new UsageRecord(clock.monotonicMs());
+    this.#history = new UsageHistory(clock.monotonicMs());
   }
 
   /** A message of the client has arrived: `buffer[start, start + bytes)`, borrowed and not checked yet. */
-  received(call: BookedCall, buffer: Uint8Array, start: number, bytes: number): void {
+  received(call: CountedCall, buffer: Uint8Array, start: number, bytes: number): void {
     const method = this.#methodOf(call.path);
     if (method === undefined) return;
-    const weight = method.isRange && namesOneKey(buffer, start, start + bytes) ? this.#readSample.weigh() : 1;
+    const weight = method.isRange && namesOneKey(buffer, start, start + bytes) ? this.#readSampler.weigh() : 1;
     if (weight === 0) return;
     const prefix = method.keys === "none" ? NO_PREFIX : this.#prefixIn(method, buffer, start, start + bytes);
     if (!method.isStream) {
@@ -85,8 +85,8 @@ export class Traffic {
   }
 
   /** A message is sent to the client. */
-  sent(call: BookedCall, bytes: number): void {
-    if (call.usage instanceof OpenStream) this.#bookStream(call, call.usage).bytesOut += bytes;
+  sent(call: CountedCall, bytes: number): void {
+    if (call.usage instanceof OpenStream) this.#countStream(call, call.usage).bytesOut += bytes;
   }
 
   /** The call has ended, `tookMs` after it began. */
@@ -96,7 +96,7 @@ export class Traffic {
     const method = this.#methodOf(call.path)!;
     const weight = weightOf(usage);
     let account: Account;
-    if (method.isStream) account = this.#bookStream(call, usage as OpenStream);
+    if (method.isStream) account = this.#countStream(call, usage as OpenStream);
     else {
       account = this.#accountOf(call, method, prefixOf(usage));
       account.calls += weight;
@@ -108,12 +108,12 @@ export class Traffic {
   }
 
   /** A unary call is about these keys, which are not at the beginning of its request. */
-  concerns(call: BookedCall, key: Uint8Array, rangeEnd: Uint8Array): void {
+  setKeys(call: CountedCall, key: Uint8Array, rangeEnd: Uint8Array): void {
     if (call.usage !== undefined) call.usage = this.#prefixes.ofRange(key, rangeEnd);
   }
 
   /** What a watch stream sends next is about these keys. */
-  watches(call: BookedCall, keys: WatchedKeys): void {
+  setWatchedKeys(call: CountedCall, keys: WatchedKeys): void {
     if (!(call.usage instanceof OpenStream)) return;
     if (keys !== this.#lastWatched) {
       const { key, rangeEnd } = keys;
@@ -125,7 +125,7 @@ export class Traffic {
   }
 
   /** Adds to a figure of a call, which may have ended. */
-  charge(call: BookedCall, figure: "changes" | "scannedKeys" | "timeMicros", amount: number): void {
+  charge(call: CountedCall, figure: "changes" | "scannedKeys" | "timeMicros", amount: number): void {
     const { usage } = call;
     if (usage === undefined || amount === 0) return;
     this.#accountOf(call, this.#methodOf(call.path)!, prefixOf(usage))[figure] += weightOf(usage) * amount;
@@ -133,21 +133,21 @@ export class Traffic {
 
   /** Call about twice a second. */
   sweep(nowMs: number): void {
-    this.#prefixes.renew();
-    this.#readSample.renew();
-    if (!this.#record.isBucketOver(nowMs)) return;
+    this.#prefixes.reset();
+    this.#readSampler.reset();
+    if (!this.#history.isBucketOver(nowMs)) return;
     this.#transfer();
-    this.#record.closeBucket(nowMs);
-    const { tables, fromMs } = this.#record.last(GREED_MS, nowMs);
-    this.greedyClients = greedyClientsIn(tables, nowMs - fromMs);
+    this.#history.closeBucket(nowMs);
+    const { tables, fromMs } = this.#history.last(HEAVY_HITTER_WINDOW_MS, nowMs);
+    this.heavyHitters = heavyHittersIn(tables, nowMs - fromMs);
   }
 
   /** What was used in the last `lastMs`, up to this moment. */
   top(lastMs: number): Omit<TopResponse, "header"> {
     const nowMs = this.#clock.monotonicMs();
     this.#transfer();
-    const { tables, fromMs } = this.#record.last(lastMs, nowMs);
-    const knownMs = Math.round(nowMs - this.#record.knownFromMs(nowMs));
+    const { tables, fromMs } = this.#history.last(lastMs, nowMs);
+    const knownMs = Math.round(nowMs - this.#history.knownFromMs(nowMs));
     return { ...tables, coveredMs: Math.round(nowMs - fromMs), knownMs };
   }
 
@@ -169,7 +169,7 @@ export class Traffic {
     return this.#prefixes.ofRange(buffer.subarray(keyStart, keyEnd), rangeEnd);
   }
 
-  #bookStream(call: BookedCall, stream: OpenStream): Account {
+  #countStream(call: CountedCall, stream: OpenStream): Account {
     const account = this.#accountOf(call, this.#methodOf(call.path)!, stream.prefix);
     account.calls += stream.requests;
     account.bytesIn += stream.requestBytes;
@@ -178,7 +178,7 @@ export class Traffic {
     return account;
   }
 
-  #accountOf(call: BookedCall, method: CountedMethod, prefix: Prefix): Account {
+  #accountOf(call: CountedCall, method: CountedMethod, prefix: Prefix): Account {
     if (this.#accounts.length >= ACCOUNTS_MAX) this.#transfer();
     let client = call.connection.state as Client | undefined;
     // The gate does not look at the callers of locks and elections. They have granted a lease before, as a rule on this connection.
@@ -193,7 +193,7 @@ export class Traffic {
   }
 
   /** Finds the client of a call, and keeps it with the connection. */
-  #clientOf(call: BookedCall, user: string): Client {
+  #clientOf(call: CountedCall, user: string): Client {
     const before = call.connection.state as Client | undefined;
     const address = before?.address ?? addressOf(call).text;
     const program = before?.program ?? programOf(call);
@@ -216,7 +216,7 @@ export class Traffic {
 
   #transfer(): void {
     for (const account of this.#accounts) account.timeMicros = Math.round(account.timeMicros);
-    this.#record.add(this.#accounts);
+    this.#history.add(this.#accounts);
     this.#accounts = [];
     // Idle connections keep their clients, and must not keep the accounts.
     for (const client of this.#clients.values()) {
@@ -330,7 +330,7 @@ function weightOf(usage: unknown): number {
 }
 
 /** Calls over HTTP have the header under the name that etcd's gateway gives it. */
-function programOf(call: BookedCall): string {
+function programOf(call: CountedCall): string {
   const agent = call.metadata("user-agent") ?? call.metadata("grpcgateway-user-agent") ?? "";
   // A browser tells its own name last, behind those of its ancestors.
   const name = agent.startsWith("Mozilla/") ? "a browser" : agent.slice(0, NAME_BYTES_MAX);

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Usage } from "@quorate/api/messages";
-import { BUCKET_MS, KEPT_MS, UsageRecord } from "./usage-history.ts";
+import { BUCKET_MS, KEPT_MS, UsageHistory } from "./usage-history.ts";
 
 const HOUR_MS = 3_600_000;
 const callBy = (program: string): Usage => ({ ...Usage.zero(), program, method: "Put", calls: 1 });
 
 test("the record is exact for minutes, right to the hour for two days, and does not grow after that", () => {
-  const record = new UsageRecord(0);
+  const record = new UsageHistory(0);
   let nowMs = 0;
   let bucketsMost = 0;
   while (nowMs < 60 * HOUR_MS) {
@@ -33,7 +33,7 @@ test("the record is exact for minutes, right to the hour for two days, and does 
 });
 
 test("a member knows nothing from before its start, and knows that nobody called while it was idle", () => {
-  const record = new UsageRecord(1000);
+  const record = new UsageHistory(1000);
   record.closeBucket(9000);
   record.add([callBy("late")]);
   assert.deepEqual([record.last(HOUR_MS, 10_000).fromMs, record.knownFromMs(10_000)], [1000, 1000]);

@@ -28,7 +28,7 @@ interface Bucket extends UsageSince {
 
 const NOTHING: UsageTables = { details: [], clients: [], methods: [], prefixes: [] };
 
-export class UsageRecord {
+export class UsageHistory {
   readonly #beganMs: number;
   /** Oldest first. Times without a call have none. */
   #closed: readonly Bucket[] = [];
@@ -52,7 +52,7 @@ export class UsageRecord {
   add(rows: readonly Usage[]): void {
     if (rows.length === 0) return;
     const added = { details: rows, clients: rows, methods: rows, prefixes: rows };
-    this.#open = { fromMs: this.#open.fromMs, tables: joined([this.#open.tables, added]) };
+    this.#open = { fromMs: this.#open.fromMs, tables: merged([this.#open.tables, added]) };
   }
 
   isBucketOver(nowMs: number): boolean {
@@ -68,7 +68,7 @@ export class UsageRecord {
       const spanMs = spanMsAt(ageMs);
       const before = kept.at(-1);
       if (before !== undefined && Math.floor(before.fromMs / spanMs) === Math.floor(bucket.fromMs / spanMs)) {
-        kept[kept.length - 1] = { ...bucket, fromMs: before.fromMs, tables: joined([before.tables, bucket.tables]) };
+        kept[kept.length - 1] = { ...bucket, fromMs: before.fromMs, tables: merged([before.tables, bucket.tables]) };
       } else kept.push(bucket);
     }
     this.#closed = kept;
@@ -79,7 +79,7 @@ export class UsageRecord {
   last(lastMs: number, nowMs: number): UsageSince {
     const askedMs = Math.max(nowMs - lastMs, this.knownFromMs(nowMs));
     const buckets = [...this.#closed.filter(({ untilMs }) => untilMs > nowMs - lastMs), this.#open];
-    return { fromMs: Math.min(askedMs, buckets[0]!.fromMs), tables: joined(buckets.map(({ tables }) => tables)) };
+    return { fromMs: Math.min(askedMs, buckets[0]!.fromMs), tables: merged(buckets.map(({ tables }) => tables)) };
   }
 }
 
@@ -89,7 +89,7 @@ function spanMsAt(ageMs: number): number {
   return ageMs < 3 * HOUR_MS ? 10 * MINUTE_MS : HOUR_MS;
 }
 
-function joined(all: readonly UsageTables[]): UsageTables {
+function merged(all: readonly UsageTables[]): UsageTables {
   const sum = (table: UsageTable): Usage[] => {
     const rows = all.flatMap((tables) => tables[table]);
     return summedUsage(rows, table, ROWS_MAX[table]);

@@ -26,13 +26,13 @@ import * as nodeModule from "node:module";
 import { dirname } from "node:path";
 import { Worker } from "node:worker_threads";
 import {
+  BCRYPT_INPUT_BYTES,
   FairQueue,
   type PasswordCall,
   type PasswordCheck,
   type PasswordFailure,
   type PasswordHasher,
-  SEEN_BYTES,
-  seenByBcrypt,
+  truncatedForBcrypt,
 } from "@quorate/member";
 import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/platform";
 import { codeRangeLimit } from "../system/address-space.ts";
@@ -130,7 +130,7 @@ export class Passwords implements PasswordHasher {
   }
 
   hash(password: string, call: PasswordCall, done: (result: Uint8Array | PasswordFailure) => void): void {
-    if (Buffer.byteLength(password) > SEEN_BYTES) {
+    if (Buffer.byteLength(password) > BCRYPT_INPUT_BYTES) {
       done("PasswordTooLong");
       return;
     }
@@ -148,7 +148,7 @@ export class Passwords implements PasswordHasher {
 
   verify(check: PasswordCheck, done: (outcome: "right" | "wrong" | PasswordFailure) => void): void {
     const hash = parseHash(check.hash) ?? { cost: this.#cost, ...UNMATCHABLE_HASH };
-    const password = seenByBcrypt(check.password);
+    const password = truncatedForBcrypt(check.password);
     const digest = this.#digestOf(check.user, check.hash, password);
     if (this.#cache.has(digest)) {
       this.#addToCache(digest, check.user);

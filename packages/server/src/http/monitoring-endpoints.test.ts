@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import type { Condition } from "../../../member/src/services/maintenance/member-status.ts";
+import type { MemberStatus } from "../../../member/src/services/maintenance/member-status.ts";
 import { type RequestOverrides, requestOf } from "../testing/http-request.ts";
 import { Access } from "./browser-access.ts";
 import { Endpoints } from "./monitoring-endpoints.ts";
 import type { HttpResponse } from "./responses.ts";
 
-const healthy: Condition = {
+const healthy: MemberStatus = {
   versions: { etcd: "3.7.1", own: "0.1.0" },
   clusterVersion: () => "3.7.0",
   storageVersion: () => "3.7.0",
@@ -21,7 +21,7 @@ const healthy: Condition = {
 
 function ask(
   target: string,
-  condition: Partial<Condition> = {},
+  condition: Partial<MemberStatus> = {},
   request: RequestOverrides = {},
   access = { cors: ["*"], hostWhitelist: ["*"] },
 ): HttpResponse & { readonly body: string } {
@@ -41,7 +41,11 @@ function ask(
 }
 
 /** An answer that takes another turn. */
-function askLater(target: string, acceptEncoding: string, condition: Partial<Condition> = {}): Promise<HttpResponse> {
+function askLater(
+  target: string,
+  acceptEncoding: string,
+  condition: Partial<MemberStatus> = {},
+): Promise<HttpResponse> {
   const endpoints = new Endpoints({ ...healthy, ...condition }, new Access({ cors: ["*"], hostWhitelist: ["*"] }));
   const request = requestOf({ target, headers: { "accept-encoding": acceptEncoding } });
   return new Promise((resolve) => endpoints.handle(request, false, resolve));

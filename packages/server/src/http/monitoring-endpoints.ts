@@ -1,11 +1,11 @@
 /**
  * Answers the client port's HTTP requests that are not gRPC: /version, /health, /livez, /readyz, /metrics
  * and /debug/, with etcd's bodies, statuses and order of checks. An answer goes out as a value: sockets are the
- * listener's business, and what the endpoints need to know of the member comes through {@link Condition}.
+ * listener's business, and what the endpoints need to know of the member comes through {@link MemberStatus}.
  *
  * Rules about who may ask come first: see {@link Access}.
  */
-import { type Condition, versionBody } from "@quorate/member";
+import { type MemberStatus, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
 import type { Access } from "./browser-access.ts";
 import type { DebugRoutes } from "./debug-routes.ts";
@@ -25,7 +25,7 @@ const READYZ_CHECKS: readonly CheckName[] = [
 ];
 
 export class Endpoints {
-  readonly #condition: Condition;
+  readonly #condition: MemberStatus;
   readonly #access: Access;
   readonly #debug: DebugRoutes | null;
   readonly #rollout: RolloutCheck | null;
@@ -33,7 +33,7 @@ export class Endpoints {
   readonly #compression = new Compression();
 
   constructor(
-    condition: Condition,
+    condition: MemberStatus,
     access: Access,
     debug: DebugRoutes | null = null,
     rollout: RolloutCheck | null = null,

@@ -67,7 +67,7 @@ export class ServerMetrics {
     this.#showFeatures(features);
     registry.sampled("gauge", "quorate_rpc_connections", "Client connections.", () => rpc.connectionCount);
     registry.sampled("gauge", "quorate_rpc_streams", "Open streams of all clients.", () => rpc.streamCount);
-    registry.sampled("gauge", "quorate_greedy_clients", HEAVY_HITTERS_HELP, () => this.traffic.greedyClients.length);
+    registry.sampled("gauge", "quorate_greedy_clients", HEAVY_HITTERS_HELP, () => this.traffic.heavyHitters.length);
     watchProcess(registry, this.#clock);
     watchRuntime(registry);
     watchCollections(registry);

@@ -192,7 +192,7 @@ function watchCompactions(registry: MetricsRegistry, { counters }: ServedMember)
 }
 
 function watchDeliveries(registry: MetricsRegistry, { counters }: ServedMember): void {
-  const { deliveries, watchAnswerSeconds, watchProgressSeconds } = counters;
+  const { deliveries, watchResponseSeconds: watchAnswerSeconds, watchProgressSeconds } = counters;
   const prefix = "etcd_debugging_server_watch_send_loop";
   registry.kept(
     `${prefix}_watch_stream_duration_seconds`,
@@ -347,16 +347,16 @@ function watchSnapshots(registry: MetricsRegistry, { counters }: ServedMember): 
   registry.kept(
     "etcd_snap_fsync_duration_seconds",
     "The latency distributions of fsync called by snap.",
-    counters.markSeconds,
+    counters.snapshotMarkerSeconds,
   );
   registry.kept(
     "etcd_debugging_snap_save_total_duration_seconds",
     "The total latency distributions of save called by snapshot.",
-    counters.markSeconds,
+    counters.snapshotMarkerSeconds,
   );
   registry.kept(
     "etcd_debugging_snap_save_marshalling_duration_seconds",
     "The marshalling cost distributions of save called by snapshot.",
-    counters.markEncodeSeconds,
+    counters.snapshotMarkerEncodeSeconds,
   );
 }

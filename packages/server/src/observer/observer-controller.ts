@@ -225,7 +225,7 @@ export class ObserverDuties {
   /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
   async #successorOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
-    const connected = upstream!.lines.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
+    const connected = upstream!.connections.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
     if (connected.length === 0) await this.#askDns();
     const { seeds } = this;
     const found = await findReplacement({

@@ -11,7 +11,7 @@
 import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
-import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/member";
+import type { PeerRequests, ReplicationStream, ReplicationStreamListener, UpstreamLink } from "@quorate/member";
 import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import type { HttpClient } from "./http-client.ts";
@@ -24,7 +24,7 @@ const LENGTH_BYTES = 8;
 const JOINED_BYTES = 64 * 1024;
 const REFUSAL_MS = 5_000;
 /** Stands for the line to a member whose URLs cannot be dialled: it stays silent. */
-const NO_LINE: Line = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
+const NO_LINE: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 /** Gives a request whose cluster and version have been checked to the member, which has room for it. */
 export function acceptLine(request: IncomingMessage, response: ServerResponse, feeds: PeerRequests["feeds"]): void {
@@ -106,9 +106,9 @@ function refusalOf(status: number | undefined, body: Buffer | null): string {
   return body?.toString("utf8").trim() || `status ${status}`;
 }
 
-class HttpLine implements Line {
+class HttpLine implements ReplicationStream {
   /** Null once the line is closed. */
-  owner: LineOwner | null = null;
+  owner: ReplicationStreamListener | null = null;
   readonly #out: ClientRequest | ServerResponse;
   readonly #received = new ReceivedBytes();
   #unflushed: Uint8Array[] = [];

@@ -4,9 +4,9 @@ import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
   type AdmissionOptions,
   allMethods,
-  conditionOf,
   gatewayMethods,
   type Member,
+  memberStatusOf,
   type Platform,
   type ProcessReport,
   selfReportOf,
@@ -66,7 +66,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   const access = new Access(config);
   const rollout = guard && (() => guard.rolloutProblem());
   const endpoints = new Endpoints(
-    conditionOf(member, metrics),
+    memberStatusOf(member, metrics),
     access,
     debugRoutesOf(member, config, platform),
     rollout,
@@ -85,7 +85,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     dismissUnmerged: deps.unmerged.dismiss,
     listBackups: backups?.list,
     ofProcess,
-    askCluster: (done) => void clusterReport().then(done),
+    collectClusterReport: (done) => void clusterReport().then(done),
   });
   const collectReport = async () => {
     if (member.upstream !== null) return reports.selfReport();

@@ -3,7 +3,7 @@
  * three members would see nothing happen until the second one runs.
  */
 
-import type { Consensus, PeerNetwork, UpstreamLine } from "@quorate/member";
+import type { Consensus, PeerNetwork, UpstreamConnection } from "@quorate/member";
 import { type Member as ClusterMember, idText, type Membership } from "@quorate/membership";
 import type { Log, Timers } from "@quorate/platform";
 import { Intervals } from "@quorate/platform";
@@ -21,7 +21,7 @@ export interface StartedMember {
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** Null or absent unless it is an observer. */
-  readonly upstream?: { readonly lines: readonly UpstreamLine[]; readonly isFetching: boolean } | null;
+  readonly upstream?: { readonly lines: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
 }
 
 export class StartupProgress {

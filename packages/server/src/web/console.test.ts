@@ -10,7 +10,7 @@ import { FakeExchange } from "@quorate/gateway/testing";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
-import type { Condition } from "../../../member/src/services/maintenance/member-status.ts";
+import type { MemberStatus } from "../../../member/src/services/maintenance/member-status.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { Users } from "../../../member/src/testing/auth-client.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
@@ -155,7 +155,7 @@ class Site {
       this.loadCount++;
       return { json: frontEnd("json"), keys: frontEnd("keys"), console: hasConsole ? frontEnd("console") : null };
     };
-    const endpoints = new Endpoints({} as Condition, access);
+    const endpoints = new Endpoints({} as MemberStatus, access);
     const parts = {
       endpoints,
       access,

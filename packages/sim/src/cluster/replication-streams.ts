@@ -8,9 +8,9 @@
  */
 import {
   type FetchedDatabase,
-  type Line,
-  type LineOwner,
   MemoryLine,
+  type ReplicationStream,
+  type ReplicationStreamListener,
   type UpstreamLink,
 } from "@quorate/member/testing";
 import { NO_NODE } from "@quorate/raft";
@@ -48,7 +48,7 @@ const SMALL_BYTES = 100;
 const BREAKS_ONE_IN = [20, 200, 2000];
 /** The server's limit for the answer to a request for a database is minutes, which no world waits for. */
 const FETCH_MS = 15_000;
-const UNKNOWN_HOST: Line = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
+const UNKNOWN_HOST: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 export class SimLines {
   /** The peer URLs that each observer's flags name: those of the members at its last start. */
@@ -85,7 +85,7 @@ export class SimLines {
 
   /** Whether the running observer knows no address of a present member. Nobody dials it, so it needs new flags then. */
   isStranded(node: SimNode): boolean {
-    const known = [...this.#seeds.get(node)!, ...node.member.upstream!.lines.flatMap(({ urls }) => urls)];
+    const known = [...this.#seeds.get(node)!, ...node.member.upstream!.connections.flatMap(({ urls }) => urls)];
     return !this.#memberUrls().some((url) => known.includes(url));
   }
 
@@ -109,7 +109,7 @@ export class SimLines {
     return node === undefined ? null : { node, process: node.process };
   }
 
-  #dial(observer: End, urls: readonly string[], owner: LineOwner): Line {
+  #dial(observer: End, urls: readonly string[], owner: ReplicationStreamListener): ReplicationStream {
     const member = this.#listenerAt(urls);
     if (member === null) return this.#refused(observer, owner);
     const there: Way = { from: observer, to: member, sent: [], arrived: [] };
@@ -130,7 +130,7 @@ export class SimLines {
   }
 
   /** A machine without the process refuses the connection, and one without power says nothing. */
-  #refused({ process }: End, owner: LineOwner): Line {
+  #refused({ process }: End, owner: ReplicationStreamListener): ReplicationStream {
     if (this.#rng.oneIn(4)) return UNKNOWN_HOST;
     const refusal = process.after(2 * this.#network.pace.delayMs, () => owner.closed("connection refused"));
     return { ...UNKNOWN_HOST, close: () => refusal.cancel() };

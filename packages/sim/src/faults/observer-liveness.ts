@@ -70,7 +70,7 @@ export const BLOCKADE: Fault = {
     const voterCount = members.filter((node) => !node.member.isLearner).length;
     const trouble = rng.pick(TROUBLES.filter(({ costsVote }) => !costsVote || voterCount >= 3));
     // A member that was added while the observer was away is one that it cannot know.
-    const known = victim.member.upstream!.lines.map(({ memberId }) => memberId);
+    const known = victim.member.upstream!.connections.map(({ memberId }) => memberId);
     if (!members.every(({ id }) => known.includes(id))) return false;
     blockade(strike, member, trouble);
     return true;

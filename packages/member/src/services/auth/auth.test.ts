@@ -190,13 +190,13 @@ test("a huge name or password is cut before it is kept, checked and logged", asy
   const { users } = await withUser({ log, passwords });
   logged.length = 0;
   checked.length = 0;
-  const refused = { message: ERRORS.AuthFailed.message };
-  assert.throws(() => users.logIn("u", "x".repeat(1_000_000)), refused);
-  assert.throws(() => users.logIn("n".repeat(1_000_000)), refused);
+  const rejection = { message: ERRORS.AuthFailed.message };
+  assert.throws(() => users.logIn("u", "x".repeat(1_000_000)), rejection);
+  assert.throws(() => users.logIn("n".repeat(1_000_000)), rejection);
   assert.deepEqual(checked, [73, 73]);
   assert.deepEqual(logged, ["u", "n".repeat(128)]);
   users.add("u".repeat(1024));
-  assert.throws(() => users.logIn("u".repeat(1025), "u".repeat(1024)), refused);
+  assert.throws(() => users.logIn("u".repeat(1025), "u".repeat(1024)), rejection);
 });
 
 test("a refused log-in costs one check, whether or not there is such a user; an empty password costs none", async () => {
@@ -210,10 +210,10 @@ test("a refused log-in costs one check, whether or not there is such a user; an 
   };
   const { users } = await withUser({ passwords });
   checked.length = 0;
-  const refused = { message: ERRORS.AuthFailed.message };
+  const rejection = { message: ERRORS.AuthFailed.message };
   for (const name of ["u", "nobody"]) {
-    assert.throws(() => users.logIn(name, "wrong"), refused);
-    assert.throws(() => users.logIn(name, ""), refused);
+    assert.throws(() => users.logIn(name, "wrong"), rejection);
+    assert.throws(() => users.logIn(name, ""), rejection);
   }
   assert.deepEqual(checked, ["u", "nobody"]);
 });

@@ -53,12 +53,12 @@ import {
 } from "@quorate/api/messages";
 import { type Listing, type Login, NAME_BYTES_MAX, type StoredPassword } from "@quorate/auth";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { LISTED_AT_ONCE, respondList } from "../../responses/large-response.ts";
+import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
 import type { Outcome } from "../../state-machine/apply-result.ts";
-import { beginningOf, decoyHash, isEmptyForBcrypt, seenByBcrypt } from "./passwords.ts";
+import { decoyHash, isEmptyForBcrypt, truncated, truncatedForBcrypt } from "./passwords.ts";
 
 export function authMethods(member: MemberView): [string, Method][] {
   return [
@@ -68,7 +68,9 @@ export function authMethods(member: MemberView): [string, Method][] {
       enabled: outcome.isAuthEnabled,
       authRevision: outcome.authRevision,
     })),
-    unary(pathOf("Authenticate"), AuthenticateRequest, (call, request) => new LogIn(member, call, request).begin()),
+    unary(pathOf("Authenticate"), AuthenticateRequest, (call, request) =>
+      new LoginAttempt(member, call, request).begin(),
+    ),
     unary(pathOf("UserAdd"), AuthUserAddRequest, (call, request) => addUser(member, call, request)),
     unary(pathOf("UserChangePassword"), AuthUserChangePasswordRequest, (call, request) => {
       changePassword(member, call, request);
@@ -86,7 +88,7 @@ export function authMethods(member: MemberView): [string, Method][] {
     ),
     unary(pathOf("RoleAdd"), AuthRoleAddRequest, (call, request) => {
       if (isNameTooLong(request.name)) failWith(call, "RequestTooLarge");
-      else operate(member, call, RaftOp.AuthRoleAdd, AuthRoleAddRequest, request, AuthRoleAddResponse, NOTHING_MORE);
+      else operate(member, call, RaftOp.AuthRoleAdd, AuthRoleAddRequest, request, AuthRoleAddResponse, NO_FIELDS);
     }),
     operation(member, "RoleDelete", RaftOp.AuthRoleDelete, AuthRoleDeleteRequest, AuthRoleDeleteResponse),
     listing(member, "RoleGet", RaftOp.AuthRoleGet, AuthRoleGetRequest, AuthRoleGetResponse, "perm", permissionsOf),
@@ -110,9 +112,9 @@ export function authMethods(member: MemberView): [string, Method][] {
 
 type WithHeader = { readonly header: unknown };
 /** Makes the fields of an answer besides its header. */
-type Told<Response> = (outcome: Outcome) => Omit<Init<Response>, "header">;
+type ResponseFields<Response> = (outcome: Outcome) => Omit<Init<Response>, "header">;
 
-const NOTHING_MORE = (): object => ({});
+const NO_FIELDS = (): object => ({});
 const namesOf = ({ names }: Outcome): Listing<unknown> => names;
 const permissionsOf = ({ permissions }: Outcome): Listing<unknown> => permissions;
 
@@ -126,11 +128,11 @@ function operation<Request extends object, Response extends WithHeader>(
   method: string,
   op: RaftOp,
   type: MessageType<Request>,
-  answerType: MessageType<Response>,
-  told: Told<Response> = NOTHING_MORE as Told<Response>,
+  responseType: MessageType<Response>,
+  fieldsOf: ResponseFields<Response> = NO_FIELDS as ResponseFields<Response>,
 ): [string, Method] {
   return unary(pathOf(method), type, (call, request) => {
-    operate(member, call, op, type, request as Init<Request>, answerType, told);
+    operate(member, call, op, type, request as Init<Request>, responseType, fieldsOf);
   });
 }
 
@@ -143,18 +145,18 @@ function listing<Request extends object, Response extends WithHeader>(
   method: string,
   op: RaftOp,
   type: MessageType<Request>,
-  answerType: MessageType<Response>,
+  responseType: MessageType<Response>,
   field: Exclude<keyof Response, "header">,
   listOf: (outcome: Outcome) => Listing<unknown>,
 ): [string, Method] {
-  const withList = (things: readonly unknown[]): Init<Response> => ({ [field]: things }) as unknown as Init<Response>;
+  const withList = (items: readonly unknown[]): Init<Response> => ({ [field]: items }) as unknown as Init<Response>;
   return unary(pathOf(method), type, (call, request) => {
     proposeFor(member, call, op, type, request as Init<Request>, (outcome) => {
       const list = listOf(outcome);
       const head = { header: headerOf(member) } as unknown as Init<Response>;
-      if (list.length <= LISTED_AT_ONCE) return answer(call, answerType, { ...head, ...withList([...list]) });
-      respondList(member, call, answerType.encode(head), list, (writer, thing) => {
-        answerType.write(writer, withList([thing]));
+      if (list.length <= LIST_ITEMS_PER_SLICE) return respond(call, responseType, { ...head, ...withList([...list]) });
+      respondList(member, call, responseType.encode(head), list, (writer, item) => {
+        responseType.write(writer, withList([item]));
         return null;
       });
     });
@@ -167,11 +169,11 @@ function operate<Request extends object, Response extends WithHeader>(
   op: RaftOp,
   type: MessageType<Request>,
   request: Init<Request>,
-  answerType: MessageType<Response>,
-  told: Told<Response>,
+  responseType: MessageType<Response>,
+  fieldsOf: ResponseFields<Response>,
 ): void {
   proposeFor(member, call, op, type, request, (outcome) => {
-    answer(call, answerType, { ...told(outcome), header: headerOf(member) } as unknown as Init<Response>);
+    respond(call, responseType, { ...fieldsOf(outcome), header: headerOf(member) } as unknown as Init<Response>);
   });
 }
 
@@ -180,7 +182,7 @@ function addUser(member: MemberView, call: ServerCall, { name, password, options
   if (isNameTooLong(name)) return failWith(call, "RequestTooLarge");
   const add = (hashedPassword: string): void => {
     const request = { name, options, hashedPassword };
-    operate(member, call, RaftOp.AuthUserAdd, AuthUserAddRequest, request, AuthUserAddResponse, NOTHING_MORE);
+    operate(member, call, RaftOp.AuthUserAdd, AuthUserAddRequest, request, AuthUserAddResponse, NO_FIELDS);
   };
   // An empty password gets no hash, so that nobody can log in. With the hash of the empty password everybody could.
   if (options?.noPassword === true || password === "") add("");
@@ -201,7 +203,7 @@ function changePassword(
       AuthUserChangePasswordRequest,
       { name, hashedPassword: newHash },
       AuthUserChangePasswordResponse,
-      NOTHING_MORE,
+      NO_FIELDS,
     );
   };
   if (password === "") change(hashedPassword);
@@ -227,7 +229,7 @@ function isNameTooLong(name: string): boolean {
 const LOGGED_NAME_MAX = 128;
 
 /** One log-in. It may wait for long, so it keeps only the beginnings of a huge name and password. */
-class LogIn {
+class LoginAttempt {
   readonly #member: MemberView;
   readonly #call: ServerCall;
   /** Cut so that a name that is too long stays too long. */
@@ -237,8 +239,8 @@ class LogIn {
   constructor(member: MemberView, call: ServerCall, { name, password }: AuthenticateRequest) {
     this.#member = member;
     this.#call = call;
-    this.#user = beginningOf(name, NAME_BYTES_MAX + 1);
-    this.#password = seenByBcrypt(password);
+    this.#user = truncated(name, NAME_BYTES_MAX + 1);
+    this.#password = truncatedForBcrypt(password);
   }
 
   begin(): void {
@@ -249,15 +251,15 @@ class LogIn {
     const [user, password, call] = [this.#user, this.#password, this.#call];
     const { auth } = this.#member.state;
     const stored = auth.passwordOf(user);
-    if (typeof stored === "string" && stored !== "AuthFailed") return this.#refuse(stored);
+    if (typeof stored === "string" && stored !== "AuthFailed") return this.#reject(stored);
     // Refused even if the stored hash is that of the empty password, or everybody could log in as this user.
-    if (isEmptyForBcrypt(password)) return this.#refuse("AuthFailed");
+    if (isEmptyForBcrypt(password)) return this.#reject("AuthFailed");
     // Nobody learns from the time that it takes whether there is such a user.
     const hash = typeof stored === "string" ? decoyHash(auth, user) : stored.hash;
     this.#member.options.passwords.verify({ user, hash, password, call }, (outcome) => {
       if (!call.isOpen) return;
       if (outcome === "right" && typeof stored !== "string") this.#propose(stored);
-      else this.#refuse(outcome === "wrong" || outcome === "right" ? "AuthFailed" : outcome);
+      else this.#reject(outcome === "wrong" || outcome === "right" ? "AuthFailed" : outcome);
       this.#member.flush();
     });
   }
@@ -281,12 +283,12 @@ class LogIn {
     const { tokens, refusalToIssue } = this.#member.options;
     tokens.issue(login, (token) => {
       if (token === null) failWith(this.#call, refusalToIssue);
-      else answer(this.#call, AuthenticateResponse, { header: headerOf(this.#member), token });
+      else respond(this.#call, AuthenticateResponse, { header: headerOf(this.#member), token });
       this.#member.flush();
     });
   }
 
-  #refuse(error: ErrorKind): void {
+  #reject(error: ErrorKind): void {
     if (error !== "AuthNotEnabled") {
       const user = this.#user.slice(0, LOGGED_NAME_MAX);
       this.#member.options.log.warn("invalid authentication was requested", { user, error });

@@ -3,17 +3,17 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { decoyHash, isEmptyForBcrypt, SEEN_BYTES, seenByBcrypt } from "./passwords.ts";
+import { BCRYPT_INPUT_BYTES, decoyHash, isEmptyForBcrypt, truncatedForBcrypt } from "./passwords.ts";
 
 test("what bcrypt sees of a password is kept, however long its characters are, and not much more", () => {
   for (const character of ["a", "é", "漢", "😀", "a😀"]) {
     const password = character.repeat(100_000);
-    const seen = seenByBcrypt(password);
-    assert.ok(seen.length <= SEEN_BYTES + 1);
-    const start = (text: string): string => Buffer.from(text).subarray(0, SEEN_BYTES).toString("hex");
+    const seen = truncatedForBcrypt(password);
+    assert.ok(seen.length <= BCRYPT_INPUT_BYTES + 1);
+    const start = (text: string): string => Buffer.from(text).subarray(0, BCRYPT_INPUT_BYTES).toString("hex");
     assert.equal(start(seen), start(password), character);
   }
-  assert.equal(seenByBcrypt("short"), "short");
+  assert.equal(truncatedForBcrypt("short"), "short");
 });
 
 test("of a huge password nothing stays alive with what is kept of it", async () => {
@@ -25,7 +25,7 @@ test("of a huge password nothing stays alive with what is kept of it", async () 
     return heapUsed + external;
   };
   const before = usedBytes();
-  const kept = Array.from({ length: 32 }, () => seenByBcrypt(Buffer.alloc(1024 * 1024, "x").toString()));
+  const kept = Array.from({ length: 32 }, () => truncatedForBcrypt(Buffer.alloc(1024 * 1024, "x").toString()));
   let grownBytes = usedBytes() - before;
   // Other threads give the memory back, in their own time.
   const deadline = performance.now() + 60_000;

@@ -44,7 +44,7 @@ export interface PasswordCheck {
 }
 
 /** How many bytes of a password bcrypt uses. */
-export const SEEN_BYTES = 72;
+export const BCRYPT_INPUT_BYTES = 72;
 
 /**
  * Cuts passwords to the part that bcrypt uses: the first 72 bytes. (A shorter password is followed by a NUL, and
@@ -52,8 +52,8 @@ export const SEEN_BYTES = 72;
  *
  * A password cut to 73 characters, which hold at least the 72 bytes that bcrypt uses.
  */
-export function seenByBcrypt(password: string): string {
-  return beginningOf(password, SEEN_BYTES + 1);
+export function truncatedForBcrypt(password: string): string {
+  return truncated(password, BCRYPT_INPUT_BYTES + 1);
 }
 
 /** Whether bcrypt takes the password for the empty one, as it does if all it sees are NULs. */
@@ -62,12 +62,12 @@ export function isEmptyForBcrypt(password: string): boolean {
 }
 
 /** A copy of the text's first characters. A slice would keep the memory of the whole text. */
-export function beginningOf(text: string, characters: number): string {
+export function truncated(text: string, characters: number): string {
   return text.length <= characters ? text : Buffer.from(text.slice(0, characters)).toString();
 }
 
 /** Salt and result of a hash in bcrypt's alphabet. */
-const FITS_NOTHING = ".".repeat(22 + 31);
+const UNMATCHABLE_HASH = ".".repeat(22 + 31);
 
 /**
  * Stands for the password of a name that nobody has. Checking a password takes a tenth of a second, and whoever is refused sooner
@@ -89,7 +89,7 @@ export function decoyHash(auth: Pick<AuthStore, "hashKinds" | "passwordHashOf">,
   let place = (digest.readUInt32BE(0) / 2 ** 32) * users;
   for (const kind of [...hashKinds.keys()].sort()) {
     place -= hashKinds.get(kind)!;
-    if (place < 0) return Buffer.from(kind + FITS_NOTHING, "latin1");
+    if (place < 0) return Buffer.from(kind + UNMATCHABLE_HASH, "latin1");
   }
   return NO_BYTES;
 }

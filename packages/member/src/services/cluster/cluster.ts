@@ -30,7 +30,7 @@ import {
 } from "@quorate/membership";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { presentedToken } from "../../interceptors/authenticator.ts";
-import { afterRead, answer, headerOf, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type PromoteOutcome } from "../../peers/peer-requests.ts";
 import { failWith } from "../../responses/respond.ts";
@@ -43,28 +43,28 @@ export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [str
       if (peerUrls === null) return failWith(call, "MemberBadUrls");
       const id = addedMemberIdOf(peerUrls, member.options.clock.wallMs() / 1000);
       const added = { id, peerUrls, isLearner, name: "", clientUrls: [] };
-      const answerAdded = changed(call, (members) =>
-        answer(call, MemberAddResponse, {
+      const respondAdded = changed(call, (members) =>
+        respond(call, MemberAddResponse, {
           header: headerOf(member, 0),
           member: messageOf(added),
           members: members.map(messageOf),
         }),
       );
-      reconfiguration.add(added, call, answerAdded);
+      reconfiguration.add(added, call, respondAdded);
     }),
     unary("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, (call, { ID }) => {
-      const answerRemoved = changed(call, (members) =>
-        answer(call, MemberRemoveResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
+      const respondRemoved = changed(call, (members) =>
+        respond(call, MemberRemoveResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
       );
-      reconfiguration.remove(ID, call, answerRemoved);
+      reconfiguration.remove(ID, call, respondRemoved);
     }),
     unary("/etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, (call, { ID, peerURLs }) => {
       // etcd takes anything here, and then every member ends when it has to connect to a malformed URL.
       if (peerUrlsOf(peerURLs) === null) return failWith(call, "MemberBadUrls");
-      const answerUpdated = changed(call, (members) =>
-        answer(call, MemberUpdateResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
+      const respondUpdated = changed(call, (members) =>
+        respond(call, MemberUpdateResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
       );
-      reconfiguration.updatePeerUrls(ID, peerURLs, call, answerUpdated);
+      reconfiguration.updatePeerUrls(ID, peerURLs, call, respondUpdated);
     }),
     unary("/etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, (call, { ID }) => {
       promote(member, reconfiguration, leaderLink, call, ID);
@@ -84,8 +84,8 @@ function promote(
   call: ServerCall,
   id: bigint,
 ): void {
-  const answerPromoted = changed(call, (members) =>
-    answer(call, MemberPromoteResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
+  const respondPromoted = changed(call, (members) =>
+    respond(call, MemberPromoteResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
   );
   const inquire = (): void =>
     new LeaderInquiry<PromoteOutcome>(member, {
@@ -97,13 +97,13 @@ function promote(
       answered: (outcome) => {
         switch (outcome.kind) {
           case "promoted":
-            return answerPromoted(outcome.members, null);
+            return respondPromoted(outcome.members, null);
           case "not found":
-            return answerPromoted([], "MemberNotFound");
+            return respondPromoted([], "MemberNotFound");
           case "not a learner":
-            return answerPromoted([], "MemberNotLearner");
+            return respondPromoted([], "MemberNotLearner");
           case "not in sync":
-            return answerPromoted([], "LearnerNotReady");
+            return respondPromoted([], "LearnerNotReady");
           case "failed":
             return;
           default:
@@ -116,22 +116,22 @@ function promote(
   const attempt = (): void =>
     reconfiguration.promote(id, call, (members, error) => {
       if (error === "NotLeader") inquire();
-      else answerPromoted(members, error);
+      else respondPromoted(members, error);
     });
   attempt();
 }
 
 function listMembers(member: MemberView, call: ServerCall): void {
-  answer(call, MemberListResponse, {
+  respond(call, MemberListResponse, {
     header: headerOf(member, 0),
     members: member.state.membership.members().map(messageOf),
   });
 }
 
 /** Answers a call with the outcome of a change. */
-function changed(call: ServerCall, answerWith: (members: readonly ClusterMember[]) => void): ChangeDone {
+function changed(call: ServerCall, respondWithMembers: (members: readonly ClusterMember[]) => void): ChangeDone {
   return (members, error) => {
-    if (error === null) answerWith(members);
+    if (error === null) respondWithMembers(members);
     else failWith(call, error);
   };
 }
@@ -190,15 +190,15 @@ export class Reconfiguration {
 
   /** Adds a member. Here and below the wait ends early if `call` does; null for a change that another member forwards. */
   add(added: ClusterMember, call: ServerCall | null, done: ChangeDone): void {
-    const refused = this.#isStrict ? checkAdd(this.#conditions(), added.isLearner) : null;
-    if (refused === null) this.#propose({ kind: "add", member: added }, call, done);
-    else this.#refuse("rejecting member add request", added.id, refused, done);
+    const rejection = this.#isStrict ? checkAdd(this.#conditions(), added.isLearner) : null;
+    if (rejection === null) this.#propose({ kind: "add", member: added }, call, done);
+    else this.#reject("rejecting member add request", added.id, rejection, done);
   }
 
   remove(id: bigint, call: ServerCall | null, done: ChangeDone): void {
-    const refused = this.#isStrict || this.#isLastVoter(id) ? checkRemove(this.#conditions(), id) : null;
-    if (refused === null) this.#propose({ kind: "remove", id }, call, done);
-    else this.#refuse("rejecting member remove request", id, refused, done);
+    const rejection = this.#isStrict || this.#isLastVoter(id) ? checkRemove(this.#conditions(), id) : null;
+    if (rejection === null) this.#propose({ kind: "remove", id }, call, done);
+    else this.#reject("rejecting member remove request", id, rejection, done);
   }
 
   updatePeerUrls(id: bigint, peerUrls: readonly string[], call: ServerCall | null, done: ChangeDone): void {
@@ -216,10 +216,10 @@ export class Reconfiguration {
       if (error !== null) return done([], error);
       if (!member.consensus.isLeader) return done([], "NotLeader");
       const notReady = this.#notReady(id);
-      if (notReady !== null) return this.#refuse("rejecting member promote request", id, notReady, done);
-      const refused = this.#isStrict ? checkPromote(this.#conditions()) : null;
-      if (refused === null) this.#propose({ kind: "promote", id }, call, done);
-      else this.#refuse("rejecting member promote request", id, refused, done);
+      if (notReady !== null) return this.#reject("rejecting member promote request", id, notReady, done);
+      const rejection = this.#isStrict ? checkPromote(this.#conditions()) : null;
+      if (rejection === null) this.#propose({ kind: "promote", id }, call, done);
+      else this.#reject("rejecting member promote request", id, rejection, done);
     });
   }
 
@@ -280,7 +280,7 @@ export class Reconfiguration {
     member.proposals.proposeChange(change, handler, call);
   }
 
-  #refuse(text: string, id: bigint, error: ErrorKind, done: ChangeDone): void {
+  #reject(text: string, id: bigint, error: ErrorKind, done: ChangeDone): void {
     this.#member.options.log.warn(text, {
       "local-member-id": idText(this.#member.id),
       "requested-member-id": idText(id),

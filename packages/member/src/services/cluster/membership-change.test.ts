@@ -4,7 +4,7 @@ import { MemberAddRequest, MemberAddResponse, PutRequest, PutResponse } from "@q
 import type { Change } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../testing/simulated-cluster.ts";
-import { type Reshaped, reshape } from "./membership-change.ts";
+import { advanceMembershipChange, type MembershipChangeOutcome } from "./membership-change.ts";
 
 async function healthy(count: number): Promise<SimulatedCluster> {
   const cluster = await SimulatedCluster.serving(count);
@@ -18,8 +18,8 @@ function addLearner(cluster: SimulatedCluster, name: string): void {
 }
 
 function ask(cluster: SimulatedCluster, change: Change, machine = cluster.leader): string {
-  let outcome = { kind: "not yet", why: "no answer" } as Reshaped;
-  reshape(machine.member, change, (each) => {
+  let outcome = { kind: "not yet", why: "no answer" } as MembershipChangeOutcome;
+  advanceMembershipChange(machine.member, change, (each) => {
     outcome = each;
   });
   cluster.advance(200);

@@ -9,7 +9,7 @@ import { idText } from "@quorate/membership";
 import type { MemberView } from "../../member-view.ts";
 import { Reconfiguration } from "./cluster.ts";
 
-export type Reshaped =
+export type MembershipChangeOutcome =
   | { readonly kind: "done" }
   /** Only the leader knows how far the others are. */
   | { readonly kind: "not leader" }
@@ -17,14 +17,18 @@ export type Reshaped =
   | { readonly kind: "not yet"; readonly why: string };
 
 /** Takes all steps that need no waiting, and calls back once. Learners are added by the caller, who knows their ids. */
-export function reshape(member: MemberView, change: Change, done: (outcome: Reshaped) => void): void {
+export function advanceMembershipChange(
+  member: MemberView,
+  change: Change,
+  done: (outcome: MembershipChangeOutcome) => void,
+): void {
   if (!member.consensus.isLeader) return done({ kind: "not leader" });
-  const step = nextStep(seatsAtLeader(member), change);
-  const goOn = (_members: unknown, error: ErrorKind | "NotLeader" | null): void => {
+  const step = nextStep(membersSeenByLeader(member), change);
+  const resume = (_members: unknown, error: ErrorKind | "NotLeader" | null): void => {
     if (error === "NotLeader") done({ kind: "not leader" });
     else if (error !== null) done({ kind: "not yet", why: ERRORS[error].message });
     // Not now: the entry is still being applied.
-    else member.options.timers.nextTurn(() => reshape(member, change, done));
+    else member.options.timers.nextTurn(() => advanceMembershipChange(member, change, done));
   };
   switch (step.kind) {
     case "done":
@@ -35,10 +39,10 @@ export function reshape(member: MemberView, change: Change, done: (outcome: Resh
     case "wait":
       return done({ kind: "not yet", why: stepText(step) });
     case "promote":
-      new Reconfiguration(member).promote(idOf(step.seat), null, goOn);
+      new Reconfiguration(member).promote(idOf(step.seat), null, resume);
       break;
     case "remove":
-      new Reconfiguration(member).remove(idOf(step.seat), null, goOn);
+      new Reconfiguration(member).remove(idOf(step.seat), null, resume);
       break;
     case "hand-over":
       member.leadership.transfer(idOf(step.to), member.requestTimeoutMs, () => done({ kind: "not leader" }));
@@ -49,14 +53,14 @@ export function reshape(member: MemberView, change: Change, done: (outcome: Resh
   member.flush();
 }
 
-function seatsAtLeader({ id: ownId, state, consensus, network }: MemberView): Seat[] {
+function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberView): Seat[] {
   const { progress, commitIndex } = consensus;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;
-    const answers = isLeader || network.activeSinceMs(id) !== null;
+    const responses = isLeader || network.activeSinceMs(id) !== null;
     const match = progress.find((each) => each.id === id)?.match ?? 0;
-    const isCaughtUp = answers && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
-    return { id: idText(id), name, peerUrls, isLearner, isLeader, answers, isCaughtUp };
+    const isCaughtUp = responses && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
+    return { id: idText(id), name, peerUrls, isLearner, isLeader, answers: responses, isCaughtUp };
   });
 }
 

@@ -8,7 +8,7 @@ import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import { hashKv } from "../../corruption/hashes.ts";
-import { Callers } from "../../interceptors/authenticator.ts";
+import { Authenticator } from "../../interceptors/authenticator.ts";
 import type { MemberView } from "../../member-view.ts";
 import type {
   DatabaseOutcome,
@@ -35,17 +35,17 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
     members: () => member.state.membership.members(),
     selfReport: () => selfReportOf(member, ofProcess()),
     promote: (id, token, done) =>
-      authorisePromotion(member, token, (refused) => {
-        if (refused !== null) return done(failed(refused));
+      authorizePromotion(member, token, (rejection) => {
+        if (rejection !== null) return done(failed(rejection));
         reconfiguration.promote(id, null, (members, error) => {
-          done(error === null ? { kind: "promoted", members } : refusedPromotion(error));
+          done(error === null ? { kind: "promoted", members } : rejectedPromotion(error));
         });
       }),
-    hashKv: (revision, done) => answerHashKv(member, revision, done),
-    leaseKeepAlive: (id, done) => answerKeepAlive(member, id, done),
-    leaseTimeToLive: (id, withKeys, done) => answerTimeToLive(member, id, withKeys, done),
-    downgradeEnabled: (done) => answerDowngrade(member, done),
-    database: (wish, done) => answerDatabase(member, wish, done),
+    hashKv: (revision, done) => respondHashKv(member, revision, done),
+    leaseKeepAlive: (id, done) => respondKeepAlive(member, id, done),
+    leaseTimeToLive: (id, withKeys, done) => respondTimeToLive(member, id, withKeys, done),
+    downgradeEnabled: (done) => respondDowngrade(member, done),
+    database: (request, done) => respondDatabase(member, request, done),
     get feeds() {
       return member.feeds;
     },
@@ -56,16 +56,20 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
  * Checks that the client who asked the other member for a promotion is an administrator. The request therefore carries that
  * client's token; otherwise no promotion through a follower could succeed while auth is on.
  */
-function authorisePromotion(member: MemberView, token: string | null, done: (refused: ErrorKind | null) => void): void {
+function authorizePromotion(
+  member: MemberView,
+  token: string | null,
+  done: (rejection: ErrorKind | null) => void,
+): void {
   const { auth } = member.state;
   if (!auth.isEnabled || token === null) return done(auth.authoriseAdmin(null));
-  new Callers(member).ofToken(token, (identity) => {
+  new Authenticator(member).ofToken(token, (identity) => {
     if (identity === null) done("InvalidAuthToken");
     else done(identity === "busy" ? "TooManyRequests" : member.state.auth.authoriseAdmin(identity));
   });
 }
 
-function refusedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
+function rejectedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
   switch (error) {
     case "MemberNotFound":
       return { kind: "not found" };
@@ -78,7 +82,7 @@ function refusedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
   }
 }
 
-function answerHashKv(member: MemberView, revision: number, done: (outcome: HashKvOutcome) => void): void {
+function respondHashKv(member: MemberView, revision: number, done: (outcome: HashKvOutcome) => void): void {
   try {
     const isWanted = (): boolean => true;
     hashKv(member, revision, isWanted, (hashed) => {
@@ -96,7 +100,7 @@ function answerHashKv(member: MemberView, revision: number, done: (outcome: Hash
  * revocation perhaps, because the other member checks nothing itself. But it does not wait for an entry that takes many turns:
  * the lease might not last as long.
  */
-function answerKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
+function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {
     // The member that asks has checked the permission.
     refusal: () => null,
@@ -107,7 +111,7 @@ function answerKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAli
   renewal.begin();
 }
 
-function answerTimeToLive(
+function respondTimeToLive(
   member: MemberView,
   id: bigint,
   withKeys: boolean,
@@ -125,15 +129,15 @@ function answerTimeToLive(
 }
 
 /** Says whether a downgrade is under way. A server of the next lower version asks before it joins. */
-function answerDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
+function respondDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
   member.consensus.read({
     readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
     readFailed: (reason) => done(failed(reason)),
   });
 }
 
-function answerDatabase(member: MemberView, wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void {
-  const { memberId, leastIndex, form } = wish;
+function respondDatabase(member: MemberView, request: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void {
+  const { memberId, leastIndex, form } = request;
   const { damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });
   // One that --force-new-cluster has left behind has the same cluster id, and another history.

@@ -96,10 +96,10 @@ test("root is told every name and address, and other users their own", async () 
   const deploy = users.logIn("deploy");
   put(member, "a", users.token, "10.0.0.1");
   put(member, "b", deploy, "10.0.0.2");
-  const told = (token: string | null) =>
+  const fieldsOf = (token: string | null) =>
     stampsOf(member, [2, 3], token).map(({ user, address }) => `${user}@${address}`);
-  assert.deepEqual(told(users.token), ["root@10.0.0.1", "deploy@10.0.0.2"]);
-  assert.deepEqual(told(deploy), ["@", "deploy@10.0.0.2"]);
+  assert.deepEqual(fieldsOf(users.token), ["root@10.0.0.1", "deploy@10.0.0.2"]);
+  assert.deepEqual(fieldsOf(deploy), ["@", "deploy@10.0.0.2"]);
 });
 
 test("too many revisions in one request are refused with the limit", async () => {

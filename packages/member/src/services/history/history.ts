@@ -12,62 +12,62 @@ import {
 import { NO_BYTES } from "@quorate/platform";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
-import { afterRead, answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 
-type Parts = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;
+type Deps = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;
 
-export function historyMethods(member: Parts): [string, Method][] {
+export function historyMethods(member: Deps): [string, Method][] {
   const [path, stamps] = unary("/quorate.History/Stamps", StampsRequest, (call, { revisions }) => {
     if (revisions.length > STAMPS_MAX) {
       call.fail(StatusCode.InvalidArgument, `${revisions.length} revisions in one request; the limit is ${STAMPS_MAX}`);
     } else if (revisions.every((revision) => revision <= member.state.store.revision)) {
       // A stamp never changes, so this needs no majority.
-      answerStamps(member, call, revisions);
+      respondStamps(member, call, revisions);
     } else {
-      afterRead(member, call, () => answerStamps(member, call, revisions));
+      afterRead(member, call, () => respondStamps(member, call, revisions));
     }
   });
   return [
-    [path, inTurn(member, stamps)],
+    [path, scheduled(member, stamps)],
     unary("/quorate.History/Moment", MomentRequest, (call, { timeMs }) =>
       afterRead(member, call, () => {
         const { backend, store } = member.state;
         const moment = backend.revisionMetadata.revisionsAtTime(Math.max(1, timeMs));
         const compactRevision = Math.max(0, store.compactRevision);
-        answer(call, MomentResponse, { header: headerOf(member), ...moment, compactRevision });
+        respond(call, MomentResponse, { header: headerOf(member), ...moment, compactRevision });
       }),
     ),
     unary("/quorate.History/Versions", VersionsRequest, (call, request) => {
       // The request's bytes are borrowed.
       const key = Buffer.from(request.key);
       if (key.length === 0) failWith(call, "EmptyKey");
-      else afterRead(member, call, () => answerVersions(member, call, { ...request, key }));
+      else afterRead(member, call, () => respondVersions(member, call, { ...request, key }));
     }),
   ];
 }
 
 /** A watch of the key would tell the same, after reading the whole history, so the same permission is needed. */
-function answerVersions(member: Parts, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
+function respondVersions(member: Deps, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
   const { auth, store } = member.state;
-  const refused = refusalOfWatch(auth, call, key, NO_BYTES);
-  if (refused !== null) {
-    failWith(call, refused);
+  const rejection = refusalOfWatch(auth, call, key, NO_BYTES);
+  if (rejection !== null) {
+    failWith(call, rejection);
     return;
   }
   const found = store.versions({ key, revision, limit: limit > 0 ? Math.min(limit, VERSIONS_MAX) : VERSIONS_MAX });
-  answer(call, VersionsResponse, { header: headerOf(member), ...found });
+  respond(call, VersionsResponse, { header: headerOf(member), ...found });
 }
 
 /** Every user may know when the store was written to. The names and addresses of other users are for root. */
-function answerStamps(member: Parts, call: ServerCall, revisions: readonly number[]): void {
+function respondStamps(member: Deps, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;
   const caller = callerOf(call);
   const seesAll = !auth.isEnabled || auth.authoriseAdmin(caller) === null;
   const stamps = backend.revisionMetadata
     .of(revisions)
     .map((stamp) => (seesAll || stamp.user === caller?.user ? stamp : { ...stamp, user: "", address: "" }));
-  answer(call, StampsResponse, { header: headerOf(member), stamps });
+  respond(call, StampsResponse, { header: headerOf(member), stamps });
 }

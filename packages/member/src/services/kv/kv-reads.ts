@@ -26,13 +26,13 @@ import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quor
 import { NO_BYTES } from "@quorate/platform";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
 import type { ReadFailure, ReadWaiter } from "../../consensus/read-index-batcher.ts";
-import { Callers } from "../../interceptors/authenticator.ts";
+import { Authenticator } from "../../interceptors/authenticator.ts";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import { scanLater } from "../../responses/large-response.ts";
 import { SLICE_KEYS } from "../../responses/long-reads.ts";
 import type { WaitingRequest } from "../../responses/request-scheduler.ts";
-import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../responses/respond.ts";
+import { failStreamThrown, failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
 import { refusalOfRead, refusalOfReadTxn } from "../../state-machine/key-permissions.ts";
 import { respondRange, respondTxn } from "./kv-responses.ts";
 import { streamRange } from "./range-stream.ts";
@@ -48,26 +48,26 @@ const LARGE_RECORD_BYTES = 16 * 1024;
 
 export class KvReads {
   readonly #member: ServedMember;
-  readonly #callers: Callers;
+  readonly #authenticator: Authenticator;
   readonly #rangeView = new RangeView();
   readonly #span = new RecordSpan();
 
   constructor(member: ServedMember) {
     this.#member = member;
-    this.#callers = new Callers(member);
+    this.#authenticator = new Authenticator(member);
   }
 
   range(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     const view = this.#rangeView;
     try {
       view.decode(buffer, start, end);
-      const refused = checkRangeView(view);
-      if (refused !== null) {
-        failWith(call, refused);
+      const rejection = checkRangeView(view);
+      if (rejection !== null) {
+        failWith(call, rejection);
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
-        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#rangeAgain));
-      } else if (!this.#isFetching(call, view, buffer, start, end) && !this.#answerRange(call, view)) {
-        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#rangeAgain));
+        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRange));
+      } else if (!this.#isFetching(call, view, buffer, start, end) && !this.#serveRange(call, view)) {
+        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryRange));
       }
     } catch (error) {
       failThrown(call, error);
@@ -78,13 +78,13 @@ export class KvReads {
     const view = this.#rangeView;
     try {
       view.decode(buffer, start, end);
-      const refused = checkRangeStreamView(view);
-      if (refused !== null) {
-        failWith(call, refused);
+      const rejection = checkRangeStreamView(view);
+      if (rejection !== null) {
+        failWith(call, rejection);
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
-        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#rangeStreamAgain));
+        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       } else if (!this.#streamRange(call, view)) {
-        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#rangeStreamAgain));
+        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       }
     } catch (error) {
       failStreamThrown(call, error);
@@ -96,37 +96,37 @@ export class KvReads {
     const { requestTurns } = this.#member;
     call.isRead = true;
     if (!isSerializableTxn(txn) && !this.#member.consensus.mayReadNow) {
-      this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#txnAgain));
+      this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryTxn));
     } else if (requestTurns.mayBegin()) {
-      this.#answerReadOnlyTxn(call, txn, buffer, start, end);
-    } else requestTurns.wait(this.#waiting(call, buffer, start, end, this.#txnAgain));
+      this.#serveReadOnlyTxn(call, txn, buffer, start, end);
+    } else requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryTxn));
   }
 
-  readonly #rangeAgain: ReadAnswer = (call, request) => {
+  readonly #retryRange: ReadHandler = (call, request) => {
     const view = this.#rangeView;
     view.decode(request, 0, request.length);
-    return this.#isFetching(call, view, request, 0, request.length) || this.#answerRange(call, view);
+    return this.#isFetching(call, view, request, 0, request.length) || this.#serveRange(call, view);
   };
 
-  readonly #rangeFetched: ReadAnswer = (call, request) => {
+  readonly #rangeFetched: ReadHandler = (call, request) => {
     this.#rangeView.decode(request, 0, request.length);
-    return this.#answerRange(call, this.#rangeView);
+    return this.#serveRange(call, this.#rangeView);
   };
 
-  readonly #rangeStreamAgain: ReadAnswer = (call, request) => {
+  readonly #retryRangeStream: ReadHandler = (call, request) => {
     this.#rangeView.decode(request, 0, request.length);
     return this.#streamRange(call, this.#rangeView);
   };
 
-  readonly #txnAgain: ReadAnswer = (call, request) => {
+  readonly #retryTxn: ReadHandler = (call, request) => {
     if (!this.#member.requestTurns.mayBegin()) return false;
     const { txn } = decodeTxnRequest(request, 0, request.length);
-    this.#answerReadOnlyTxn(call, txn, request, 0, request.length);
+    this.#serveReadOnlyTxn(call, txn, request, 0, request.length);
     return true;
   };
 
-  #waiting(call: ServerCall, buffer: Uint8Array, start: number, end: number, answer: ReadAnswer): WaitingRead {
-    return new WaitingRead(this.#member, this.#callers, call, Buffer.from(buffer.subarray(start, end)), answer);
+  #waiting(call: ServerCall, buffer: Uint8Array, start: number, end: number, answer: ReadHandler): WaitingRead {
+    return new WaitingRead(this.#member, this.#authenticator, call, Buffer.from(buffer.subarray(start, end)), answer);
   }
 
   /** While storage waits for its disk, a read of one key waits in its place, so that others go on. True if this one does. */
@@ -140,7 +140,7 @@ export class KvReads {
   #fetch(store: Store, call: ServerCall, view: RangeView, request: Uint8Array): boolean {
     let waiting: WaitingRead;
     const fetched = (): void => {
-      waiting.turnCame();
+      waiting.run();
       this.#member.flush();
     };
     if (!store.fetch(view.buffer, view.keyStart, view.keyEnd, fetched)) return false;
@@ -150,25 +150,25 @@ export class KvReads {
 
   #streamRange(call: ServerCall, view: RangeView): boolean {
     if (!this.#member.requestTurns.mayBegin()) return false;
-    const refused = refusalOfRead(this.#member.state.auth, call, view);
-    if (refused === null) streamRange(this.#member, call, requestOf(view));
-    else failWith(call, refused);
+    const rejection = refusalOfRead(this.#member.state.auth, call, view);
+    if (rejection === null) streamRange(this.#member, call, requestOf(view));
+    else failWith(call, rejection);
     return true;
   }
 
-  #answerRange(call: ServerCall, view: RangeView): boolean {
+  #serveRange(call: ServerCall, view: RangeView): boolean {
     const isGet = isPlainGet(view);
     // A read of an old revision goes back through all changes of the key since then, which may be many.
     const isQuick = isGet && view.revision === 0 && this.#member.state.auth.isKnown(callerOf(call));
     if (!isQuick && !this.#member.requestTurns.mayBegin()) return false;
-    const refused = refusalOfRead(this.#member.state.auth, call, view);
-    if (refused !== null) {
-      failWith(call, refused);
+    const rejection = refusalOfRead(this.#member.state.auth, call, view);
+    if (rejection !== null) {
+      failWith(call, rejection);
       return true;
     }
     try {
-      if (isGet) return this.#answerGet(call, view);
-      this.#answerScan(call, view);
+      if (isGet) return this.#serveGet(call, view);
+      this.#serveScan(call, view);
       return true;
     } catch (error) {
       this.#member.counters.rangesRefused++;
@@ -176,13 +176,13 @@ export class KvReads {
     }
   }
 
-  #answerScan(call: ServerCall, view: RangeView): void {
+  #serveScan(call: ServerCall, view: RangeView): void {
     const { counters } = this.#member;
     const { store } = this.#member.state;
     const startedMs = counters.rangeSeconds.begin();
     const scan = store.startRange(requestOf(view));
     if (scan.step(SLICE_KEYS)) {
-      this.#answerScanLater(call, scan);
+      this.#serveScanLater(call, scan);
     } else {
       counters.rangeSeconds.end(startedMs);
       respondRange(this.#member, call, scan.result);
@@ -190,7 +190,7 @@ export class KvReads {
   }
 
   /** Continues a scan in later turns. Its time is measured from the second slice on, waits between slices included. */
-  #answerScanLater(call: ServerCall, scan: RangeScan): void {
+  #serveScanLater(call: ServerCall, scan: RangeScan): void {
     const { counters, options } = this.#member;
     const startedMs = options.clock.monotonicMs();
     scanLater(this.#member, call, scan, () => {
@@ -200,14 +200,14 @@ export class KvReads {
   }
 
   /** Reads a single key. Returns false, without an answer, if its value is large and this turn has no time left. Hot. */
-  #answerGet(call: ServerCall, view: RangeView): boolean {
+  #serveGet(call: ServerCall, view: RangeView): boolean {
     const { store } = this.#member.state;
     const { counters } = this.#member;
     const span = this.#span;
     const startedMs = counters.getSeconds.begin();
     const isFound = store.get(view.buffer, view.keyStart, view.keyEnd, view.revision, span);
     if (isFound && span.end - span.start >= LARGE_RECORD_BYTES && !this.#member.requestTurns.mayBegin()) return false;
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     this.#member.header.write(writer, store.revision, this.#member.state.appliedTerm);
     if (isFound) {
@@ -219,10 +219,10 @@ export class KvReads {
     return true;
   }
 
-  #answerReadOnlyTxn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
-    const refused = refusalOfReadTxn(this.#member.state, call, txn);
-    if (refused !== null) {
-      failWith(call, refused);
+  #serveReadOnlyTxn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
+    const rejection = refusalOfReadTxn(this.#member.state, call, txn);
+    if (rejection !== null) {
+      failWith(call, rejection);
       return;
     }
     const { store } = this.#member.state;
@@ -272,7 +272,7 @@ function requestOf(view: RangeView): RangeRequest {
 }
 
 /** Answers the read whose bytes are `request`. Returns false, having done nothing, if this turn has no time left for it. */
-type ReadAnswer = (call: ServerCall, request: Uint8Array) => boolean;
+type ReadHandler = (call: ServerCall, request: Uint8Array) => boolean;
 
 /**
  * A read that can't be answered in the turn in which it came, because a read round has to confirm it first, because other
@@ -286,23 +286,23 @@ type ReadAnswer = (call: ServerCall, request: Uint8Array) => boolean;
 class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
   readonly call: ServerCall;
   readonly #member: Pick<MemberView, "requestTurns">;
-  readonly #callers: Callers;
-  readonly #answer: ReadAnswer;
+  readonly #authenticator: Authenticator;
+  readonly #respond: ReadHandler;
   #request: Buffer;
 
   /** `request` is kept, so it must not be borrowed. */
   constructor(
     member: Pick<MemberView, "requestTurns">,
-    callers: Callers,
+    authenticator: Authenticator,
     call: ServerCall,
     request: Buffer,
-    answer: ReadAnswer,
+    answer: ReadHandler,
   ) {
     this.#member = member;
-    this.#callers = callers;
+    this.#authenticator = authenticator;
     this.call = call;
     this.#request = request;
-    this.#answer = answer;
+    this.#respond = answer;
     call.owner = this;
   }
 
@@ -315,28 +315,28 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
   }
 
   readReady(): void {
-    this.turnCame();
+    this.run();
   }
 
   readFailed(reason: ReadFailure): void {
     failWith(this.call, reason);
   }
 
-  turnCame(): void {
+  run(): void {
     const { call } = this;
     if (!call.isOpen) return;
-    if (this.#callers.identify(call)) this.#answerNow();
+    if (this.#authenticator.identify(call)) this.#serveNow();
     else {
-      this.#callers.resolve(call, (isIdentified) => {
-        if (isIdentified) this.#answerNow();
+      this.#authenticator.resolve(call, (isIdentified) => {
+        if (isIdentified) this.#serveNow();
         else failWith(call, "TooManyRequests");
       });
     }
   }
 
-  #answerNow(): void {
+  #serveNow(): void {
     try {
-      if (!this.#answer(this.call, this.#request)) this.#member.requestTurns.wait(this);
+      if (!this.#respond(this.call, this.#request)) this.#member.requestTurns.wait(this);
     } catch (error) {
       failThrown(this.call, error);
     }
@@ -352,14 +352,14 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
  * round, and is not served to clients.
  */
 export function keyVersions(member: ServedMember): Method {
-  const callers = new Callers(member);
+  const authenticator = new Authenticator(member);
   const view = new RangeView();
   const answer = (call: ServerCall, request: Uint8Array): boolean => {
     if (!member.requestTurns.mayBegin()) return false;
     view.decode(request, 0, request.length);
-    const refused = checkRangeView(view) ?? refusalOfRead(member.state.auth, call, view);
-    if (refused !== null) {
-      failWith(call, refused);
+    const rejection = checkRangeView(view) ?? refusalOfRead(member.state.auth, call, view);
+    if (rejection !== null) {
+      failWith(call, rejection);
       return true;
     }
     const key = view.buffer.subarray(view.keyStart, view.keyEnd);
@@ -374,7 +374,8 @@ export function keyVersions(member: ServedMember): Method {
     handle: (call, buffer, start, end) => {
       const request = Buffer.from(buffer.subarray(start, end));
       try {
-        if (!answer(call, request)) member.requestTurns.wait(new WaitingRead(member, callers, call, request, answer));
+        if (!answer(call, request))
+          member.requestTurns.wait(new WaitingRead(member, authenticator, call, request, answer));
       } catch (error) {
         failThrown(call, error);
       }

@@ -15,9 +15,9 @@ import type { DeleteRangeResult, OpResult, RangeResult, RecordList, TxnResult } 
 import type { Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../../member-view.ts";
-import { TURN_RECORDS, WHOLE_BYTES_MAX, writeRecords } from "../../responses/chunked-response.ts";
+import { TURN_RECORDS, UNCHUNKED_BYTES_MAX, writeRecords } from "../../responses/chunked-response.ts";
 import { respondRecords } from "../../responses/large-response.ts";
-import { answerWriter, respondWith } from "../../responses/respond.ts";
+import { respondWith, responseWriter } from "../../responses/respond.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "state">;
@@ -33,16 +33,16 @@ export function respondRange(
 ): void {
   const { records, readRevision } = result;
   member.options.traffic?.charge(call, "scannedKeys", result.count);
-  if (records.length <= TURN_RECORDS && records.framedBytes() <= WHOLE_BYTES_MAX) {
-    answerWriter.reset();
-    writeRangeAnswer(answerWriter, member, result);
-    respondWith(call, answerWriter);
+  if (records.length <= TURN_RECORDS && records.framedBytes() <= UNCHUNKED_BYTES_MAX) {
+    responseWriter.reset();
+    writeRangeResponse(responseWriter, member, result);
+    respondWith(call, responseWriter);
   } else {
-    respondRecords(member, call, [records], readRevision, (writer) => writeRangeAnswer(writer, member, result));
+    respondRecords(member, call, [records], readRevision, (writer) => writeRangeResponse(writer, member, result));
   }
 }
 
-function writeRangeAnswer(writer: Writer, member: Pick<MemberView, "header" | "state">, result: RangeResult): void {
+function writeRangeResponse(writer: Writer, member: Pick<MemberView, "header" | "state">, result: RangeResult): void {
   member.header.write(writer, result.revision, member.state.appliedTerm);
   writeRange(writer, result);
 }
@@ -147,15 +147,15 @@ function withNested(result: TxnResult): readonly TxnResult[] {
 }
 
 /** The place in an outer answer where writing continues after a nested answer, which began at byte `start`. */
-interface OuterAnswer {
+interface OuterResponse {
   readonly ops: readonly OpResult[];
   readonly at: number;
   readonly start: number;
 }
 
-function writeOps(writer: Writer, answers: readonly OpResult[]): void {
-  const outer: OuterAnswer[] = [];
-  let ops = answers;
+function writeOps(writer: Writer, responses: readonly OpResult[]): void {
+  const outer: OuterResponse[] = [];
+  let ops = responses;
   let at = 0;
   for (;;) {
     const op = ops[at++];

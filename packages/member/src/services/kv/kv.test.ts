@@ -141,8 +141,8 @@ test("what is proposed counts against the quota before it is applied", async () 
   const value = Buffer.alloc(5000, 1);
   const calls = [...Array(6).keys()].map((i) => simulated.send(PUT, PutRequest, { key: Buffer.from(`k${i}`), value }));
   simulated.settle();
-  const refused = calls.filter((each) => each.status!.message === NO_SPACE);
-  assert.equal(refused.length, 3);
+  const rejection = calls.filter((each) => each.status!.message === NO_SPACE);
+  assert.equal(rejection.length, 3);
 });
 
 test("without a quota nothing is refused for space", async () => {
@@ -217,7 +217,7 @@ test("a txn nested deeper than the stack is checked, applied and answered", asyn
   assert.equal(simulated.call(RANGE, RangeRequest, { key: a }, RangeResponse).kvs[0]?.version, 1);
 });
 
-function repeated(bytes: readonly number[], count: number): Buffer {
+function fanOut(bytes: readonly number[], count: number): Buffer {
   return Buffer.concat(Array.from({ length: count }, () => Buffer.from(bytes)));
 }
 
@@ -239,12 +239,12 @@ const DELETE_OP = [0x12, 5, 0x1a, 3, 0x0a, 1, 0x61];
 const IS_MISSING = [0x0a, 7, 0x10, 1, 0x1a, 1, 0x61, 0x20, 0];
 
 const cases: readonly (readonly [string, string, Buffer, string])[] = [
-  ["addresses of a member", "Cluster/MemberAdd", repeated([0x0a, 0], REQUEST_VALUES_MAX + 1), TOO_LARGE],
-  ["uses of one field", "Auth/RoleGrantPermission", repeated([0x12, 0], REQUEST_VALUES_MAX + 1), TOO_LARGE],
-  ["compares", "KV/Txn", repeated([0x0a, 0], TXN_PARTS_MAX + 1), TOO_MANY],
-  ["operations", "KV/Txn", repeated([0x12, 0], TXN_PARTS_MAX + 1), TOO_MANY],
-  ["ranges in one operation", "KV/Txn", field(0x12, repeated([0x0a, 0], TXN_PARTS_MAX + 1)), TOO_MANY],
-  ["txns in a txn", "KV/Txn", field(0x12, field(0x22, repeated(EMPTY_TXN, TXN_PARTS_MAX))), TOO_MANY],
+  ["addresses of a member", "Cluster/MemberAdd", fanOut([0x0a, 0], REQUEST_VALUES_MAX + 1), TOO_LARGE],
+  ["uses of one field", "Auth/RoleGrantPermission", fanOut([0x12, 0], REQUEST_VALUES_MAX + 1), TOO_LARGE],
+  ["compares", "KV/Txn", fanOut([0x0a, 0], TXN_PARTS_MAX + 1), TOO_MANY],
+  ["operations", "KV/Txn", fanOut([0x12, 0], TXN_PARTS_MAX + 1), TOO_MANY],
+  ["ranges in one operation", "KV/Txn", field(0x12, fanOut([0x0a, 0], TXN_PARTS_MAX + 1)), TOO_MANY],
+  ["txns in a txn", "KV/Txn", field(0x12, field(0x22, fanOut(EMPTY_TXN, TXN_PARTS_MAX))), TOO_MANY],
 ];
 
 for (const [what, method, request, refusal] of cases) {
@@ -261,16 +261,16 @@ for (const [what, method, request, refusal] of cases) {
 
 test("as many compares and operations as max-txn-ops allows are taken, in each list", async () => {
   const maxTxnOps = TXN_PARTS_MAX + 1;
-  const simulated = await SimulatedMember.serving({ settings: { maxTxnOps: maxTxnOps } });
-  const success = repeated(DELETE_OP, maxTxnOps);
+  const simulated = await SimulatedMember.serving({ settings: { maxTxnOps } });
+  const success = fanOut(DELETE_OP, maxTxnOps);
   const failure = Buffer.from(success);
   for (let at = 0; at < failure.length; at += DELETE_OP.length) failure[at] = 0x1a;
-  const txn = (count: number): Buffer => Buffer.concat([repeated(IS_MISSING, count), success, failure]);
+  const txn = (count: number): Buffer => Buffer.concat([fanOut(IS_MISSING, count), success, failure]);
   const call = simulated.sendBytes("/etcdserverpb.KV/Txn", txn(maxTxnOps));
   simulated.settle();
   assert.equal(`${call.status?.code} ${call.status?.message}`, "0 ");
-  const refused = simulated.sendBytes("/etcdserverpb.KV/Txn", txn(maxTxnOps + 1));
-  assert.equal(`${refused.status?.code} ${refused.status?.message}`, TOO_MANY);
+  const rejection = simulated.sendBytes("/etcdserverpb.KV/Txn", txn(maxTxnOps + 1));
+  assert.equal(`${rejection.status?.code} ${rejection.status?.message}`, TOO_MANY);
 });
 
 test("what another member has let into the log is applied by all, however many values it has", async () => {
@@ -281,7 +281,7 @@ test("what another member has let into the log is applied by all, however many v
   const clientUrls = Array.from({ length: REQUEST_VALUES_MAX + 1 }, (_, i) => `http://m:${i}`);
   const attributes = { memberID: id, memberAttributes: { name: "m", clientUrls } };
   const operations: readonly (readonly [RaftOp, Uint8Array])[] = [
-    [RaftOp.Txn, Buffer.concat([Buffer.from(PUT_OP), repeated(EMPTY_TXN, TXN_PARTS_MAX)])],
+    [RaftOp.Txn, Buffer.concat([Buffer.from(PUT_OP), fanOut(EMPTY_TXN, TXN_PARTS_MAX)])],
     [RaftOp.ClusterMemberAttrSet, ClusterMemberAttrSetRequest.encode(attributes)],
   ];
   for (const [op, bytes] of operations) {

@@ -36,7 +36,7 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
-import { answerWriter, failThrown, failWith, respondWith } from "../../responses/respond.ts";
+import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
 import type { Outcome } from "../../state-machine/apply-result.ts";
 import { KvReads } from "./kv-reads.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
@@ -90,7 +90,7 @@ export class KvWrites {
   readonly #putView = new PutView();
   readonly #deleteView = new DeleteRangeView();
   readonly #putHandler: ProposalHandler;
-  readonly #tellingPutHandler: ProposalHandler;
+  readonly #reportingPutHandler: ProposalHandler;
   readonly #deleteHandler: ProposalHandler;
   readonly #txnHandler: ProposalHandler;
   readonly #compactHandler: ProposalHandler;
@@ -101,7 +101,7 @@ export class KvWrites {
     this.#reads = reads;
     const failed = (pending: Pending, error: ErrorKind): void => failWith(pending.call!, error);
     this.#putHandler = { applied: (pending, outcome) => this.#putApplied(pending.call!, outcome), failed };
-    this.#tellingPutHandler = { applied: (pending, outcome) => this.#tellingPutApplied(pending, outcome), failed };
+    this.#reportingPutHandler = { applied: (pending, outcome) => this.#reportingPutApplied(pending, outcome), failed };
     this.#deleteHandler = { applied: (pending, outcome) => this.#deleteApplied(pending.call!, outcome), failed };
     this.#txnHandler = { applied: (pending, outcome) => this.#txnApplied(pending.call!, outcome), failed };
     this.#compactHandler = { applied: (pending, outcome) => this.#compactApplied(pending, outcome), failed };
@@ -115,8 +115,8 @@ export class KvWrites {
    * A put for the gateway, which would otherwise have to ask whether the key was there. If there was none, the answer has a
    * `prev_kv` of version 0, as deletions have it. Those who may not read the key are not told.
    */
-  tellingPut(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
-    this.#put(call, buffer, start, end, this.#tellingPutHandler);
+  putReportingCreation(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    this.#put(call, buffer, start, end, this.#reportingPutHandler);
   }
 
   #put(call: ServerCall, buffer: Uint8Array, start: number, end: number, handler: ProposalHandler): void {
@@ -129,9 +129,9 @@ export class KvWrites {
     }
     const costBytes = PUT_OVERHEAD_BYTES + (view.keyEnd - view.keyStart) + (view.valueEnd - view.valueStart);
     if (!this.#member.space.admitsWrite(call, costBytes)) return;
-    const refused = checkPutView(view);
-    if (refused !== null) {
-      failWith(call, refused);
+    const rejection = checkPutView(view);
+    if (rejection !== null) {
+      failWith(call, rejection);
       return;
     }
     const key = handler === this.#putHandler ? null : Buffer.from(buffer.subarray(view.keyStart, view.keyEnd));
@@ -151,9 +151,9 @@ export class KvWrites {
       failThrown(call, error);
       return;
     }
-    const refused = checkDeleteRangeView(view);
-    if (refused !== null) {
-      failWith(call, refused);
+    const rejection = checkDeleteRangeView(view);
+    if (rejection !== null) {
+      failWith(call, rejection);
     } else if (view.isCanonical) {
       this.#member.proposals.propose(RaftOp.DeleteRange, buffer, start, end, this.#deleteHandler, call, null);
     } else {
@@ -175,7 +175,7 @@ export class KvWrites {
       const { maxTxnOps } = this.#member.options;
       const { txn, isCanonical } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, txnPartsMax(maxTxnOps));
       const keys = firstKeysOf(txn);
-      if (keys !== undefined) this.#member.options.traffic?.concerns(call, keys.key, keys.rangeEnd ?? NO_BYTES);
+      if (keys !== undefined) this.#member.options.traffic?.setKeys(call, keys.key, keys.rangeEnd ?? NO_BYTES);
       const costBytes = txnCost(txn);
       if (costBytes > 0 && !this.#member.space.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);
@@ -217,7 +217,7 @@ export class KvWrites {
       failWith(call, outcome.error);
       return;
     }
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     writePutResponse(writer, this.#member.header, outcome.revision, this.#member.state.appliedTerm);
     const prevKv = outcome.put?.prevKv ?? null;
@@ -234,7 +234,7 @@ export class KvWrites {
   }
 
   /** Called before the next entry is applied, so the key is as this put has left it. */
-  #tellingPutApplied(pending: Pending, outcome: Outcome): void {
+  #reportingPutApplied(pending: Pending, outcome: Outcome): void {
     const call = pending.call!;
     if (!call.isOpen) return;
     if (outcome.error !== null) {
@@ -244,7 +244,7 @@ export class KvWrites {
     const { auth, store, appliedTerm } = this.#member.state;
     const key = pending.detail as Buffer;
     const mayRead = auth.authorise(callerOf(call), Access.Read, key, 0, key.length, 0, 0) === null;
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     writePutResponse(writer, this.#member.header, outcome.revision, appliedTerm);
     if (mayRead && store.index.version(store.index.find(key, 0, key.length)) === 1) {
@@ -290,9 +290,9 @@ export class KvWrites {
         failWith(call, error);
         return;
       }
-      answerWriter.reset();
-      this.#member.header.write(answerWriter, this.#member.state.store.revision, this.#member.state.appliedTerm);
-      respondWith(call, answerWriter);
+      responseWriter.reset();
+      this.#member.header.write(responseWriter, this.#member.state.store.revision, this.#member.state.appliedTerm);
+      respondWith(call, responseWriter);
     };
     // `outcome` is borrowed, and holds another entry's result by the time the compaction has ended.
     const { error } = outcome;

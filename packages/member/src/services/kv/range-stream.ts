@@ -19,12 +19,12 @@ import {
 import type { RangeResult, RangeScan, RecordList } from "@quorate/mvcc";
 import type { Pace } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
-import { requiresRights, StandingCaller } from "../../interceptors/authenticator.ts";
-import type { Reviewed } from "../../interceptors/permission-recheck.ts";
+import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
+import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
 import { copyingCost, ReadPin, TURN_RECORDS, writeSomeRecords } from "../../responses/chunked-response.ts";
 import { type LongRead, SLICE_KEYS } from "../../responses/long-reads.ts";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
+import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { KVS } from "./kv-responses.ts";
 
 /** The parts of a member that this file uses. */
@@ -42,12 +42,12 @@ export function streamRange(member: ServedMember, call: ServerCall, request: Ran
   stream.pump();
 }
 
-class RangeStream implements CallOwner, LongRead, Reviewed {
+class RangeStream implements CallOwner, LongRead, RecheckedStream {
   readonly #member: ServedMember;
   readonly #call: ServerCall;
   #request: RangeRequest;
-  /** See {@link isWhole}. */
-  readonly #isWhole: boolean;
+  /** See {@link isUnsplittable}. */
+  readonly #isUnsplittable: boolean;
   /** How many more keys the client's limit allows; Infinity without a limit. */
   #left: number;
   /** Keys in the next chunk, at most. */
@@ -68,7 +68,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
   /** Auth revision at which the caller was allowed to read. A later one ends the stream. null: auth was off, or `#caller` counts. */
   readonly #authRevision: number | null;
   /** null: the stream is not reviewed. */
-  readonly #caller: StandingCaller | null;
+  readonly #caller: StreamCaller | null;
   /** Rights have changed, and the stream has not been reviewed since. */
   #isHeld = false;
   /** It could have gone on while it was held. */
@@ -82,8 +82,8 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     this.#revision = member.state.store.revision;
     const revision = request.revision > 0 ? request.revision : this.#revision;
     this.#request = { ...request, revision, key: Buffer.from(request.key), rangeEnd: Buffer.from(request.rangeEnd) };
-    this.#isWhole = isWhole(request);
-    this.#caller = requiresRights(call) ? new StandingCaller(member, call) : null;
+    this.#isUnsplittable = isUnsplittable(request);
+    this.#caller = requiresPermissions(call) ? new StreamCaller(member, call) : null;
     this.#authRevision = member.state.auth.isEnabled && this.#caller === null ? member.state.auth.revision : null;
     if (this.#caller !== null) member.rightsReview.add(this);
     this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
@@ -92,8 +92,8 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
   }
 
   drained(): void {
-    const refused = this.#refusal();
-    if (refused !== null) return this.#fail(refused);
+    const rejection = this.#refusal();
+    if (rejection !== null) return this.#fail(rejection);
     this.#pin.read();
     if (!this.#isWaiting) this.pump();
   }
@@ -106,12 +106,12 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     this.#isHeld = true;
   }
 
-  review(pace: Pace): boolean {
+  recheck(pace: Pace): boolean {
     const caller = this.#caller!;
-    const refused = caller.refusal() ?? caller.refusalOf(this.#request.key, this.#request.rangeEnd);
+    const rejection = caller.refusal() ?? caller.refusalOf(this.#request.key, this.#request.rangeEnd);
     pace.left -= 1 + this.#member.state.auth.takeSteps();
     this.#isHeld = false;
-    if (refused !== null) this.#fail(refused);
+    if (rejection !== null) this.#fail(rejection);
     else if (this.#isDue) this.pump();
     return true;
   }
@@ -129,9 +129,9 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
   }
 
   step(): boolean {
-    const refused = this.#refusal();
-    if (refused !== null) {
-      this.#fail(refused);
+    const rejection = this.#refusal();
+    if (rejection !== null) {
+      this.#fail(rejection);
       return false;
     }
     try {
@@ -160,8 +160,8 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
       while (this.#call.isOpen && !this.#isWaiting) {
         if (this.#recordsLeft <= 0) {
           this.#isWaiting = true;
-          this.#member.longReads.goOn(this);
-        } else if (this.#part === null) this.#lookForPart();
+          this.#member.longReads.resume(this);
+        } else if (this.#part === null) this.#scanNextPart();
         else if (!this.#sendChunk(this.#part)) return;
       }
     } catch (error) {
@@ -169,9 +169,9 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     }
   }
 
-  #lookForPart(): void {
-    const limit = this.#isWhole ? this.#request.limit : Math.min(this.#chunkLimit, this.#left);
-    const isCounted = this.#isWhole || limit === this.#left;
+  #scanNextPart(): void {
+    const limit = this.#isUnsplittable ? this.#request.limit : Math.min(this.#chunkLimit, this.#left);
+    const isCounted = this.#isUnsplittable || limit === this.#left;
     const { store } = this.#member.state;
     const range = { ...this.#request, limit };
     const scan = this.#sentBefore === 0 ? store.startRange(range, isCounted) : store.startNextRange(range, isCounted);
@@ -194,8 +194,8 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     const from = this.#nextRecord;
     const to = this.#endOfChunk(records, from);
     const isPartSent = to === records.length;
-    const isLast = isPartSent && (this.#isWhole || !more || this.#left <= records.length);
-    const writer = answerWriter;
+    const isLast = isPartSent && (this.#isUnsplittable || !more || this.#left <= records.length);
+    const writer = responseWriter;
     writer.reset();
     const start = writer.begin(RANGE_RESPONSE);
     if (isLast) this.#member.header.write(writer, this.#revision, this.#member.state.appliedTerm);
@@ -206,7 +206,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     // The last part has counted the rest of the range, also where a limit has kept it from being sent.
     const scannedKeys = isLast ? Math.max(count, records.length) - from : to - from;
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
-    const mayGoOn = sendWith(this.#call, writer);
+    const mayContinue = sendWith(this.#call, writer);
     this.#nextRecord = to;
     this.#recordsLeft -= copyingCost(to - from, writer.position);
     if (isLast) {
@@ -221,7 +221,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
       this.#request = { ...this.#request, key: afterLastKey(records) };
       this.#part = null;
     }
-    return mayGoOn;
+    return mayContinue;
   }
 
   /** End of the chunk that begins at `from`: limited by keys and by bytes, but one record at least. */
@@ -267,7 +267,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
  * True if one scan has to find everything: a count, a single key, or an order other than by key. Such a range can't be split, for
  * the next part begins after the last key of the one before. etcd splits it all the same, and loses keys and repeats others.
  */
-function isWhole({ countOnly, rangeEnd, sortTarget }: RangeRequest): boolean {
+function isUnsplittable({ countOnly, rangeEnd, sortTarget }: RangeRequest): boolean {
   return countOnly || rangeEnd.length === 0 || sortTarget !== SortTarget.KEY;
 }
 

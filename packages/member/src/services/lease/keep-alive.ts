@@ -14,7 +14,7 @@ import { type Lessor, Renewal, type RevokeWaiter } from "@quorate/lease";
 import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import type { CallOwner, ServerCall, StreamHandler } from "@quorate/rpc";
-import { callerOf, isStranger } from "../../interceptors/caller-identity.ts";
+import { callerOf, hasInvalidToken } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
   type KeepAliveOutcome,
@@ -23,7 +23,7 @@ import {
   RENEWALS_AT_ONCE_MAX,
 } from "../../peers/peer-requests.ts";
 import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
+import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { refusalOfLease } from "../../state-machine/key-permissions.ts";
 
 /** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */
@@ -36,7 +36,7 @@ const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_AT_ONCE_MAX;
  *
  * Hot: bench/lease.ts.
  */
-export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
+export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListener {
   readonly #member: MemberView;
   readonly #leaderLink: LeaderLink;
   readonly #call: ServerCall;
@@ -49,10 +49,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   /** The store's revision before the renewal was tried. The answer's header shows it. */
   #revision = 0;
   /** The client has to read before more requests are answered. */
-  #isUnread = false;
+  #isBackpressured = false;
   readonly #waiting = new WaitingRenewals();
   #isPaused = false;
-  #isWorkingOff = false;
+  #isDraining = false;
   #isHalfClosed = false;
 
   constructor(member: MemberView, leaderLink: LeaderLink, call: ServerCall) {
@@ -70,7 +70,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
       failStreamThrown(call, error);
       return;
     }
-    if (!this.#isBusy && !this.#isUnread) return this.#renew(this.#view.id);
+    if (!this.#isBusy && !this.#isBackpressured) return this.#renew(this.#view.id);
     this.#waiting.add(this.#view.id);
     if (this.#waiting.count < WAITING_RENEWALS_MAX) return;
     this.#isPaused = true;
@@ -83,8 +83,8 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   }
 
   drained(): void {
-    this.#isUnread = false;
-    this.#workOff();
+    this.#isBackpressured = false;
+    this.#drainQueue();
   }
 
   /** Drops everything that waits, because the client has gone or the stream has failed. */
@@ -97,11 +97,11 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   renewed(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
     this.#isBusy = false;
     this.#work = null;
-    this.#answer(this.#id, ttlSeconds, this.#revision);
+    this.#respond(this.#id, ttlSeconds, this.#revision);
     for (const further of furtherTtlsSeconds) {
-      if (this.#waiting.count > 0) this.#answer(this.#waiting.take(), further, this.#revision);
+      if (this.#waiting.count > 0) this.#respond(this.#waiting.take(), further, this.#revision);
     }
-    this.#workOff();
+    this.#drainQueue();
   }
 
   refusal(): ErrorKind | null {
@@ -110,11 +110,11 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
 
   /** Asks the leader. If this member has become the leader, the renewal begins anew. */
   notPrimary(): void {
-    const refused = this.refusal();
-    if (refused !== null) return this.failed(refused);
+    const rejection = this.refusal();
+    if (rejection !== null) return this.failed(rejection);
     const inquiry = new LeaderInquiry<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
-      ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#askedIds(), done),
+      ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#idsToForward(), done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
       answered: (outcome) =>
         outcome.kind === "renewed" ? this.renewed(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.renewed(0),
@@ -132,20 +132,20 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   }
 
   /** The lease of the request that waits, and those behind it as far as the caller may renew them. */
-  #askedIds(): bigint[] {
+  #idsToForward(): bigint[] {
     const further = this.#waiting.first(RENEWALS_AT_ONCE_MAX - 1);
-    const refusedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
-    return [this.#id, ...(refusedAt < 0 ? further : further.slice(0, refusedAt))];
+    const rejectedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
+    return [this.#id, ...(rejectedAt < 0 ? further : further.slice(0, rejectedAt))];
   }
 
   /** Renews a lease at once if nothing has to be waited for. */
   #renew(id: bigint): void {
     const { revision } = this.#member.state.store;
     // A caller that is refused now may be allowed by entries that are committed and not applied, so it is checked again later.
-    const isRefused = this.#refusalOf(id) !== null;
-    const ttlSeconds = isRefused ? null : renewNow(this.#member, id, !this.#member.options.fastLeaseKeepAlive);
+    const isRejected = this.#refusalOf(id) !== null;
+    const ttlSeconds = isRejected ? null : renewNow(this.#member, id, !this.#member.options.fastLeaseKeepAlive);
     if (ttlSeconds !== null) {
-      this.#answer(id, ttlSeconds, revision);
+      this.#respond(id, ttlSeconds, revision);
       return;
     }
     this.#isBusy = true;
@@ -157,7 +157,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   /** Why the caller may not renew this lease; null if it may. */
   #refusalOf(id: bigint): ErrorKind | null {
     if (!this.#member.state.auth.isEnabled) return null;
-    if (isStranger(this.#call)) return "InvalidAuthToken";
+    if (hasInvalidToken(this.#call)) return "InvalidAuthToken";
     const caller = callerOf(this.#call);
     return caller === null ? "UserEmpty" : refusalOfLease(this.#member.state, caller, id, Access.Write);
   }
@@ -168,12 +168,12 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     renewal.begin();
   }
 
-  /** Handles the requests that waited. A renewal that ends at once calls this method again, hence `#isWorkingOff`. */
-  #workOff(): void {
-    if (this.#isWorkingOff) return;
-    this.#isWorkingOff = true;
-    while (this.#waiting.count > 0 && !this.#isBusy && !this.#isUnread) this.#renew(this.#waiting.take());
-    this.#isWorkingOff = false;
+  /** Handles the requests that waited. A renewal that ends at once calls this method again, hence `#isDraining`. */
+  #drainQueue(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    while (this.#waiting.count > 0 && !this.#isBusy && !this.#isBackpressured) this.#renew(this.#waiting.take());
+    this.#isDraining = false;
     if (this.#isPaused && this.#waiting.count < WAITING_RENEWALS_MAX) {
       this.#isPaused = false;
       this.#call.resumeMessages();
@@ -185,12 +185,12 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     if (this.#isHalfClosed && !this.#isBusy && this.#waiting.count === 0) this.#call.end();
   }
 
-  #answer(id: bigint, ttlSeconds: number, revision: number): void {
+  #respond(id: bigint, ttlSeconds: number, revision: number): void {
     if (!this.#call.isOpen) return;
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     writeLeaseKeepAliveResponse(writer, this.#member.header, revision, this.#member.state.appliedTerm, id, ttlSeconds);
-    this.#isUnread = !sendWith(this.#call, writer);
+    this.#isBackpressured = !sendWith(this.#call, writer);
   }
 }
 
@@ -268,7 +268,7 @@ function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): n
 }
 
 /** Decides who may renew, and is told once how the renewal ended. */
-interface RenewalOwner {
+interface RenewalListener {
   /** Why the caller may not renew the lease in its current state; null if it may. */
   refusal(): ErrorKind | null;
   /** The lease was renewed. 0 if there is no such lease. */
@@ -300,14 +300,14 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   readonly #id: bigint;
   /** Waits until everything committed is applied also if the lease is known, but never for an entry that takes many turns. */
   readonly #waitsForApplied: boolean;
-  readonly #owner: RenewalOwner;
+  readonly #owner: RenewalListener;
   /** The lessor that tells this renewal when the lease is revoked; null while it does not wait for that. */
   #awaiting: Lessor | null = null;
   /** Tells the lessor that this renewal's entry, which clears a checkpoint, is applied; null until it has proposed one. */
   #cleared: (() => void) | null = null;
   #isOver = false;
 
-  constructor(member: ServedMember, id: bigint, waitsForApplied: boolean, owner: RenewalOwner) {
+  constructor(member: ServedMember, id: bigint, waitsForApplied: boolean, owner: RenewalListener) {
     this.#member = member;
     this.#id = id;
     this.#waitsForApplied = waitsForApplied;
@@ -368,8 +368,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   #renew(): void {
-    const refused = this.#owner.refusal();
-    if (refused !== null) return this.#fail(refused);
+    const rejection = this.#owner.refusal();
+    if (rejection !== null) return this.#fail(rejection);
     const { lessor } = this.#member.state;
     const ttlSeconds = lessor.renew(this.#id);
     switch (ttlSeconds) {

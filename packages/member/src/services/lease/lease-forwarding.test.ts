@@ -29,7 +29,7 @@ function keepAlive(stream: FakeStream, ...ids: number[]): void {
 }
 
 /** The answers as text: lease 7 with a TTL of 60 s is "7:60". */
-function answers(stream: FakeStream): string[] {
+function responses(stream: FakeStream): string[] {
   return stream.received(LeaseKeepAliveResponse).map((each) => `${each.ID}:${each.TTL}`);
 }
 
@@ -46,9 +46,9 @@ test("the leader answers a follower's keep-alives, in the order they came", asyn
   const stream = follower.openStream(KEEP_ALIVE);
   cluster.advance(10_000);
   keepAlive(stream, 7, 99, 7);
-  assert.deepEqual(answers(stream), []);
+  assert.deepEqual(responses(stream), []);
   cluster.settle();
-  assert.deepEqual(answers(stream), ["7:60", "99:0", "7:60"]);
+  assert.deepEqual(responses(stream), ["7:60", "99:0", "7:60"]);
   assert.equal(cluster.leader.member.state.lessor.timeToLive(7n)!.remainingSeconds, 60);
   stream.halfClose();
   assert.equal(stream.call.status!.code, 0);
@@ -64,7 +64,7 @@ test("30,000 keep-alives at a follower pause their stream, and all are answered 
   assert.equal(stream.call.inbox.isBuffering, true);
   cluster.settle();
   assert.deepEqual(
-    answers(stream),
+    responses(stream),
     ids.map((id) => `${id}:${10 * id}`),
   );
   assert.equal(stream.call.status!.code, 0);
@@ -77,15 +77,15 @@ test("keep-alives that wait on a stream go to the leader together, as far as non
   for (const id of [1, 2, 3]) grant(cluster, leader, id, 10 * id);
   const stream = follower.openStream(KEEP_ALIVE);
   const { leaseKeepAlive } = leader.requests!;
-  const told: string[] = [];
+  const fieldsOf: string[] = [];
   const answeredCounts: number[] = [];
   leader.requests!.leaseKeepAlive = (id, done) => {
-    answeredCounts.push(told.push(...answers(stream)));
+    answeredCounts.push(fieldsOf.push(...responses(stream)));
     leaseKeepAlive(id, done);
   };
   keepAlive(stream, 1, 2, 3, 1, 99, 3, 2);
   cluster.settle();
-  assert.deepEqual([...told, ...answers(stream)], ["1:10", "2:20", "3:30", "1:10", "99:0", "3:30", "2:20"]);
+  assert.deepEqual([...fieldsOf, ...responses(stream)], ["1:10", "2:20", "3:30", "1:10", "99:0", "3:30", "2:20"]);
   assert.deepEqual(answeredCounts, [0, 1, 1, 1, 1, 4, 5, 5]);
 });
 
@@ -175,7 +175,7 @@ test("a leader that does not answer any more is not waited for once there is ano
   cluster.settle();
   cluster.cutOff(gone);
   cluster.advance(4000);
-  assert.deepEqual(answers(stream), ["7:60"]);
+  assert.deepEqual(responses(stream), ["7:60"]);
   assert.equal(call.status!.code, 0);
 });
 
@@ -211,14 +211,14 @@ test("a leader whose clock stood still renews nothing before it knows that it st
     cluster.world.nowMs += 400;
     const stream = stale.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
-    assert.deepEqual(answers(stream), []);
+    assert.deepEqual(responses(stream), []);
     if (isReplaced) {
       cluster.advance(10_000);
-      assert.deepEqual(answers(stream), []);
+      assert.deepEqual(responses(stream), []);
       assert.deepEqual(stream.call.status, { code: 14, message: "etcdserver: no leader" });
     } else {
       cluster.settle();
-      assert.deepEqual(answers(stream), ["7:60"]);
+      assert.deepEqual(responses(stream), ["7:60"]);
     }
   }
 });
@@ -230,7 +230,7 @@ test("a leader that is cut off, and ticks on, soon renews no lease and never den
   const [known, unknown] = [stale.openStream(KEEP_ALIVE), stale.openStream(KEEP_ALIVE)];
   keepAlive(known, 7);
   cluster.settle();
-  assert.deepEqual(answers(known), ["7:60"]);
+  assert.deepEqual(responses(known), ["7:60"]);
   cluster.cutOff(stale);
   keepAlive(unknown, 99);
   const timeOfUnknown = stale.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 99n });
@@ -238,7 +238,7 @@ test("a leader that is cut off, and ticks on, soon renews no lease and never den
   assert.ok(stale.member.consensus.isLeader);
   keepAlive(known, 7);
   cluster.settle();
-  assert.deepEqual([answers(known), answers(unknown), timeOfUnknown.status], [[], [], null]);
+  assert.deepEqual([responses(known), responses(unknown), timeOfUnknown.status], [[], [], null]);
 });
 
 // covers: LE-02
@@ -254,11 +254,11 @@ test("the first tick after a pause does not make a leader believe that it still 
     }
     const stream = stale.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
-    assert.deepEqual(answers(stream), []);
+    assert.deepEqual(responses(stream), []);
     cluster.advance(isReplaced ? 300 : 0);
-    assert.deepEqual(answers(stream), isReplaced ? [] : ["7:60"]);
+    assert.deepEqual(responses(stream), isReplaced ? [] : ["7:60"]);
     keepAlive(stream, 7);
-    assert.deepEqual(answers(stream), isReplaced ? [] : ["7:60"], "once it is certain, nothing waits");
+    assert.deepEqual(responses(stream), isReplaced ? [] : ["7:60"], "once it is certain, nothing waits");
   }
 });
 
@@ -306,12 +306,12 @@ test("a keep-alive that waited at the old leader is answered by the next", async
   cluster.advance(200);
   keepAlive(stream, 7);
   cluster.advance(3000);
-  assert.deepEqual(answers(stream), []);
+  assert.deepEqual(responses(stream), []);
   assert.equal(old.member.consensus.isLeader, false);
   assert.equal(stream.call.status, null);
   cluster.reconnect(old);
   cluster.advance(1000);
-  const [answer] = answers(stream);
+  const [answer] = responses(stream);
   assert.ok(answer === "7:5" || answer === "7:0", `the next leader decides: ${answer}`);
 });
 
@@ -324,9 +324,9 @@ test("a renewal replaces a checkpoint of less remaining time before it is answer
   const stream = old.openStream(KEEP_ALIVE);
   const indexBefore = old.member.consensus.appliedIndex;
   keepAlive(stream, 7, 7);
-  assert.deepEqual(answers(stream), [], "the checkpoint is proposed");
+  assert.deepEqual(responses(stream), [], "the checkpoint is proposed");
   cluster.settle();
-  assert.deepEqual(answers(stream), ["7:3600", "7:3600"]);
+  assert.deepEqual(responses(stream), ["7:3600", "7:3600"]);
   assert.equal(old.member.consensus.appliedIndex, indexBefore + 1, "one checkpoint was enough");
   cluster.cutOff(old);
   cluster.advance(5000);
@@ -357,9 +357,9 @@ test("a known lease is renewed at once while the leader's disk is behind the quo
     assert.ok(leader.member.consensus.commitIndex > leader.member.consensus.appliedIndex, "committed by the others");
     const stream = leader.openStream(KEEP_ALIVE);
     keepAlive(stream, 7, 99, 7);
-    assert.deepEqual(answers(stream), fast ? ["7:60"] : []);
+    assert.deepEqual(responses(stream), fast ? ["7:60"] : []);
     cluster.settle();
-    assert.deepEqual(answers(stream), fast ? ["99:0", "7:60"] : ["7:60", "99:0", "7:60"]);
+    assert.deepEqual(responses(stream), fast ? ["99:0", "7:60"] : ["7:60", "99:0", "7:60"]);
   }
 });
 
@@ -401,7 +401,7 @@ test("a renewal that waits for its round at a leader that stops sends the client
   cluster.advance(2000);
   const stream = leader.openStream(KEEP_ALIVE);
   keepAlive(stream, 7);
-  assert.deepEqual(answers(stream), []);
+  assert.deepEqual(responses(stream), []);
   leader.member.stop(() => {});
   assert.deepEqual(stream.call.status, { code: 14, message: "etcdserver: server stopped" });
 });

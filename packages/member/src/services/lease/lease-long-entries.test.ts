@@ -12,7 +12,7 @@ import {
   LeaseTimeToLiveResponse,
   TxnRequest,
 } from "@quorate/api/messages";
-import { LISTED_AT_ONCE } from "../../responses/large-response.ts";
+import { LIST_ITEMS_PER_SLICE } from "../../responses/large-response.ts";
 import type { FakeCall } from "../../testing/fake-call.ts";
 import { SimulatedCluster } from "../../testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../testing/simulated-machine.ts";
@@ -99,7 +99,7 @@ for (const { asked, pauseMs, settings } of [
 }
 
 test("a follower lists a lease's very many keys as they are before or after an entry that deletes them, not in between", async () => {
-  const count = LISTED_AT_ONCE + 1;
+  const count = LIST_ITEMS_PER_SLICE + 1;
   const cluster = await SimulatedCluster.serving(3, { maxTxnOps: count }, { applyPace: 500 });
   const { leader } = cluster;
   const [follower] = cluster.followers;

@@ -37,7 +37,7 @@ function keepAlive(stream: FakeStream, ...ids: number[]): void {
 }
 
 /** The answers as text: lease 7 with a TTL of 60 s is "7:60". */
-function answers(stream: FakeStream): string[] {
+function responses(stream: FakeStream): string[] {
   return stream.received(LeaseKeepAliveResponse).map((each) => `${each.ID}:${each.TTL}`);
 }
 
@@ -45,7 +45,7 @@ test("a keep-alive answers the granted time, an unknown lease 0, and the stream 
   const simulated = await withLeases({ 7: 60, 8: 1 });
   const stream = simulated.openStream(KEEP_ALIVE);
   keepAlive(stream, 7, 99, 8, 7);
-  assert.deepEqual(answers(stream), ["7:60", "99:0", "8:2", "7:60"]);
+  assert.deepEqual(responses(stream), ["7:60", "99:0", "8:2", "7:60"]);
   assert.equal(stream.call.status, null);
   stream.halfClose();
   assert.equal(stream.call.status!.code, 0);
@@ -71,14 +71,14 @@ test("a lease past its time can't be renewed: the stream waits for its revoke, a
   simulated.world.nowMs += 5001;
   keepAlive(stream, 7, 8, 99);
   keepAlive(other, 8);
-  assert.deepEqual(answers(stream), []);
-  assert.deepEqual(answers(other), ["8:60"], "another stream does not wait");
+  assert.deepEqual(responses(stream), []);
+  assert.deepEqual(responses(other), ["8:60"], "another stream does not wait");
   simulated.advanceStalled(600);
-  assert.deepEqual(answers(stream), [], "the revoke is proposed and not durable");
+  assert.deepEqual(responses(stream), [], "the revoke is proposed and not durable");
   simulated.saveLog();
-  assert.deepEqual(answers(stream), ["7:0", "8:60", "99:0"]);
+  assert.deepEqual(responses(stream), ["7:0", "8:60", "99:0"]);
   keepAlive(stream, 7);
-  assert.deepEqual(answers(stream), ["7:0"]);
+  assert.deepEqual(responses(stream), ["7:0"]);
 });
 
 test("a stream may wait for one lease after the other, and ends when it was half closed meanwhile", async () => {
@@ -89,7 +89,7 @@ test("a stream may wait for one lease after the other, and ends when it was half
   stream.halfClose();
   assert.equal(stream.call.status, null);
   simulated.advance(600);
-  assert.deepEqual(answers(stream), ["7:0", "9:60", "8:0", "9:60", "7:0"]);
+  assert.deepEqual(responses(stream), ["7:0", "9:60", "8:0", "9:60", "7:0"]);
   assert.equal(stream.call.status!.code, 0);
 });
 
@@ -101,7 +101,7 @@ test("a client that goes away while it waits is forgotten", async () => {
   stream.call.cancel();
   const before = simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds;
   simulated.advance(600);
-  assert.deepEqual(answers(stream), []);
+  assert.deepEqual(responses(stream), []);
   assert.ok(
     simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! <= before!,
     "what was queued renews nothing",
@@ -116,7 +116,7 @@ test("a stream that sends malformed bytes while it waits fails, and renews nothi
   stream.sendBytes(Buffer.from([0xff]));
   assert.notEqual(stream.call.status!.code, 0);
   simulated.advance(600);
-  assert.deepEqual(answers(stream), []);
+  assert.deepEqual(responses(stream), []);
   assert.ok(simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! < 56);
 });
 
@@ -136,7 +136,7 @@ test("a client that does not read its answers gets no more until it does, and th
   assert.equal(call.queuedBytes, queuedBytes);
   while (call.status === null) call.take();
   assert.deepEqual(
-    answers(stream),
+    responses(stream),
     Array.from({ length: asked }, (_, i) => ((i + 1) % 3 === 0 ? "7:60" : "8:60")),
   );
 });
@@ -191,8 +191,8 @@ test("a revoke takes the keys along in one revision; without keys there is none"
   }
   const ask = { ID: 7n, keys: true };
   const path = "/etcdserverpb.Lease/LeaseTimeToLive";
-  const told = simulated.call(path, LeaseTimeToLiveRequest, ask, LeaseTimeToLiveResponse);
-  assert.deepEqual(told.keys.map(String).length, 2);
+  const fieldsOf = simulated.call(path, LeaseTimeToLiveRequest, ask, LeaseTimeToLiveResponse);
+  assert.deepEqual(fieldsOf.keys.map(String).length, 2);
   const revoke = (ID: bigint) => simulated.call(REVOKE, LeaseRevokeRequest, { ID }, LeaseRevokeResponse).header!;
   assert.equal(revoke(7n).revision, 4);
   assert.equal(revoke(8n).revision, 4);

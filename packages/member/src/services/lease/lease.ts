@@ -17,10 +17,10 @@ import { Access } from "@quorate/auth";
 import type { LeaseTimeToLive } from "@quorate/lease";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
-import { LISTED_AT_ONCE, respondList } from "../../responses/large-response.ts";
+import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
 import { refusalOfKeys, refusalOfLease } from "../../state-machine/key-permissions.ts";
 import { KeepAliveStream } from "./keep-alive.ts";
@@ -34,7 +34,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
       if (!member.space.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
       const ID = request.ID === 0n ? member.ids.nextLeaseId() : request.ID;
       proposeFor(member, call, RaftOp.LeaseGrant, LeaseGrantRequest, { ID, TTL: request.TTL }, (outcome) => {
-        answer(call, LeaseGrantResponse, {
+        respond(call, LeaseGrantResponse, {
           header: headerOf(member),
           ID: outcome.leaseId,
           TTL: outcome.leaseTtlSeconds,
@@ -45,20 +45,20 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
       const keyCount = member.state.lessor.keyCount(request.ID);
       proposeFor(member, call, RaftOp.LeaseRevoke, LeaseRevokeRequest, request, () => {
         member.options.traffic?.charge(call, "changes", keyCount);
-        answer(call, LeaseRevokeResponse, { header: headerOf(member) });
+        respond(call, LeaseRevokeResponse, { header: headerOf(member) });
       });
     }),
     unary("/etcdserverpb.Lease/LeaseTimeToLive", LeaseTimeToLiveRequest, (call, { ID, keys }) => {
-      answerTimeToLive(member, leaderLink, call, ID, keys);
+      respondTimeToLive(member, leaderLink, call, ID, keys);
     }),
     unary("/etcdserverpb.Lease/LeaseLeases", LeaseLeasesRequest, (call) => {
-      if (member.state.lessor.count > LISTED_AT_ONCE) return listLeases(member, call);
+      if (member.state.lessor.count > LIST_ITEMS_PER_SLICE) return listLeases(member, call);
       const ids = member.state.lessor.leases();
       for (const id of ids) {
-        const refused = refusalOfLease(member.state, callerOf(call), id, Access.Read);
-        if (refused !== null) return failWith(call, refused);
+        const rejection = refusalOfLease(member.state, callerOf(call), id, Access.Read);
+        if (rejection !== null) return failWith(call, rejection);
       }
-      answer(call, LeaseLeasesResponse, { header: headerOf(member), leases: ids.map((ID) => ({ ID })) });
+      respond(call, LeaseLeasesResponse, { header: headerOf(member), leases: ids.map((ID) => ({ ID })) });
     }),
     [
       "/etcdserverpb.Lease/LeaseKeepAlive",
@@ -71,9 +71,9 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
 function listLeases(member: MemberView, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });
   respondList(member, call, head, member.state.lessor.ids(), (writer, ID) => {
-    const refused = refusalOfLease(member.state, callerOf(call), ID, Access.Read);
-    if (refused === null) LeaseLeasesResponse.write(writer, { leases: [{ ID }] });
-    return refused;
+    const rejection = refusalOfLease(member.state, callerOf(call), ID, Access.Read);
+    if (rejection === null) LeaseLeasesResponse.write(writer, { leases: [{ ID }] });
+    return rejection;
   });
 }
 
@@ -89,14 +89,20 @@ const LEASE_KEYS = 0x2a;
  *
  * Answers with the time that lease `ID` has left, and with its keys if `withKeys`.
  */
-function answerTimeToLive(member: MemberView, link: LeaderLink, call: ServerCall, ID: bigint, withKeys: boolean): void {
+function respondTimeToLive(
+  member: MemberView,
+  link: LeaderLink,
+  call: ServerCall,
+  ID: bigint,
+  withKeys: boolean,
+): void {
   const caller = callerOf(call);
   const { revision: authRevision } = member.state.auth;
   // Very many keys are not sent between members. This one lists them, and checks the caller's permission for each as it does.
-  const isLong = withKeys && member.state.lessor.keyCount(ID) > LISTED_AT_ONCE;
-  const refused = withKeys && !isLong ? refusalOfLease(member.state, caller, ID, Access.Read) : null;
-  if (refused !== null) return failWith(call, refused);
-  const tell = (TTL: number, grantedTTL: number, keys: readonly Uint8Array[]): void => {
+  const isLong = withKeys && member.state.lessor.keyCount(ID) > LIST_ITEMS_PER_SLICE;
+  const rejection = withKeys && !isLong ? refusalOfLease(member.state, caller, ID, Access.Read) : null;
+  if (rejection !== null) return failWith(call, rejection);
+  const respondWithTtl = (TTL: number, grantedTTL: number, keys: readonly Uint8Array[]): void => {
     const { auth } = member.state;
     if (withKeys && auth.isEnabled) {
       if (auth.revision !== authRevision) return failWith(call, "AuthOldRevision");
@@ -104,17 +110,18 @@ function answerTimeToLive(member: MemberView, link: LeaderLink, call: ServerCall
       const hidden = refusalOfKeys(auth, caller, keys, Access.Read);
       if (hidden !== null) return failWith(call, hidden);
     }
-    answer(call, LeaseTimeToLiveResponse, { header: headerOf(member), ID, TTL, grantedTTL, keys });
+    respond(call, LeaseTimeToLiveResponse, { header: headerOf(member), ID, TTL, grantedTTL, keys });
   };
-  const answerHere = (): void =>
+  const respondLocally = (): void =>
     leaseTimeOf(member, ID, (time, error) => {
       if (error !== null) failWith(call, error);
-      else if (time === null) tell(-1, 0, []);
-      else if (withKeys && member.state.lessor.keyCount(ID) > LISTED_AT_ONCE) {
+      else if (time === null) respondWithTtl(-1, 0, []);
+      else if (withKeys && member.state.lessor.keyCount(ID) > LIST_ITEMS_PER_SLICE) {
         listKeys(member, call, ID, time.remainingSeconds, time.grantedTtlSeconds);
-      } else tell(time.remainingSeconds, time.grantedTtlSeconds, withKeys ? member.state.lessor.keys(ID) : []);
+      } else
+        respondWithTtl(time.remainingSeconds, time.grantedTtlSeconds, withKeys ? member.state.lessor.keys(ID) : []);
     });
-  if (member.consensus.isLeader && member.state.lessor.isPrimary) return answerHere();
+  if (member.consensus.isLeader && member.state.lessor.isPrimary) return respondLocally();
   new LeaderInquiry<TimeToLiveOutcome>(member, {
     get isWaiting() {
       return call.isOpen;
@@ -122,9 +129,9 @@ function answerTimeToLive(member: MemberView, link: LeaderLink, call: ServerCall
     ask: (peerUrls, done) => link.leaseTimeToLive(peerUrls, ID, withKeys && !isLong, done),
     isAnswer: ({ kind }) => kind === "found" || kind === "not found",
     answered: (outcome) => {
-      if (outcome.kind !== "found") return tell(-1, 0, []);
+      if (outcome.kind !== "found") return respondWithTtl(-1, 0, []);
       const { ttlSeconds, grantedTtlSeconds, keys } = outcome;
-      if (!isLong) tell(ttlSeconds, grantedTtlSeconds, keys);
+      if (!isLong) respondWithTtl(ttlSeconds, grantedTtlSeconds, keys);
       else {
         // The next entry may be applied in part, and may have detached half of the keys already: wait for its end.
         const list = (): void => {
@@ -134,7 +141,7 @@ function answerTimeToLive(member: MemberView, link: LeaderLink, call: ServerCall
         afterRead(member, call, list);
       }
     },
-    leads: answerHere,
+    leads: respondLocally,
     gaveUp: (reason) => failWith(call, reason),
   }).begin();
 }

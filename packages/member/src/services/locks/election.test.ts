@@ -65,11 +65,11 @@ function state(call: FakeCall): string {
 function leader(simulated: SimulatedMember): string {
   const call = simulated.send(LEADER, LeaderRequest, { name: NAME });
   simulated.settle();
-  return call.status!.code === 0 ? told(call.messages[0]!) : `${call.status!.code} ${call.status!.message}`;
+  return call.status!.code === 0 ? fieldsOf(call.messages[0]!) : `${call.status!.code} ${call.status!.message}`;
 }
 
 /** An answer as text, "e/1=a:2 @3": key, value and mod revision, then the header's revision. */
-function told(message: Buffer): string {
+function fieldsOf(message: Buffer): string {
   const { kv, header } = LeaderResponse.decode(message, 0, message.length);
   return `${kv!.key}=${kv!.value}:${kv!.modRevision} @${header!.revision}`;
 }
@@ -219,7 +219,7 @@ function observe(simulated: SimulatedMember, call: FakeCall = new FakeCall(OBSER
   simulated.settle();
   let seen = 0;
   return () => {
-    const news = call.messages.slice(seen).map(told);
+    const news = call.messages.slice(seen).map(fieldsOf);
     seen = call.messages.length;
     return news;
   };

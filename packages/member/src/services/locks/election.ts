@@ -22,10 +22,10 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { answer, unary } from "../../interceptors/unary-method.ts";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
+import { respond, unary } from "../../interceptors/unary-method.ts";
+import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { failOuter, type LocalCall, type LocalFailure, type LocalMethods } from "./in-process-calls.ts";
-import { firstUnder, isCreatedAt, openSession, QueueWait, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
+import { firstUnder, isCreatedAt, LockQueueWait, openSession, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
 
 export function electionMethods(methods: LocalMethods): [string, Method][] {
   return [
@@ -34,9 +34,9 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       openSession(methods, call, leader.lease, (failure, lease) => {
         if (failure !== null) return failOuter(call, failure);
-        proclaim(methods, call, leader.key, leader.rev, lease, value, (refused, header) => {
-          if (refused !== null) failOuter(call, refused);
-          else answer(call, ProclaimResponse, { header: header! });
+        proclaim(methods, call, leader.key, leader.rev, lease, value, (rejection, header) => {
+          if (rejection !== null) failOuter(call, rejection);
+          else respond(call, ProclaimResponse, { header: header! });
         });
       });
     }),
@@ -45,7 +45,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         const kv = found?.kvs[0];
         if (failure !== null) failOuter(call, failure);
         else if (kv === undefined) failWith(call, "ElectionNoLeader");
-        else answer(call, LeaderResponse, { header: found!.header, kv });
+        else respond(call, LeaderResponse, { header: found!.header, kv });
       });
     }),
     [
@@ -55,7 +55,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         handle(call, buffer, start, end) {
           try {
             const { name } = LeaderRequest.decodeRequest(buffer, start, end);
-            new Observation(methods, call, name).begin();
+            new CallTracing(methods, call, name).begin();
           } catch (error) {
             failStreamThrown(call, error);
           }
@@ -69,7 +69,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
       const request = { compare: [isCreatedAt(key, rev)], success: [{ requestDeleteRange: { key } }] };
       methods.unary(call, TXN, request, (failure, response) => {
         if (failure !== null) failOuter(call, failure);
-        else answer(call, ResignResponse, { header: response!.header });
+        else respond(call, ResignResponse, { header: response!.header });
       });
     }),
   ];
@@ -77,17 +77,17 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
 
 /** If the session is in the queue already with another value, the new one is proclaimed before the wait goes on. */
 function campaign(methods: LocalMethods, call: ServerCall, { name, lease, value }: CampaignRequest): void {
-  new QueueWait(
+  new LockQueueWait(
     methods,
     call,
     { name, lease, value, expired: "ElectionNotLeader" },
     {
-      wasThere: (place, kv, goOn) => {
-        if (Buffer.compare(kv.value, value) === 0) goOn(null);
-        else proclaim(methods, call, place.key, place.createRevision, place.lease, value, goOn);
+      alreadyQueued: (position, kv, resume) => {
+        if (Buffer.compare(kv.value, value) === 0) resume(null);
+        else proclaim(methods, call, position.key, position.createRevision, position.lease, value, resume);
       },
-      reached: ({ key, createRevision: rev, lease, header }) =>
-        answer(call, CampaignResponse, { header, leader: { name, key, rev, lease } }),
+      acquired: ({ key, createRevision: rev, lease, header }) =>
+        respond(call, CampaignResponse, { header, leader: { name, key, rev, lease } }),
     },
   ).begin();
 }
@@ -120,13 +120,13 @@ function proclaim(
  * While a client does not read, the watch is paused, and the watch hub keeps its place in history: nothing piles up here. If a
  * compaction passes that place, the observation begins anew with the current leader.
  */
-class Observation implements CallOwner {
+class CallTracing implements CallOwner {
   readonly #methods: LocalMethods;
   readonly #call: ServerCall;
   readonly #name: Uint8Array;
   /** The read or the watch under way. */
   #inner: LocalCall | null = null;
-  #isClientBehind = false;
+  #isBackpressured = false;
 
   constructor(methods: LocalMethods, call: ServerCall, name: Uint8Array) {
     this.#methods = methods;
@@ -136,7 +136,7 @@ class Observation implements CallOwner {
 
   begin(): void {
     this.#call.owner = this;
-    this.#look();
+    this.#checkPosition();
   }
 
   cancelled(): void {
@@ -144,11 +144,11 @@ class Observation implements CallOwner {
   }
 
   drained(): void {
-    this.#isClientBehind = false;
+    this.#isBackpressured = false;
     this.#inner?.unpause();
   }
 
-  #look(): void {
+  #checkPosition(): void {
     this.#inner = this.#methods.unary(this.#call, RANGE, firstUnder(this.#name), (failure, found) => {
       this.#inner = null;
       if (failure !== null) return failOuter(this.#call, failure);
@@ -170,15 +170,15 @@ class Observation implements CallOwner {
   }
 
   #follow(header: ResponseHeader, leader: KeyValue): void {
-    this.#tell(header, leader);
+    this.#send(header, leader);
     this.#watch({ key: leader.key, startRevision: header.revision + 1 }, (response) => {
       for (const { type, kv } of response.events) {
         if (type === EventType.DELETE) {
           this.#endInner();
-          this.#look();
+          this.#checkPosition();
           return;
         }
-        this.#tell(response.header!, kv!);
+        this.#send(response.header!, kv!);
       }
     });
   }
@@ -189,7 +189,7 @@ class Observation implements CallOwner {
         const response = WatchResponse.decode(message, 0, message.length);
         if (response.compactRevision > 0) {
           this.#endInner();
-          this.#look();
+          this.#checkPosition();
         } else if (response.canceled) {
           this.#fail({ code: ERRORS.WatchCanceled.code, message: response.cancelReason });
         } else changed(response);
@@ -197,14 +197,14 @@ class Observation implements CallOwner {
       ended: (failure) => this.#fail(failure ?? ERRORS.WatchCanceled),
     });
     this.#inner = inner;
-    if (this.#isClientBehind) inner.pause();
+    if (this.#isBackpressured) inner.pause();
   }
 
-  #tell(header: ResponseHeader, kv: KeyValue): void {
-    answerWriter.reset();
-    LeaderResponse.write(answerWriter, { header, kv });
-    if (sendWith(this.#call, answerWriter) || !this.#call.isOpen) return;
-    this.#isClientBehind = true;
+  #send(header: ResponseHeader, kv: KeyValue): void {
+    responseWriter.reset();
+    LeaderResponse.write(responseWriter, { header, kv });
+    if (sendWith(this.#call, responseWriter) || !this.#call.isOpen) return;
+    this.#isBackpressured = true;
     this.#inner?.pause();
   }
 

@@ -108,27 +108,27 @@ test("an inner call has the client's metadata, connection and deadline, but not 
 });
 
 test("hooks are told of each call once, however it ends", () => {
-  const told: string[] = [];
+  const fieldsOf: string[] = [];
   const scripted = new Scripted({
-    callStarted: () => told.push("started"),
-    messageReceived: (_, bytes) => told.push(`received ${bytes}`),
-    messageSent: (_, bytes) => told.push(`sent ${bytes}`),
-    callEnded: (call, code) => told.push(`ended ${code} ${call.receivedBytes} ${call.sentBytes}`),
+    callStarted: () => fieldsOf.push("started"),
+    messageReceived: (_, bytes) => fieldsOf.push(`received ${bytes}`),
+    messageSent: (_, bytes) => fieldsOf.push(`sent ${bytes}`),
+    callEnded: (call, code) => fieldsOf.push(`ended ${code} ${call.receivedBytes} ${call.sentBytes}`),
   });
   const outer = new FakeCall("/outer");
   const ask = (): ReturnType<LocalMethods["unary"]> =>
     scripted.methods.unary(outer, RANGE, { key: Buffer.from("a") }, () => {});
   ask();
   scripted.answer(RangeResponse.encode({ count: 1 }));
-  assert.deepEqual(told.splice(0), ["started", "received 3", "sent 2", "ended 0 3 2"]);
+  assert.deepEqual(fieldsOf.splice(0), ["started", "received 3", "sent 2", "ended 0 3 2"]);
   ask();
   scripted.calls.at(-1)!.fail(5, "no");
-  assert.deepEqual(told.splice(0), ["started", "received 3", "ended 5 3 0"]);
+  assert.deepEqual(fieldsOf.splice(0), ["started", "received 3", "ended 5 3 0"]);
   const call = ask();
   call.abandon();
   call.abandon();
   scripted.calls.at(-1)!.fail(5, "too late");
-  assert.deepEqual(told, ["started", "received 3", "ended 1 3 0"]);
+  assert.deepEqual(fieldsOf, ["started", "received 3", "ended 1 3 0"]);
 });
 
 test("an answer comes in a turn of its own, once, and never after the call was abandoned", () => {

@@ -23,7 +23,7 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import { REQUIRE_RIGHTS } from "../../interceptors/authenticator.ts";
+import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
 
 /** A unary method, by its path, with the types of its messages. */
 export interface LocalMethod<Request extends object, Response extends object> {
@@ -35,10 +35,10 @@ export interface LocalMethod<Request extends object, Response extends object> {
 export class LocalMethods {
   readonly #methods: ReadonlyMap<string, Method>;
   readonly #timers: Timers;
-  readonly #observation: Observation | null;
+  readonly #observation: CallTracing | null;
 
   /** `methods` have the checks around them already. `observation`: for calls that count like those of clients. */
-  constructor(methods: readonly (readonly [string, Method])[], timers: Timers, observation: Observation | null = null) {
+  constructor(methods: readonly (readonly [string, Method])[], timers: Timers, observation: CallTracing | null = null) {
     this.#methods = new Map(methods);
     this.#timers = timers;
     this.#observation = observation;
@@ -127,7 +127,7 @@ interface LocalCaller {
    * The call fails when its client may no longer see what it asks for. Its failure, for whatever reason, then comes at once, also
    * while the call is paused: messages that have not been received are dropped. Default: what the service does by itself.
    */
-  readonly requiresRights?: boolean;
+  readonly requiresPermissions?: boolean;
   /** Called with each message, whole. The caller may keep it. */
   received(message: Buffer): void;
   /** Called last, with null if the call ended without an error. */
@@ -135,7 +135,7 @@ interface LocalCaller {
 }
 
 /** Reports inner calls to the hooks that count and trace clients' calls. */
-interface Observation {
+interface CallTracing {
   readonly hooks: RpcHooks;
   readonly clock: Clock;
 }
@@ -198,7 +198,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     outer: CallOrigin,
     timers: Timers,
     caller: LocalCaller,
-    observation: Observation | null = null,
+    observation: CallTracing | null = null,
   ) {
     this.path = path;
     this.connection = outer.connection;
@@ -264,12 +264,12 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   metadata(name: string): string | undefined {
     if (name === REQUIRE_LEADER) return this.#caller.requiresLeader === true ? "true" : undefined;
-    if (name === REQUIRE_RIGHTS) return this.#caller.requiresRights === true ? "true" : undefined;
+    if (name === REQUIRE_PERMISSIONS) return this.#caller.requiresPermissions === true ? "true" : undefined;
     return this.#outer.metadata(name);
   }
 
   metadataBytes(name: string): Uint8Array | undefined {
-    return name === REQUIRE_LEADER || name === REQUIRE_RIGHTS ? undefined : this.#outer.metadataBytes(name);
+    return name === REQUIRE_LEADER || name === REQUIRE_PERMISSIONS ? undefined : this.#outer.metadataBytes(name);
   }
 
   sendHeader(name: string, value: string): void {
@@ -350,7 +350,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   fail(code: number, message: string): void {
     if (!this.isOpen) return;
     this.#failure = { code, message };
-    if (this.#caller.requiresRights === true) {
+    if (this.#caller.requiresPermissions === true) {
       this.#messages = [];
       this.#queuedBytes = 0;
       this.#isPaused = false;

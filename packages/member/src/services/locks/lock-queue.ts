@@ -56,7 +56,7 @@ import {
 } from "./in-process-calls.ts";
 
 /** A session's place in the queue. */
-interface Place {
+interface QueuePosition {
   readonly key: Buffer;
   readonly createRevision: number;
   readonly lease: bigint;
@@ -73,20 +73,20 @@ interface QueueEntry {
   readonly expired: ErrorKind;
 }
 
-interface QueueOwner {
+interface LockQueueListener {
   /** Called once, at the end, when the key is the oldest. `header` belongs to the read or the transaction that showed it. */
-  reached(place: Place, header: ResponseHeader): void;
-  /** Called if the session was in the queue already, with this key. The wait continues when the owner calls `goOn`, once. */
-  wasThere?(place: Place, kv: KeyValue, goOn: (failure: LocalFailure | null) => void): void;
+  acquired(position: QueuePosition, header: ResponseHeader): void;
+  /** Called if the session was in the queue already, with this key. The wait continues when the owner calls `resume`, once. */
+  alreadyQueued?(position: QueuePosition, kv: KeyValue, resume: (failure: LocalFailure | null) => void): void;
 }
 
-export class QueueWait implements CallOwner {
+export class LockQueueWait implements CallOwner {
   readonly #methods: LocalMethods;
   readonly #call: ServerCall;
   readonly #entry: QueueEntry;
-  readonly #owner: QueueOwner;
+  readonly #owner: LockQueueListener;
   /** null until the key is in the queue. */
-  #place: Place | null = null;
+  #position: QueuePosition | null = null;
   /** Giving up deletes the key, because this call has made it or waits with it. */
   #isOurs = false;
   #isEntering = false;
@@ -94,7 +94,7 @@ export class QueueWait implements CallOwner {
   /** The call under way, if it may be abandoned at any time. */
   #inner: LocalCall | null = null;
 
-  constructor(methods: LocalMethods, call: ServerCall, entry: QueueEntry, owner: QueueOwner) {
+  constructor(methods: LocalMethods, call: ServerCall, entry: QueueEntry, owner: LockQueueListener) {
     this.#methods = methods;
     this.#call = call;
     this.#entry = entry;
@@ -115,7 +115,7 @@ export class QueueWait implements CallOwner {
   cancelled(): void {
     this.#inner?.abandon();
     this.#inner = null;
-    if (!this.#isEntering) this.#giveUp();
+    if (!this.#isEntering) this.#leaveQueue();
   }
 
   #enter(lease: bigint): void {
@@ -139,48 +139,49 @@ export class QueueWait implements CallOwner {
     const header = response.header!;
     const existing = response.succeeded ? null : response.responses[0]!.responseRange!.kvs[0]!;
     const createRevision = existing?.createRevision ?? header.revision;
-    const place: Place = { key, createRevision, lease, header };
-    this.#place = place;
+    const position: QueuePosition = { key, createRevision, lease, header };
+    this.#position = position;
     this.#isOurs = existing === null;
     if (!this.#call.isOpen) {
-      this.#giveUp();
+      this.#leaveQueue();
       return;
     }
     // The range comes after the put in the transaction, so it finds at least this key.
     const isFirst = response.responses[1]!.responseRange!.kvs[0]?.createRevision === createRevision;
-    const goOn = (failure: LocalFailure | null): void => {
+    const resume = (failure: LocalFailure | null): void => {
       if (this.#isOver) return;
       if (failure !== null) this.#fail(failure);
-      else if (isFirst) this.#reached(header);
+      else if (isFirst) this.#acquired(header);
       else this.#wait();
     };
-    if (existing !== null && this.#owner.wasThere !== undefined) this.#owner.wasThere(place, existing, goOn);
-    else goOn(null);
+    if (existing !== null && this.#owner.alreadyQueued !== undefined)
+      this.#owner.alreadyQueued(position, existing, resume);
+    else resume(null);
   }
 
   #wait(): void {
     this.#isOurs = true;
-    this.#look();
+    this.#checkPosition();
   }
 
-  #look(): void {
-    const { key, createRevision } = this.#place!;
+  #checkPosition(): void {
+    const { key, createRevision } = this.#position!;
     const before = { requestRange: lastUnderBefore(this.#entry.name, createRevision) };
     const own = { requestRange: { key, keysOnly: true } };
     this.#inner = this.#methods.unary(this.#call, TXN, { success: [before, own] }, (failure, response) => {
       this.#inner = null;
       if (failure !== null) this.#fail(failure);
-      else this.#looked(response!);
+      else this.#positionChecked(response!);
     });
   }
 
-  #looked({ header, responses }: TxnResponse): void {
+  #positionChecked({ header, responses }: TxnResponse): void {
     const before = responses[0]!.responseRange!.kvs[0];
     const own = responses[1]!.responseRange!.kvs[0];
-    if (own?.createRevision !== this.#place!.createRevision) {
+    if (own?.createRevision !== this.#position!.createRevision) {
       this.#isOurs = false;
       this.#fail(ERRORS[this.#entry.expired]);
-    } else if (before === undefined) this.#reached(header!);
+    } else if (before === undefined) this.#acquired(header!);
     else this.#watch([before.key, own.key], header!.revision + 1);
   }
 
@@ -199,7 +200,7 @@ export class QueueWait implements CallOwner {
     const isDeleted = response.events.some(({ type }) => type === EventType.DELETE);
     if (isDeleted || response.compactRevision > 0) {
       this.#endWatch();
-      this.#look();
+      this.#checkPosition();
     } else if (response.canceled) {
       this.#endWatch();
       this.#fail({ code: ERRORS.WatchCanceled.code, message: response.cancelReason });
@@ -211,30 +212,30 @@ export class QueueWait implements CallOwner {
     this.#inner = null;
   }
 
-  #reached(header: ResponseHeader): void {
+  #acquired(header: ResponseHeader): void {
     this.#isOver = true;
     this.#call.owner = null;
     this.#call.releaseSlot();
-    this.#owner.reached(this.#place!, header);
+    this.#owner.acquired(this.#position!, header);
   }
 
   #fail(failure: LocalFailure): void {
     this.#inner?.abandon();
     this.#inner = null;
     failOuter(this.#call, failure);
-    this.#giveUp();
+    this.#leaveQueue();
   }
 
   /** Leaves the queue. If the deletion fails, the key goes with its lease. */
-  #giveUp(): void {
+  #leaveQueue(): void {
     if (this.#isOver) return;
     this.#isOver = true;
     const call = this.#call;
-    if (this.#place === null || !this.#isOurs) {
+    if (this.#position === null || !this.#isOurs) {
       call.releaseSlot();
       return;
     }
-    const { key, createRevision } = this.#place;
+    const { key, createRevision } = this.#position;
     const request = { compare: [isCreatedAt(key, createRevision)], success: [{ requestDeleteRange: { key } }] };
     this.#methods.unary(call, TXN, request, () => call.releaseSlot());
   }

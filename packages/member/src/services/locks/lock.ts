@@ -14,9 +14,9 @@ import {
 } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import type { Method } from "@quorate/rpc";
-import { answer, unary } from "../../interceptors/unary-method.ts";
+import { respond, unary } from "../../interceptors/unary-method.ts";
 import { failOuter, type LocalMethod, type LocalMethods } from "./in-process-calls.ts";
-import { QueueWait } from "./lock-queue.ts";
+import { LockQueueWait } from "./lock-queue.ts";
 
 const DELETE_RANGE: LocalMethod<DeleteRangeRequest, DeleteRangeResponse> = {
   path: "/etcdserverpb.KV/DeleteRange",
@@ -27,19 +27,19 @@ const DELETE_RANGE: LocalMethod<DeleteRangeRequest, DeleteRangeResponse> = {
 export function lockMethods(methods: LocalMethods): [string, Method][] {
   return [
     unary("/v3lockpb.Lock/Lock", LockRequest, (call, { name, lease }) => {
-      new QueueWait(
+      new LockQueueWait(
         methods,
         call,
         { name, lease, value: NO_BYTES, expired: "SessionExpired" },
         {
-          reached: ({ key }, header) => answer(call, LockResponse, { header, key }),
+          acquired: ({ key }, header) => respond(call, LockResponse, { header, key }),
         },
       ).begin();
     }),
     unary("/v3lockpb.Lock/Unlock", UnlockRequest, (call, { key }) => {
       methods.unary(call, DELETE_RANGE, { key }, (failure, deleted) => {
         if (failure !== null) failOuter(call, failure);
-        else answer(call, UnlockResponse, { header: deleted!.header });
+        else respond(call, UnlockResponse, { header: deleted!.header });
       });
     }),
   ];

@@ -1,7 +1,7 @@
 /** Backups.BackupList: what the place of this member's --backup-to holds. The server looks, because a member knows no files. */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
-import { answer, headerOf, unary } from "../../interceptors/unary-method.ts";
+import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 export type BackupListing = Omit<BackupListResponse, "header">;
@@ -15,10 +15,10 @@ export function backupListMethod(
   list?: ListBackups,
 ): [string, Method] {
   return unary("/quorate.Backups/BackupList", BackupListRequest, (call) => {
-    if (list === undefined) return answer(call, BackupListResponse, { header: headerOf(member) });
+    if (list === undefined) return respond(call, BackupListResponse, { header: headerOf(member) });
     list((listing) => {
       if (!call.isOpen) return;
-      answer(call, BackupListResponse, { header: headerOf(member), ...listing });
+      respond(call, BackupListResponse, { header: headerOf(member), ...listing });
       member.flush();
     });
   });

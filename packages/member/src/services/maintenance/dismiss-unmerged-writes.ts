@@ -1,7 +1,7 @@
 /** Diagnosis.DismissUnmerged: this member stops reporting an old cluster's writes. The server keeps that record, because it is a file. */
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
-import { answer, headerOf, unary } from "../../interceptors/unary-method.ts";
+import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 /** Drops the records of the cluster `clusterId` (hexadecimal) up to `revision`: that of `peerUrl`, or all if it is empty; likewise `leftAtMs` or 0. */
@@ -13,6 +13,6 @@ export function dismissUnmergedMethod(
 ): [string, Method] {
   return unary("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, (call, request) => {
     dismiss?.(request.clusterId, request.revision, request.peerUrl, request.leftAtMs);
-    answer(call, DismissUnmergedResponse, { header: headerOf(member) });
+    respond(call, DismissUnmergedResponse, { header: headerOf(member) });
   });
 }

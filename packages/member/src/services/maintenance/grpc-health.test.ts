@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ServingStatus } from "@quorate/api";
 import { DefragmentRequest, HealthCheckRequest, HealthCheckResponse } from "@quorate/api/messages";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
-import { conditionOf } from "./member-status.ts";
+import { memberStatusOf } from "./member-status.ts";
 
 const WATCH = "/grpc.health.v1.Health/Watch";
 
@@ -34,8 +34,8 @@ test("if so configured, a member says that it does not serve while it defragment
 test("the metrics are rendered once for all requests of a turn", async () => {
   const simulated = await SimulatedMember.serving();
   let renders = 0;
-  const condition = conditionOf(simulated.member, { render: () => `${++renders}`, checked() {} });
-  assert.deepEqual([condition.metricsText(), condition.metricsText()], ["1", "1"]);
+  const status = memberStatusOf(simulated.member, { render: () => `${++renders}`, checked() {} });
+  assert.deepEqual([status.metricsText(), status.metricsText()], ["1", "1"]);
   simulated.runTurns();
-  assert.equal(condition.metricsText(), "2");
+  assert.equal(status.metricsText(), "2");
 });

@@ -7,8 +7,8 @@ import { ServingStatus } from "@quorate/api";
 import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
 import type { Log } from "@quorate/platform";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { answer, unary } from "../../interceptors/unary-method.ts";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
+import { respond, unary } from "../../interceptors/unary-method.ts";
+import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 
 /** The status of the member, and the watches that are told when it changes. */
 export class Health {
@@ -43,11 +43,11 @@ export class Health {
 export function healthMethods(health: Health): [string, Method][] {
   return [
     unary("/grpc.health.v1.Health/Check", HealthCheckRequest, (call, { service }) => {
-      if (service === "") answer(call, HealthCheckResponse, { status: health.status });
+      if (service === "") respond(call, HealthCheckResponse, { status: health.status });
       else failWith(call, "UnknownService");
     }),
     unary("/grpc.health.v1.Health/List", HealthListRequest, (call) => {
-      answer(call, HealthListResponse, { statuses: [{ key: "", value: { status: health.status } }] });
+      respond(call, HealthListResponse, { statuses: [{ key: "", value: { status: health.status } }] });
     }),
     [
       "/grpc.health.v1.Health/Watch",
@@ -68,7 +68,7 @@ export function healthMethods(health: Health): [string, Method][] {
 }
 
 function sendStatus(call: ServerCall, status: number): void {
-  answerWriter.reset();
-  HealthCheckResponse.write(answerWriter, { status });
-  sendWith(call, answerWriter);
+  responseWriter.reset();
+  HealthCheckResponse.write(responseWriter, { status });
+  sendWith(call, responseWriter);
 }

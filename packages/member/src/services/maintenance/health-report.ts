@@ -8,15 +8,15 @@ import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
-import { answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
+import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { observingReportOf } from "../../observer/health-reports.ts";
+import { observerReportOf } from "../../observer/health-reports.ts";
 
 /** The fields that only the process around a member knows, such as its certificates and its memory. */
 export type ProcessReport = Partial<SelfReport>;
 
 /** Calls back once, and later. */
-export type AskCluster = (done: (report: ClusterReport) => void) => void;
+export type CollectClusterReport = (done: (report: ClusterReport) => void) => void;
 
 export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
   const { id, consensus, counters, options, state } = member;
@@ -50,28 +50,32 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
       database: counters.flushes.times(state.flushingSinceMs),
     },
     electionTimeoutMs: options.electionTicks * options.heartbeatMs,
-    greedyClients: options.traffic?.greedyClients ?? [],
-    ...observingReportOf(member),
+    greedyClients: options.traffic?.heavyHitters ?? [],
+    ...observerReportOf(member),
     ...ofProcess,
   };
 }
 
-/** A caller that may ask for the status gets the report, also without a leader. Without `askCluster` it is always the member's own. */
+/** A caller that may ask for the status gets the report, also without a leader. Without `collectClusterReport` it is always the member's own. */
 export function reportMethod(
   member: MemberView,
   ofProcess: () => ProcessReport = () => ({}),
-  askCluster?: AskCluster,
+  collectClusterReport?: CollectClusterReport,
 ): [string, Method] {
   const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call, { ofCluster }) => {
     const { auth } = member.state;
-    const isWhole = !auth.isEnabled || auth.authoriseAdmin(callerOf(call)) === null;
-    const tell = (report: SelfReport | ClusterReport): void =>
-      answer(call, ReportResponse, { header: headerOf(member), json: reportText(report, isWhole), isWhole });
-    if (!ofCluster || askCluster === undefined) return tell(selfReportOf(member, ofProcess()));
-    askCluster((report) => {
-      tell(report);
+    const isUnsplittable = !auth.isEnabled || auth.authoriseAdmin(callerOf(call)) === null;
+    const respondWithReport = (report: SelfReport | ClusterReport): void =>
+      respond(call, ReportResponse, {
+        header: headerOf(member),
+        json: reportText(report, isUnsplittable),
+        isWhole: isUnsplittable,
+      });
+    if (!ofCluster || collectClusterReport === undefined) return respondWithReport(selfReportOf(member, ofProcess()));
+    collectClusterReport((report) => {
+      respondWithReport(report);
       member.flush();
     });
   });
-  return [path, inTurn(member, method)];
+  return [path, scheduled(member, method)];
 }

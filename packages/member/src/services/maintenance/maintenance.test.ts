@@ -218,19 +218,19 @@ test("the version stays while a member does not answer, or is not just above the
 
 test("a peer that asks is told whether a downgrade is under way", async () => {
   const cluster = await SimulatedCluster.serving(3);
-  const answers = (): string[] => {
-    const told: string[] = [];
+  const responses = (): string[] => {
+    const fieldsOf: string[] = [];
     for (const machine of cluster.machines) {
-      machine.requests!.downgradeEnabled((outcome) => told.push(JSON.stringify(outcome)));
+      machine.requests!.downgradeEnabled((outcome) => fieldsOf.push(JSON.stringify(outcome)));
     }
     cluster.settle();
-    return told;
+    return fieldsOf;
   };
   const of = (isEnabled: boolean): string => JSON.stringify({ kind: "answered", isEnabled });
-  assert.deepEqual(answers(), [of(false), of(false), of(false)]);
+  assert.deepEqual(responses(), [of(false), of(false), of(false)]);
   ask(cluster, ENABLE, "3.6");
   cluster.advance(200);
-  assert.deepEqual(answers(), [of(true), of(true), of(true)]);
+  assert.deepEqual(responses(), [of(true), of(true), of(true)]);
 });
 
 test("a downgrade under way, and the database's version, survive a restart", async () => {

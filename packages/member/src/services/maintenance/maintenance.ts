@@ -32,7 +32,7 @@ import {
 import { NO_NODE } from "@quorate/raft";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import { hashKv, hashTables } from "../../corruption/hashes.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
 import type { ProposalHandler } from "../../proposals/pending-proposals.ts";
@@ -45,12 +45,12 @@ const ALARM_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(AlarmTyp
 
 export function maintenanceMethods(member: MemberView, health: Health): [string, Method][] {
   return [
-    unary("/etcdserverpb.Maintenance/Status", StatusRequest, (call) => answerStatus(member, call)),
+    unary("/etcdserverpb.Maintenance/Status", StatusRequest, (call) => respondStatus(member, call)),
     unary("/etcdserverpb.Maintenance/Hash", HashRequest, (call) =>
-      member.state.whenFlushed(() => answerHash(member, call)),
+      member.state.whenFlushed(() => respondHash(member, call)),
     ),
     unary("/etcdserverpb.Maintenance/HashKV", HashKVRequest, (call, { revision }) =>
-      answerHashKv(member, call, revision),
+      respondHashKv(member, call, revision),
     ),
     unary("/etcdserverpb.Maintenance/Defragment", DefragmentRequest, (call) => defragment(member, call, health)),
     snapshotMethod(member),
@@ -60,7 +60,7 @@ export function maintenanceMethods(member: MemberView, health: Health): [string,
     downgradeMethod(member),
     unary("/etcdserverpb.Maintenance/Alarm", AlarmRequest, (call, request) => {
       proposeFor<AlarmRequest>(member, call, RaftOp.Alarm, { encode: operatorRequest }, request, (outcome) => {
-        answer(call, AlarmResponse, {
+        respond(call, AlarmResponse, {
           header: headerOf(member),
           alarms: outcome.alarms.map((each) => ({ memberID: each.memberId, alarm: each.alarm })),
         });
@@ -69,7 +69,7 @@ export function maintenanceMethods(member: MemberView, health: Health): [string,
   ];
 }
 
-function answerStatus(member: MemberView, call: ServerCall): void {
+function respondStatus(member: MemberView, call: ServerCall): void {
   const { downgradeTarget } = member.state.membership;
   const errors: string[] = member.consensus.leader === NO_NODE ? ["etcdserver: no leader"] : [];
   for (const { memberId, alarm } of member.state.alarms.list(AlarmType.NONE)) {
@@ -78,7 +78,7 @@ function answerStatus(member: MemberView, call: ServerCall): void {
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }
   if (member.state.damage.text !== null) errors.push(`etcdserver: ${member.state.damage.text}`);
-  answer(call, StatusResponse, {
+  respond(call, StatusResponse, {
     header: headerOf(member),
     version: VERSIONS.etcd,
     dbSize: member.state.backend.sizeBytes(),
@@ -95,19 +95,19 @@ function answerStatus(member: MemberView, call: ServerCall): void {
   });
 }
 
-function answerHashKv(member: MemberView, call: ServerCall, revision: number): void {
+function respondHashKv(member: MemberView, call: ServerCall, revision: number): void {
   const hashedAll = (hashed: HashKv | null): void => {
     if (hashed === null) return failWith(call, "LeaderChanged");
     const { hash, compactRevision, hashRevision } = hashed;
-    answer(call, HashKVResponse, { header: headerOf(member, hashed.revision), hash, compactRevision, hashRevision });
+    respond(call, HashKVResponse, { header: headerOf(member, hashed.revision), hash, compactRevision, hashRevision });
   };
   hashKv(member, revision, () => call.isOpen, hashedAll, call);
 }
 
-function answerHash(member: MemberView, call: ServerCall): void {
+function respondHash(member: MemberView, call: ServerCall): void {
   hashTables(member, call, (hash) => {
     if (hash === null) failWith(call, "LeaderChanged");
-    else answer(call, HashResponse, { header: headerOf(member), hash });
+    else respond(call, HashResponse, { header: headerOf(member), hash });
   });
 }
 
@@ -128,7 +128,7 @@ function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): voi
   member.leadership.transfer(targetId, limitMs, (error) => {
     if (error === null) {
       log.info("leadership transfer finished", fields);
-      answer(call, MoveLeaderResponse, {});
+      respond(call, MoveLeaderResponse, {});
     } else {
       log.warn("leadership transfer failed", { ...fields, error });
       failWith(call, "TimeoutLeaderTransfer");
@@ -146,7 +146,7 @@ function defragment(member: MemberView, call: ServerCall, health: Health): void 
     counters.defragmentationCount--;
     health.pause(null);
     if (error === null) counters.defragmentSeconds.observe((options.clock.monotonicMs() - startedMs) / 1000);
-    if (error === null) answer(call, DefragmentResponse, {});
+    if (error === null) respond(call, DefragmentResponse, {});
     else if (call.isOpen) call.fail(StatusCode.Unknown, error.message);
   });
 }
@@ -167,7 +167,7 @@ function downgradeMethod(member: ServedMember): [string, Method] {
   return unary("/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, (call, { action, version }) => {
     switch (action) {
       case DowngradeAction.VALIDATE:
-        return validate(member, call, version, () => answerDowngrade(member, call));
+        return validate(member, call, version, () => respondDowngrade(member, call));
       case DowngradeAction.ENABLE:
         return validate(member, call, version, (target) => enable(member, call, target));
       case DowngradeAction.CANCEL:
@@ -193,7 +193,7 @@ function validate(member: ServedMember, call: ServerCall, text: string, valid: (
 function enable(member: ServedMember, call: ServerCall, target: Version): void {
   propose(member, call, clusterVersionText(target), {
     applied: (_pending, { error }) => {
-      if (error === null) answerDowngrade(member, call);
+      if (error === null) respondDowngrade(member, call);
       else failWith(call, error);
     },
     failed: (_pending, error) => failWith(call, error),
@@ -203,7 +203,7 @@ function enable(member: ServedMember, call: ServerCall, target: Version): void {
 function cancel(member: ServedMember, call: ServerCall): void {
   const ended = (error: ErrorKind | null): void => {
     if (error !== null) member.options.log.warn("failed to cancel downgrade", { error });
-    answerDowngrade(member, call);
+    respondDowngrade(member, call);
   };
   member.consensus.read({
     readReady: () => {
@@ -225,10 +225,10 @@ function propose(member: ServedMember, call: ServerCall, target: string | null, 
 }
 
 /** Answers with the version that the cluster runs at, as "major.minor". */
-function answerDowngrade(member: ServedMember, call: ServerCall): void {
+function respondDowngrade(member: ServedMember, call: ServerCall): void {
   const version = clusterVersionOf(member);
   const text = version === null ? "" : `${version.major}.${version.minor}`;
-  answer(call, DowngradeResponse, { header: headerOf(member), version: text });
+  respond(call, DowngradeResponse, { header: headerOf(member), version: text });
 }
 
 function clusterVersionOf(member: ServedMember): Version | null {

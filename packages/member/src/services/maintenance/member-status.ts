@@ -7,7 +7,7 @@ import type { ReadWaiter } from "../../consensus/read-index-batcher.ts";
 import type { MemberView } from "../../member-view.ts";
 
 /** What the endpoints need to know of the member. */
-export interface Condition {
+export interface MemberStatus {
   readonly versions: { readonly etcd: string; readonly own: string };
   /** null until the cluster has decided on one. */
   clusterVersion(): string | null;
@@ -25,18 +25,18 @@ export interface Condition {
   checked(kind: "health" | "livez" | "readyz", name: string, isOk: boolean): void;
 }
 
-export function conditionOf(
+export function memberStatusOf(
   member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits" | "options" | "state" | "upstream">,
-  metrics: { render(): string } & Pick<Condition, "checked">,
-): Condition {
+  metrics: { render(): string } & Pick<MemberStatus, "checked">,
+): MemberStatus {
   /** Rendered once for all requests of a turn: over HTTP/2 a client may send a thousand. */
   let metricsText: string | null = null;
   // A load balancer should not have to wait to hear that an observer is cut off.
-  const isCutOff = (): boolean => member.upstream?.sourceId === NO_NODE;
+  const isPartitioned = (): boolean => member.upstream?.sourceId === NO_NODE;
   return {
     ...versionsOf(member),
     hasLeader: (done) => {
-      if (isCutOff()) done(member.consensus.leader !== NO_NODE);
+      if (isPartitioned()) done(member.consensus.leader !== NO_NODE);
       else member.leaderWaits.whenDecided(done);
     },
     isLearner: () => member.isLearner && !member.isObserver,
@@ -47,7 +47,7 @@ export function conditionOf(
     // A local read cannot fail here: the state is in this process.
     probeRead: (isSerializable, done) => {
       if (isSerializable) done(null);
-      else if (isCutOff()) done("this observer follows no member");
+      else if (isPartitioned()) done("this observer follows no member");
       else readAcrossElection(member, done);
     },
     metricsText: () => {
@@ -81,7 +81,7 @@ function readAcrossElection(
 /** The answers to `/version`, which both the client port and the peer port serve. */
 export function versionsOf(
   member: Pick<MemberView, "consensus" | "isLearner" | "options" | "state">,
-): Pick<Condition, "versions" | "clusterVersion" | "storageVersion"> {
+): Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion"> {
   return {
     versions: VERSIONS,
     clusterVersion: () => member.state.membership.clusterVersion,
@@ -90,11 +90,11 @@ export function versionsOf(
 }
 
 /** The body of /version on the client port and the peer port: etcd's three keys, and our own version. */
-export function versionBody(condition: Pick<Condition, "versions" | "clusterVersion" | "storageVersion">): string {
+export function versionBody(status: Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion">): string {
   return JSON.stringify({
-    etcdserver: condition.versions.etcd,
-    etcdcluster: condition.clusterVersion() ?? "not_decided",
-    storage: condition.storageVersion() ?? "unknown",
-    quorate: condition.versions.own,
+    etcdserver: status.versions.etcd,
+    etcdcluster: status.clusterVersion() ?? "not_decided",
+    storage: status.storageVersion() ?? "unknown",
+    quorate: status.versions.own,
   });
 }

@@ -132,7 +132,7 @@ function stall(simulated: SimulatedMember): FakeCall {
   return call;
 }
 
-function goOn(simulated: SimulatedMember, call: FakeCall): void {
+function resume(simulated: SimulatedMember, call: FakeCall): void {
   call.isReading = true;
   call.take();
   simulated.settle();
@@ -162,7 +162,7 @@ test("clients that stop reading keep no other from a snapshot, and find the rest
   simulated.settle();
   assert.equal(recordsOf(next), 1000 + stalled.length + 1);
   for (const [i, call] of stalled.entries()) {
-    goOn(simulated, call);
+    resume(simulated, call);
     assert.deepEqual([call.status!.code, recordsOf(call)], [0, 1001 + i]);
   }
 });
@@ -187,7 +187,7 @@ test("clients that ask while nothing is written, or while a file waits to be mad
   const later = Array.from({ length: 5 }, () => ask(simulated));
   simulated.settle();
   assert.equal(written, 3);
-  goOn(simulated, slow);
+  resume(simulated, slow);
   for (const call of [slow, ...same]) assert.equal(recordsOf(call), 1000);
   assert.ok(recordsOf(first) >= 1001);
   for (const call of later) assert.equal(recordsOf(call), 1002);
@@ -209,7 +209,7 @@ test("where the disk is short of room, the file goes whose clients have read not
   assert.equal(next.status!.code, 0);
   assert.equal(second.status!.code, 14, "UNAVAILABLE: to be asked for again");
   for (const call of [first, ...others]) {
-    goOn(simulated, call);
+    resume(simulated, call);
     assert.equal(call.status!.code, 0);
   }
 });
@@ -236,7 +236,7 @@ test("there is a limit to files that are all being read", async () => {
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_MAX);
   put(simulated, "a");
   assert.equal(ask(simulated).status!.code, 2);
-  goOn(simulated, stalled[0]!);
+  resume(simulated, stalled[0]!);
   const next = ask(simulated);
   simulated.settle();
   assert.equal(next.status!.code, 0);

@@ -13,7 +13,7 @@ import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { type SnapshotInfo, StorageCorruptError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import type { MemberView } from "../../member-view.ts";
-import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../responses/respond.ts";
+import { failCorrupt, failThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../../snapshots/client-snapshots.ts";
 
 /** The parts of a member that this file uses. */
@@ -89,9 +89,9 @@ class SnapshotStream implements CallOwner, SnapshotReader {
       if (readBytes !== sizeBytes) return this.failed(new Error(`the snapshot's file ends ${leftBytes} bytes early`));
       this.#digest.update(this.#blob);
       this.#sentBytes += sizeBytes;
-      const mayGoOn = this.#send(this.#blob);
+      const mayContinue = this.#send(this.#blob);
       this.#member.flush();
-      if (mayGoOn) this.#next();
+      if (mayContinue) this.#next();
     });
   }
 
@@ -108,13 +108,13 @@ class SnapshotStream implements CallOwner, SnapshotReader {
 
   #send(blob: Uint8Array): boolean {
     const { sizeBytes, storageVersion } = this.#cut!;
-    answerWriter.reset();
-    SnapshotResponse.write(answerWriter, {
+    responseWriter.reset();
+    SnapshotResponse.write(responseWriter, {
       remainingBytes: sizeBytes - this.#sentBytes,
       blob,
       version: storageVersion,
     });
-    return sendWith(this.#call, answerWriter);
+    return sendWith(this.#call, responseWriter);
   }
 
   failed(error: Error): void {
@@ -124,7 +124,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     // Storage has given the file up: the member stops, or a snapshot from the leader replaces the database.
     if (code === "ECANCELED") failWith(this.#call, this.#member.isStopping ? "Stopped" : "LeaderChanged");
     else if (error instanceof SnapshotGivenUp) this.#call.fail(StatusCode.Unavailable, `etcdserver: ${error.message}`);
-    else if (error.cause instanceof StorageCorruptError) failDamaged(this.#call, error.cause);
+    else if (error.cause instanceof StorageCorruptError) failCorrupt(this.#call, error.cause);
     else if (code === "ENOSPC") this.#call.fail(StatusCode.ResourceExhausted, `etcdserver: ${error.message}`);
     else this.#call.fail(StatusCode.Unknown, `etcdserver: ${error.message}`);
     this.#member.flush();

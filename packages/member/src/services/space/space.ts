@@ -8,29 +8,29 @@ import {
 } from "@quorate/api/messages";
 import { PrefixUsageScan } from "@quorate/mvcc";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { afterRead, answer, headerOf, unary } from "../../interceptors/unary-method.ts";
+import { afterRead, headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
-import { runWalk } from "../../responses/space-usage-scan.ts";
+import { runSpaceScan } from "../../responses/space-usage-scan.ts";
 
-type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;
+type Deps = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;
 
-const REFUSALS = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
+const ERROR_BY_FAILURE = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
 
-export function spaceMethods(member: Parts): [string, Method][] {
+export function spaceMethods(member: Deps): [string, Method][] {
   return [
     unary("/quorate.Space/SpaceUsage", SpaceUsageRequest, (call) =>
-      answer(call, SpaceUsageResponse, { header: headerOf(member), ...usageOf(member) }),
+      respond(call, SpaceUsageResponse, { header: headerOf(member), ...usageOf(member) }),
     ),
     unary("/quorate.Space/SpaceByPrefix", SpaceByPrefixRequest, (call, request) => {
       const prefix = Buffer.from(request.prefix);
       // `quorate space free` shows this answer as what it would delete, so it must not be stale.
-      afterRead(member, call, () => survey(member, call, prefix, Math.max(1, request.sinceMs)));
+      afterRead(member, call, () => measurePrefix(member, call, prefix, Math.max(1, request.sinceMs)));
     }),
   ];
 }
 
-function usageOf({ space, volumes, state: { store } }: Parts): Init<SpaceUsageResponse> {
+function usageOf({ space, volumes, state: { store } }: Deps): Init<SpaceUsageResponse> {
   return {
     ...space.usage,
     compactRevision: Math.max(0, store.compactRevision),
@@ -40,21 +40,21 @@ function usageOf({ space, volumes, state: { store } }: Parts): Init<SpaceUsageRe
   };
 }
 
-function survey(member: Parts, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
-  const since = beginningOf(member, timeMs);
+function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
+  const since = truncated(member, timeMs);
   const usage = usageOf(member);
   const walk = new PrefixUsageScan(member.state.store, prefix, since.sinceRevision);
-  runWalk(member, walk, call, (obstacle) => {
-    if (obstacle === "gone") return;
-    if (obstacle !== null) return failWith(call, REFUSALS[obstacle]);
+  runSpaceScan(member, walk, call, (failure) => {
+    if (failure === "gone") return;
+    if (failure !== null) return failWith(call, ERROR_BY_FAILURE[failure]);
     const { total, parts } = walk.finish();
     const header = headerOf(member, walk.revision);
-    answer(call, SpaceByPrefixResponse, { header, usage, total: { prefix, ...total }, parts, ...since });
+    respond(call, SpaceByPrefixResponse, { header, usage, total: { prefix, ...total }, parts, ...since });
   });
 }
 
 /** The state from which growth since a time is measured: the one at that time, or the oldest that is kept. */
-function beginningOf({ state }: Parts, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
+function truncated({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
   const { store, backend } = state;
   const timeOf = (revision: number): number => backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
   const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);

@@ -1,14 +1,14 @@
 /** The method of quorate.Traffic. A member answers from its own record, so it needs no leader. */
 import { TopRequest, TopResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
-import { answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
+import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 export function trafficMethods(
   member: Pick<MemberView, "id" | "options" | "requestTurns" | "state">,
 ): [string, Method][] {
   const [path, top] = unary("/quorate.Traffic/Top", TopRequest, (call, { lastMs }) =>
-    answer(call, TopResponse, { header: headerOf(member), ...member.options.traffic?.top(Math.max(0, lastMs)) }),
+    respond(call, TopResponse, { header: headerOf(member), ...member.options.traffic?.top(Math.max(0, lastMs)) }),
   );
-  return [[path, inTurn(member, top)]];
+  return [[path, scheduled(member, top)]];
 }

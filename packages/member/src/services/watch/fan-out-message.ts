@@ -10,12 +10,12 @@
 import type { HeaderEncoder } from "@quorate/api";
 import { type SharedEvents, type Watcher, writeEventsHead } from "@quorate/mvcc";
 import { varintSize, writeVarint } from "@quorate/protobuf";
-import { answerWriter } from "../../responses/respond.ts";
+import { responseWriter } from "../../responses/respond.ts";
 
 /** Fewer watchers in a row would not repay the making of the message. */
 const REPEATS_MIN = 4;
 
-export class RepeatedMessage {
+export class FanOutMessage {
   #events: SharedEvents | null = null;
   #revision = 0;
   #term = 0;
@@ -50,7 +50,7 @@ export class RepeatedMessage {
   }
 
   #make(watcher: Watcher, header: HeaderEncoder, idBytes: number, events: SharedEvents): Uint8Array {
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     header.write(writer, this.#revision, this.#term);
     writeEventsHead(writer, watcher, false);

@@ -21,12 +21,12 @@ export const HAD_EVENTS = 4;
 /** Each stream's interval is up to a tenth longer, as in etcd, so that they don't all notify at once. */
 const JITTER = 0.1;
 /** Watchers notified in one turn, which takes about a millisecond. */
-const NOTIFIED_AT_ONCE = 1000;
+const WATCHERS_PER_SLICE = 1000;
 
 /** The stream that sends the notifications. */
 export interface ProgressSender {
   /** False while so much waits for the client that a notification would be of no use. */
-  readonly hasRoomForProgress: boolean;
+  readonly canSendProgress: boolean;
   sendProgress(watcher: Watcher, revision: number): void;
 }
 
@@ -65,11 +65,11 @@ export class ProgressNotifications {
 
   /** Notifies the next watchers. Returns false if some are left for a later turn. */
   #notifySome(watchers: Iterator<Watcher>): boolean {
-    for (let i = 0; i < NOTIFIED_AT_ONCE; i++) {
+    for (let i = 0; i < WATCHERS_PER_SLICE; i++) {
       const { done, value: watcher } = watchers.next();
       if (done === true || this.#stream.isClosed) return true;
       const isDue = (watcher.sinkFlags & (WANTS_PROGRESS | HAD_EVENTS)) === WANTS_PROGRESS;
-      const revision = isDue && this.#sender.hasRoomForProgress ? this.#member.state.hub.watcherProgress(watcher) : 0;
+      const revision = isDue && this.#sender.canSendProgress ? this.#member.state.hub.watcherProgress(watcher) : 0;
       if (revision > 0) this.#sender.sendProgress(watcher, revision);
       watcher.sinkFlags &= ~HAD_EVENTS;
     }

@@ -15,7 +15,7 @@ import {
   WatchRequest,
 } from "@quorate/api/messages";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
-import { UnreadAnswers, WatchBacklog } from "./watch-backlog.ts";
+import { UnreadResponses, WatchBacklog } from "./watch-backlog.ts";
 
 const MIB = 1024 * 1024;
 const EVENT_BYTES = 10_000;
@@ -88,11 +88,11 @@ test("a client that has yet to read large events may ask for more", async () => 
 });
 
 test("answers that wait are all counted, and hardly any that have left", () => {
-  const answers = new UnreadAnswers();
+  const responses = new UnreadResponses();
   let sentBytes = 0;
-  const answered = (answerBytes: number, eventBytes: number, queuedBytes: number): number => {
-    sentBytes += eventBytes + answerBytes;
-    return answers.answered(answerBytes, sentBytes, queuedBytes);
+  const answered = (responseBytes: number, eventBytes: number, queuedBytes: number): number => {
+    sentBytes += eventBytes + responseBytes;
+    return responses.answered(responseBytes, sentBytes, queuedBytes);
   };
   for (let i = 1; i <= 100; i++) assert.equal(answered(10, 0, i * 10), i * 10, "nothing is read");
   for (let i = 1; i <= 1000; i++) {

@@ -1,6 +1,6 @@
 /**
  * Limits how much may wait for the clients of watch streams ({@link WatchBacklog}), and estimates how much of it are answers to their
- * requests ({@link UnreadAnswers}).
+ * requests ({@link UnreadResponses}).
  */
 
 /** Budget of all watch streams of a member, in encoded bytes. Watchers share large events, so less memory may be in use. */
@@ -61,7 +61,7 @@ export class WatchBacklog {
  * Answers sent before the mark count until the last of them has left. So the estimate is never too low, and too high by at most
  * the bytes that waited when the mark was set. A client that is always a little behind is never taken for one that does not read.
  */
-export class UnreadAnswers {
+export class UnreadResponses {
   /** Number of bytes sent on the stream when the mark was set. */
   #mark = 0;
   /** Bytes of answers that were sent before the mark, and after it. */
@@ -69,11 +69,11 @@ export class UnreadAnswers {
   #newerBytes = 0;
 
   /**
-   * Call when a request was answered with `answerBytes`, the last of all `sentBytes` on the stream, and `queuedBytes` wait for
+   * Call when a request was answered with `responseBytes`, the last of all `sentBytes` on the stream, and `queuedBytes` wait for
    * the client. Returns how many bytes of answers wait.
    */
-  answered(answerBytes: number, sentBytes: number, queuedBytes: number): number {
-    this.#newerBytes += answerBytes;
+  answered(responseBytes: number, sentBytes: number, queuedBytes: number): number {
+    this.#newerBytes += responseBytes;
     if (sentBytes - this.#mark >= queuedBytes) {
       this.#olderBytes = Math.min(this.#newerBytes, queuedBytes);
       this.#newerBytes = 0;

@@ -39,20 +39,20 @@ import {
 import { NO_BYTES, type Pace } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { requiresRights, StandingCaller } from "../../interceptors/authenticator.ts";
-import type { Reviewed } from "../../interceptors/permission-recheck.ts";
+import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
+import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
-  answerWriter,
-  failDamaged,
+  failCorrupt,
   failStreamThrown,
   failTooLarge,
   failWith,
+  responseWriter,
   sendWith,
 } from "../../responses/respond.ts";
 import type { HistoryReader } from "../../state-machine/corruption-tracker.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
-import { RepeatedMessage } from "./fan-out-message.ts";
+import { FanOutMessage } from "./fan-out-message.ts";
 import {
   HAD_EVENTS,
   ProgressNotifications,
@@ -60,7 +60,7 @@ import {
   WANTS_FRAGMENTS,
   WANTS_PROGRESS,
 } from "./progress-notifications.ts";
-import { UnreadAnswers, WatchBacklog } from "./watch-backlog.ts";
+import { UnreadResponses, WatchBacklog } from "./watch-backlog.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
@@ -79,17 +79,17 @@ export function watchMethods(
   member: ServedMember,
   backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
 ): [string, Method][] {
-  const answers = new WatchBacklog();
-  const repeated = new RepeatedMessage();
+  const responses = new WatchBacklog();
+  const fanOut = new FanOutMessage();
   return [
     [
       "/etcdserverpb.Watch/Watch",
-      { kind: "stream", open: (call) => new WatchStreamCall(member, call, backlog, answers, repeated) },
+      { kind: "stream", open: (call) => new WatchStreamCall(member, call, backlog, responses, fanOut) },
     ],
   ];
 }
 
-class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSender, Reviewed, HistoryReader {
+class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSender, RecheckedStream, HistoryReader {
   readonly #member: ServedMember;
   readonly #call: ServerCall;
   readonly #backlog: WatchBacklog;
@@ -98,9 +98,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * 200,000 answers. Unlike events they can't be read from history later, so the requests of a client that goes on asking without
    * reading are paused until it reads.
    */
-  readonly #answers: WatchBacklog;
+  readonly #responses: WatchBacklog;
   /** All streams share it. */
-  readonly #repeated: RepeatedMessage;
+  readonly #fanOut: FanOutMessage;
   readonly #stream: WatchStream;
   /** null until a watcher asks for progress notifications. */
   #notifications: ProgressNotifications | null = null;
@@ -108,30 +108,30 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   #queuedBytes = 0;
   /** Size of all messages sent on this stream, without their framing. */
   #sentBytes = 0;
-  readonly #unreadAnswers = new UnreadAnswers();
-  /** Bytes of unread answers, as last reported to `#answers`. */
+  readonly #unreadResponses = new UnreadResponses();
+  /** Bytes of unread answers, as last reported to `#responses`. */
   #unreadBytes = 0;
   /** The client's requests wait until it has read its answers. */
   #isPaused = false;
   /** Null until a watcher was created, and for streams that are not reviewed. */
-  #caller: StandingCaller | null = null;
+  #caller: StreamCaller | null = null;
   /** Rights have changed, and not all watchers have been judged since. */
   #isHeld = false;
   /** Those that are still to be judged. */
-  #unjudged: Iterator<Watcher> | null = null;
+  #unchecked: Iterator<Watcher> | null = null;
 
   constructor(
     member: ServedMember,
     call: ServerCall,
     backlog: WatchBacklog,
-    answers: WatchBacklog,
-    repeated: RepeatedMessage,
+    responses: WatchBacklog,
+    fanOut: FanOutMessage,
   ) {
     this.#member = member;
     this.#call = call;
     this.#backlog = backlog;
-    this.#answers = answers;
-    this.#repeated = repeated;
+    this.#responses = responses;
+    this.#fanOut = fanOut;
     this.#stream = member.state.hub.openStream(this);
     member.state.damage.readers.add(this);
     call.owner = this;
@@ -145,9 +145,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest.watchId);
       else if (request.progressRequest !== undefined) this.#progress();
       const sentBytes = this.#sentBytes;
-      const unreadBytes = this.#unreadAnswers.answered(sentBytes - sentBefore, sentBytes, call.queuedBytes);
-      this.#accountAnswers(unreadBytes);
-      if (this.#isPaused || this.#hasRoomForAnswers) return;
+      const unreadBytes = this.#unreadResponses.answered(sentBytes - sentBefore, sentBytes, call.queuedBytes);
+      this.#accountResponses(unreadBytes);
+      if (this.#isPaused || this.#canQueueResponses) return;
       this.#isPaused = true;
       call.pauseMessages();
     } catch (error) {
@@ -164,19 +164,19 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
 
   drained(): void {
     this.#account();
-    this.#goOn();
-    if (!this.#isPaused || !this.#hasRoomForAnswers) return;
+    this.#resume();
+    if (!this.#isPaused || !this.#canQueueResponses) return;
     this.#isPaused = false;
     this.#call.resumeMessages();
   }
 
   /** A client that has read everything may go on, however much waits for others. */
-  get #hasRoomForAnswers(): boolean {
-    return this.#unreadBytes === 0 || this.#unreadBytes <= this.#answers.shareBytes;
+  get #canQueueResponses(): boolean {
+    return this.#unreadBytes === 0 || this.#unreadBytes <= this.#responses.shareBytes;
   }
 
   /** Lets the hub deliver again, if it has stopped and there is room. */
-  #goOn(): void {
+  #resume(): void {
     if (this.#isHeld || !this.#stream.isBlocked || this.#queuedBytes > this.#backlog.shareBytes / 2) return;
     this.#member.state.hub.drained(this.#stream);
     this.#member.watchReplay.begin();
@@ -185,13 +185,13 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   /** Makes a watcher and answers. One that starts in the past then gets its events through `watchReplay`. */
   #create(request: CreateRequest): void {
     if (request.startRevision < 0) {
-      this.#refuse(watchCancelReasons.Compacted);
+      this.#reject(watchCancelReasons.Compacted);
       return;
     }
     const key = watchedKeyOf(request.key);
-    const refused = refusalOfWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
-    if (refused !== null) {
-      this.#refuse(reasonOf(refused));
+    const rejection = refusalOfWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
+    if (rejection !== null) {
+      this.#reject(reasonOf(rejection));
       return;
     }
     try {
@@ -204,21 +204,21 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         prevKv: request.prevKv,
       });
       watcher.sinkFlags = (request.progressNotify ? WANTS_PROGRESS : 0) | (request.fragment ? WANTS_FRAGMENTS : 0);
-      this.#member.options.traffic?.watches(this.#call, watcher.group);
+      this.#member.options.traffic?.setWatchedKeys(this.#call, watcher.group);
       this.#control(watcher.id, { created: true });
-      this.#reviewFromNowOn();
+      this.#enableRecheck();
       if (request.progressNotify) this.#notifications ??= new ProgressNotifications(this.#member, this.#stream, this);
       this.#member.watchReplay.begin();
     } catch (error) {
-      if (error instanceof EmptyWatcherRangeError) this.#refuse(watchCancelReasons.EmptyWatcherRange);
-      else if (error instanceof DuplicateWatchIdError) this.#refuse(watchCancelReasons.DuplicateWatchId);
-      else if (error instanceof TooManyWatchersError) this.#refuse(TOO_MANY_WATCHERS);
+      if (error instanceof EmptyWatcherRangeError) this.#reject(watchCancelReasons.EmptyWatcherRange);
+      else if (error instanceof DuplicateWatchIdError) this.#reject(watchCancelReasons.DuplicateWatchId);
+      else if (error instanceof TooManyWatchersError) this.#reject(TOO_MANY_WATCHERS);
       else throw error;
     }
   }
 
   /** Answers a create that failed, as etcd does: one message that says created and cancelled, without an id. */
-  #refuse(cancelReason: string): void {
+  #reject(cancelReason: string): void {
     this.#control(NO_WATCH_ID, { created: true, canceled: true, cancelReason });
   }
 
@@ -236,13 +236,13 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    */
   #progress(): void {
     const revision = this.#member.state.hub.streamProgress(this.#stream);
-    if (revision > 0 && this.hasRoomForProgress) this.#control(NO_WATCH_ID, { revision });
+    if (revision > 0 && this.canSendProgress) this.#control(NO_WATCH_ID, { revision });
   }
 
   /** Only a stream that is behind may need what is lost. The others are ended so that their clients go on where they were. */
   historyLost(error: StorageCorruptError, revision: number): void {
     const isHit = ({ state, next }: Watcher): boolean => state === "unsynced" && next <= revision;
-    if ([...this.#stream.watchers.values()].some(isHit)) failDamaged(this.#call, error);
+    if ([...this.#stream.watchers.values()].some(isHit)) failCorrupt(this.#call, error);
     else failWith(this.#call, "LeaderChanged");
     this.#member.state.damage.readers.delete(this);
     this.#member.options.timers.nextTurn(() => this.#close());
@@ -254,52 +254,52 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#notifications?.end();
     this.#backlog.changed(-this.#queuedBytes);
     this.#queuedBytes = 0;
-    this.#accountAnswers(0);
+    this.#accountResponses(0);
     const { hub } = this.#member.state;
     hub.closeStream(this.#stream);
     if (hub.needsStep) this.#member.watchReplay.begin();
   }
 
-  #reviewFromNowOn(): void {
+  #enableRecheck(): void {
     if (this.#caller !== null) return;
-    if (!this.#member.options.reviewsWatches && !requiresRights(this.#call)) return;
-    this.#caller = new StandingCaller(this.#member, this.#call);
+    if (!this.#member.options.reviewsWatches && !requiresPermissions(this.#call)) return;
+    this.#caller = new StreamCaller(this.#member, this.#call);
     this.#member.rightsReview.add(this);
   }
 
   hold(): void {
     this.#isHeld = true;
-    this.#unjudged = null;
+    this.#unchecked = null;
     this.#member.state.hub.hold(this.#stream);
   }
 
-  review(pace: Pace): boolean {
+  recheck(pace: Pace): boolean {
     const caller = this.#caller!;
     const { auth } = this.#member.state;
     const unknown = caller.refusal();
-    this.#unjudged ??= this.#stream.watchers.values();
-    for (let next = this.#unjudged.next(); next.done !== true; next = this.#unjudged.next()) {
+    this.#unchecked ??= this.#stream.watchers.values();
+    for (let next = this.#unchecked.next(); next.done !== true; next = this.#unchecked.next()) {
       const { group, state } = next.value;
       if (state === "compacted") continue;
-      const refused = unknown ?? caller.refusalOf(group.key, rangeEndOf(group.rangeEnd));
-      if (refused !== null && requiresRights(this.#call)) {
+      const rejection = unknown ?? caller.refusalOf(group.key, rangeEndOf(group.rangeEnd));
+      if (rejection !== null && requiresPermissions(this.#call)) {
         this.#close();
-        failWith(this.#call, refused);
+        failWith(this.#call, rejection);
         return true;
       }
-      if (refused !== null) this.#cancel(next.value.id, reasonOf(refused));
+      if (rejection !== null) this.#cancel(next.value.id, reasonOf(rejection));
       // Permissions may have to be merged first.
       pace.left -= 1 + auth.takeSteps();
       if (pace.left <= 0) return false;
     }
-    this.#unjudged = null;
+    this.#unchecked = null;
     this.#isHeld = false;
     pace.left--;
-    this.#goOn();
+    this.#resume();
     return true;
   }
 
-  #hasRoom(bytes: number): boolean {
+  #canQueue(bytes: number): boolean {
     const { queuedBytes } = this.#call;
     return queuedBytes === 0 || queuedBytes + bytes <= this.#backlog.shareBytes;
   }
@@ -310,16 +310,16 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     if (queuedBytes > 0) this.#call.awaitDrain();
     this.#backlog.changed(queuedBytes - this.#queuedBytes);
     this.#queuedBytes = queuedBytes;
-    if (this.#unreadBytes > queuedBytes) this.#accountAnswers(queuedBytes);
+    if (this.#unreadBytes > queuedBytes) this.#accountResponses(queuedBytes);
   }
 
-  #accountAnswers(unreadBytes: number): void {
+  #accountResponses(unreadBytes: number): void {
     if (unreadBytes === this.#unreadBytes) return;
-    this.#answers.changed(unreadBytes - this.#unreadBytes);
+    this.#responses.changed(unreadBytes - this.#unreadBytes);
     this.#unreadBytes = unreadBytes;
   }
 
-  get hasRoomForProgress(): boolean {
+  get canSendProgress(): boolean {
     const { queuedBytes } = this.#call;
     return queuedBytes === 0 || queuedBytes <= this.#backlog.progressShareBytes;
   }
@@ -330,9 +330,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
 
   /** Sends events to a watcher. Returns false if too much waits for the client; the hub then delivers them again later. */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
-    if (!this.#hasRoom(events.sizeBytes)) return false;
+    if (!this.#canQueue(events.sizeBytes)) return false;
     watcher.sinkFlags |= HAD_EVENTS;
-    this.#member.options.traffic?.watches(this.#call, watcher.group);
+    this.#member.options.traffic?.setWatchedKeys(this.#call, watcher.group);
     if ((watcher.sinkFlags & WANTS_FRAGMENTS) === 0 || !this.#deliverFragments(watcher, revision, events)) {
       this.#send(watcher, revision, events, 0, events.count, false);
     }
@@ -370,7 +370,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const { counters, header, state } = this.#member;
     const startedMs = counters.deliveries.begin();
     const isCopiedWhole = to - from === events.count && events.sizeBytes < (this.#call.sharedTailBytesMin ?? 0);
-    const message = isCopiedWhole ? this.#repeated.of(watcher, header, revision, state.appliedTerm, events) : null;
+    const message = isCopiedWhole ? this.#fanOut.of(watcher, header, revision, state.appliedTerm, events) : null;
     if (message !== null) {
       this.#call.send(message, 0, message.length);
       this.#sentBytes += message.length;
@@ -388,7 +388,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     to: number,
     isFragment: boolean,
   ): boolean {
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     this.#member.header.write(writer, revision, this.#member.state.appliedTerm);
     writeEventsHead(writer, watcher, isFragment);
@@ -417,9 +417,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       readonly revision?: number;
     },
   ): void {
-    const { watchAnswerSeconds } = this.#member.counters;
+    const { watchResponseSeconds: watchAnswerSeconds } = this.#member.counters;
     const startedMs = watchAnswerSeconds.begin();
-    const writer = answerWriter;
+    const writer = responseWriter;
     writer.reset();
     this.#member.header.write(
       writer,
@@ -446,12 +446,12 @@ const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";
 type CreateRequest = NonNullable<ReturnType<typeof WatchRequest.decode>["createRequest"]>;
 
 /** The text for a watcher that auth refuses. Like etcd, it says "permission denied" for all other errors. */
-function reasonOf(refused: ErrorKind): string {
-  switch (refused) {
+function reasonOf(rejection: ErrorKind): string {
+  switch (rejection) {
     case "InvalidAuthToken":
     case "AuthOldRevision":
     case "UserEmpty":
-      return watchCancelReasons[refused];
+      return watchCancelReasons[rejection];
     default:
       return watchCancelReasons.PermissionDenied;
   }
