@@ -96,7 +96,7 @@ async function renew(before: readonly PresentedCertificates[], directory: string
   let problem: string | null = "it was not asked";
   while (performance.now() < deadlineMs) {
     if (problem !== null)
-      problem = await askToRenew(directory, peerUrls, STATUS_TIMEOUTS.limitMs).catch(({ message }: Error) => message);
+      problem = await askToRenew(directory, peerUrls, STATUS_TIMEOUTS.timeoutMs).catch(({ message }: Error) => message);
     await sleep(POLL_INTERVAL_MS);
     if (!(await Promise.all(before.map(fetchCertificates))).every(isNew)) continue;
     printLine(`... ${before[0]!.member} shows its new certificate`);

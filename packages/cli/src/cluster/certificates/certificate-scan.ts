@@ -50,7 +50,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
 
 /** The members as the first endpoint that answers lists them, or why none does. */
 async function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
-  const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.limitMs));
+  const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.timeoutMs));
   try {
     const path = "/etcdserverpb.Cluster/MemberList";
     const lists = endpoints.map((each) =>
@@ -95,8 +95,8 @@ function scanMembers(members: readonly Listed[]): Promise<PresentedCertificates[
     .filter(({ name }) => name !== "")
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   const targets = started.flatMap(({ name, isLearner, clientUrls, peerUrls }) => [
-    ...clientUrls.map((url) => ({ member: name, isLearner, shownTo: "clients" as const, url })),
-    ...peerUrls.map((url) => ({ member: name, isLearner, shownTo: "members" as const, url })),
+    ...clientUrls.map((url) => ({ member: name, isLearner, presentedTo: "clients" as const, url })),
+    ...peerUrls.map((url) => ({ member: name, isLearner, presentedTo: "members" as const, url })),
   ]);
   return Promise.all(targets.map(fetchCertificates));
 }
@@ -114,7 +114,7 @@ export async function fetchCertificates(
     const { scheme, host, port, path } = parseUrl(target.url);
     if (scheme === "http" || scheme === "unix") return seen([], null);
     return seen(
-      await certificatesAt(scheme === "unixs" ? { path: path! } : { host, port }, STATUS_TIMEOUTS.limitMs),
+      await certificatesAt(scheme === "unixs" ? { path: path! } : { host, port }, STATUS_TIMEOUTS.timeoutMs),
       null,
     );
   } catch (error) {

@@ -106,13 +106,13 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     printLine("");
   }
   const [source, own, trustedCa] = [clientFileOf(values), setting(values, "cert"), trustedCaOf(values)];
-  const certificateFile = [
+  const allFiles = [
     ...files,
     ...(source === null ? [] : [certificateFileOf(source)]),
     ...(own === undefined ? [] : [readCertificateFile(own, certificatesInFile)]),
   ];
   const trusted = trustedCa === null ? [] : trustedIn(trustedCa, certificatesInFile);
-  const seen = { ...presentations, held: certificateFile, trusted };
+  const seen = { ...presentations, files: allFiles, trusted };
   const { text, isHealthy } = reportOn(
     { ...seen, trust: trustOf(seen, local, ownCommand()) },
     Date.now(),

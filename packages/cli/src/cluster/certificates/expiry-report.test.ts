@@ -41,7 +41,7 @@ function report(
   seen: Partial<CertificateInventory>,
   local: LocalCa | null = null,
 ): { readonly text: string; readonly isHealthy: boolean } {
-  const all = { sights: [], held: [], trusted: [x509(root)], unlisted: null, ...seen };
+  const all = { presentations: [], files: [], trusted: [x509(root)], memberListError: null, ...seen };
   return reportOn({ ...all, trust: trustOf(all, local, "quorate") }, NOW_MS, "quorate");
 }
 
@@ -54,10 +54,10 @@ test("the table has each certificate once, and of the trusted authorities those 
   const presentations = [
     presented("a", lasting(30)),
     presented("a", lasting(30)),
-    { ...presented("a"), shownTo: "members" as const },
+    { ...presented("a"), presentedTo: "members" as const },
   ];
   assert.deepEqual(report({ presentations, trusted: [unused, before, root].map(x509) }), {
-    isWell: true,
+    isHealthy: true,
     text: `CERTIFICATE OF    SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
 a                 clients   2030-01-31 00:00 UTC  30         you
 a                 members   no TLS
@@ -69,7 +69,7 @@ All are good; the first ends in 30 days.`,
 
 test("whatever ends soon, has ended or was not seen is not well, and comes with what to do", () => {
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
-  const certificateFile = [{ name: "app.crt", isClientFile: false, shown: [x509(lasting(-1))] }];
+  const files = [{ name: "app.crt", isClientFile: false, chain: [x509(lasting(-1))] }];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
     [
       { presentations: [presented("a", lasting(29))] },
@@ -84,7 +84,7 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
       /authority "root"(.|\n)*\nauthority "between": make a new/,
     ],
     [{ presentations: [presented("a", buildCertificate({ name: "a", notAfter: inDays(1) }))] }, /a: with --auto-tls/],
-    [{ files: certificateFile }, /app.crt: have its authority sign/],
+    [{ files }, /app.crt: have its authority sign/],
     [
       { presentations: [{ ...presented("a"), problem: "refused" }] },
       /unknown\n\nNothing was seen at https:\/\/a:2379: refused/,
@@ -124,18 +124,12 @@ test("a certificate that is not yet valid is not well, be it a member's, a CA's 
 
 test("a file of the operator's is said to be unverified unless it has the members' CA", () => {
   const presentations = [presented("a", lasting(99))];
-  const certificateFile = (by: BuiltCertificate): CertificateFile[] => [
+  const files = (by: BuiltCertificate): CertificateFile[] => [
     { name: "app.crt", isClientFile: false, chain: [x509(lasting(99, by))] },
   ];
-  assert.match(
-    report({ presentations, files: certificateFile(root) }).text,
-    /All are good; the first ends in 99 days.$/,
-  );
+  assert.match(report({ presentations, files: files(root) }).text, /All are good; the first ends in 99 days.$/);
   const other = buildCertificate({ name: "other", extensions });
-  assert.match(
-    report({ presentations, files: certificateFile(other) }).text,
-    /\nOnly the dates of app.crt were checked/,
-  );
+  assert.match(report({ presentations, files: files(other) }).text, /\nOnly the dates of app.crt were checked/);
 });
 
 /** A cluster with the built-in CA, as its member shows it, and a client file of it. `earlier`: an earlier release has issued both. */
@@ -147,8 +141,8 @@ function cluster(t: TestContext, wallMs = NOW_MS) {
   const member = ca.certify(createPublicKey(ca.memberKey()), "a", clock);
   const client = ca.identify("app", 99 * 86_400_000, clock);
   const of = (change: (pem: string) => string) => ({
-    sights: [{ ...presented("a"), shown: certificatesIn(change(member)) }],
-    file: { name: "app.pem", isClientFile: true, isArgument: true, shown: certificatesIn(change(client)) },
+    presentations: [{ ...presented("a"), chain: certificatesIn(change(member)) }],
+    file: { name: "app.pem", isClientFile: true, isArgument: true, chain: certificatesIn(change(client)) },
     ca: new X509Certificate(change(ca.certificatePem)),
   });
   return { ...of((pem) => pem), earlier: of((pem) => asLegacy(pem, ca)) };
@@ -156,7 +150,7 @@ function cluster(t: TestContext, wallMs = NOW_MS) {
 
 test("a client file is good only if the cluster's CA has signed it, and its CA vouches for the members", (t) => {
   const [ours, theirs] = [cluster(t), cluster(t)];
-  const { sights: presentations } = ours;
+  const { presentations } = ours;
   const local = { directory: "a.etcd", certificate: ours.ca };
   for (const file of [ours.file, ours.earlier.file])
     assert.equal(report({ presentations, files: [file] }, local).isHealthy, true);
@@ -168,14 +162,14 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
       /app.pem +another cluster's\n(.|\n)*app.pem is of another cluster: it is not signed/,
     ],
     [
-      { presentations: theirs.sights, files: [theirs.file] },
+      { presentations: theirs.presentations, files: [theirs.file] },
       local,
       /app.pem is of another cluster than the member in a.etcd/,
     ],
-    [{ presentations, files: withShown(theirs.file.shown[0]!, ours.ca) }, null, /app.pem is of another cluster/],
+    [{ presentations, files: withShown(theirs.file.chain[0]!, ours.ca) }, null, /app.pem is of another cluster/],
     [{ presentations, files: withShown(x509(lasting(99)), ours.ca) }, null, /app.pem is of another cluster/],
     [
-      { presentations, files: withShown(ours.file.shown[0]!, theirs.ca) },
+      { presentations, files: withShown(ours.file.chain[0]!, theirs.ca) },
       null,
       /A client with app.pem refuses https:\/\/a:2379/,
     ],
@@ -185,7 +179,7 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
       /ca.pem is of another cluster/,
     ],
     [{ presentations: [presented("a")], files: [ours.file] }, null, /app.pem could not be verified/],
-    [{ presentations: [...presentations, ...theirs.sights] }, null, /do not all belong to one cluster/],
+    [{ presentations: [...presentations, ...theirs.presentations] }, null, /do not all belong to one cluster/],
   ];
   for (const [seen, context, said] of cases) {
     const { text, isHealthy } = report(seen, context);
@@ -196,11 +190,11 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
 });
 
 test("after an earlier release's start with the clock ahead, each holder of its CA certificate is named with what to do", (t) => {
-  const { sights: presentations, file, earlier } = cluster(t, NOW_MS + 3 * 86_400_000);
+  const { presentations, file, earlier } = cluster(t, NOW_MS + 3 * 86_400_000);
   assert.equal(report({ presentations, files: [file] }).isHealthy, true);
-  const withEarlierCa = { ...file, shown: [file.shown[0]!, earlier.ca] };
+  const withEarlierCa = { ...file, chain: [file.chain[0]!, earlier.ca] };
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
-    [{ presentations: earlier.sights }, /\na: restart each with this release/],
+    [{ presentations: earlier.presentations }, /\na: restart each with this release/],
     [{ presentations, files: [earlier.file] }, /quorate cluster certificates --renew app.pem/],
     [{ presentations, files: [withEarlierCa] }, /quorate cluster certificates --renew app.pem/],
     [{ presentations, trusted: [earlier.ca] }, /reissue it with the same key, as authority\/authority.pem/],

@@ -181,7 +181,7 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
   }
 }
 
-function rowsOf({ presentations, files: certificateFile, trusted, trust }: CertificateInventory, nowMs: number): Row[] {
+function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, nowMs: number): Row[] {
   const datesOf = (own: X509Certificate, ...cas: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> => {
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
@@ -191,12 +191,12 @@ function rowsOf({ presentations, files: certificateFile, trusted, trust }: Certi
     datesOf(own!, ...others.filter((each) => isOwnAuthority(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
     const [own] = chain;
-    const row = { name: member, shownTo: presentedTo, renewer: renewerOf({ chain }) };
+    const row = { name: member, presentedTo, renewer: renewerOf({ chain }) };
     return own === undefined
       ? { ...row, untilMs: null, remark: problem === null ? "no TLS" : "unknown" }
       : { ...row, ...withBuiltInCa(chain) };
   });
-  const ofFiles = certificateFile.map(({ name, isClientFile, chain }): Row => {
+  const ofFiles = files.map(({ name, isClientFile, chain }): Row => {
     if (trust.foreign.includes(name))
       return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
     if (isOwnAuthority(chain[0]!.toString()))
@@ -208,7 +208,7 @@ function rowsOf({ presentations, files: certificateFile, trusted, trust }: Certi
         : "holder";
     return { name, presentedTo: renewer === "authority" ? "" : "members", renewer, ...withBuiltInCa(chain) };
   });
-  const ours = certificateFile.filter(({ name }) => !trust.foreign.includes(name));
+  const ours = files.filter(({ name }) => !trust.foreign.includes(name));
   const issuingCas = issuingCasOf([...presentations, ...ours], trusted, nowMs);
   // The user's copy of the built-in CA's certificate may be older than the one that the members show.
   const copies = trusted.filter(

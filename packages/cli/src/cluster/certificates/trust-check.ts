@@ -39,12 +39,12 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
     );
     problems.add(`These URLs do not all belong to one cluster: ${each.join(", ")}.`);
   }
-  for (const certificateFile of seen.files) {
-    const { name, isClientFile, chain } = certificateFile;
+  for (const file of seen.files) {
+    const { name, isClientFile, chain } = file;
     const own = chain[0]!;
     const isBuiltIn = isByOwnAuthority(own) || (isClientFile && showsBuiltInCaToClients(seen));
     const instead = `On the machine of a voter, "${program} cluster client NAME" writes a client file for this cluster.`;
-    if (certificateFile.isArgument === true && isOfAnotherCluster(certificateFile, local)) {
+    if (file.isArgument === true && isOfAnotherCluster(file, local)) {
       foreign.add(name);
       const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellWord(name)}.` : "";
       problems.add(`${name} is of another cluster than the member in ${local!.directory}. ${instead}${check}`);
@@ -55,9 +55,9 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
       const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
       problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
     } else {
-      const problem = isClientFile ? clientFileProblem(certificateFile, seen, isBuiltIn ? cas : null) : null;
+      const problem = isClientFile ? clientFileProblem(file, seen, isBuiltIn ? cas : null) : null;
       if (problem !== null) problems.add(problem);
-      else if (!isBuiltIn && !sharesCaWithMembers(certificateFile, seen)) {
+      else if (!isBuiltIn && !sharesCaWithMembers(file, seen)) {
         notes.add(`Only the dates of ${name} were checked: no member's certificate is known to be of the same CA.`);
       }
     }
@@ -100,12 +100,12 @@ function showsBuiltInCaToClients({ presentations }: Pick<CertificateInventory, "
 }
 
 function sharesCaWithMembers(
-  certificateFile: CertificateFile,
+  file: CertificateFile,
   { presentations, trusted }: Pick<CertificateInventory, "presentations" | "trusted">,
 ): boolean {
-  const known = [...trusted, ...certificateFile.chain];
+  const known = [...trusted, ...file.chain];
   const ofMembers = [...presentations.flatMap(({ chain }) => chain), ...issuingCasOf(presentations, known)];
-  const ofFile = [certificateFile.chain[0]!, ...issuingCasOf([certificateFile], [...known, ...ofMembers])];
+  const ofFile = [file.chain[0]!, ...issuingCasOf([file], [...known, ...ofMembers])];
   return ofFile.some(({ publicKey }) => ofMembers.some((each) => each.publicKey.equals(publicKey)));
 }
 

@@ -59,7 +59,7 @@ export interface ConnectionOptions {
 }
 
 /** How long members may take to answer. */
-export const STATUS_TIMEOUTS = { limitMs: 2000, secondLookMs: 1000 } as const;
+export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as const;
 
 /** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `allowExpired`. */
 export async function resolveConnection(

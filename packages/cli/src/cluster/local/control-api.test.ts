@@ -9,8 +9,8 @@ test("a cluster up of an earlier release, which still runs, is understood when i
   const directory = mkdtempSync(join(tmpdir(), "quorate-control-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const earlier = {
-    endedMembers: () => [],
-    startAgain: async (names: string[]) => names.map((name) => ({ name, isReady: name === "m1", text: "" })),
+    exitedMembers: () => [],
+    restartMembers: async (names: string[]) => names.map((name) => ({ name, isReady: name === "m1", text: "" })),
   };
   const server = await ControlServer.open(directory, earlier as unknown as ControlHandler);
   t.after(() => server.close());

@@ -128,8 +128,8 @@ async function probeMembers({ members }: ClusterConfig, ended: readonly string[]
 }
 
 function rejectUnknownNames(names: readonly string[], config: ClusterConfig): void {
-  const requireKnownName = [...config.members, ...(config.observers ?? [])];
-  const unknown = names.find((name) => !requireKnownName.some((each) => each.name === name));
+  const known = [...config.members, ...(config.observers ?? [])];
+  const unknown = names.find((name) => !known.some((each) => each.name === name));
   if (unknown !== undefined) throw noMember(unknown, config);
 }
 

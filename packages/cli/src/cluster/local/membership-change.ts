@@ -97,7 +97,7 @@ export async function changeLocalMembership(
   const executor = new ChangeExecutor(
     await resolveConnection({ ...values, endpoints: config.members.map(clientUrl).join() }),
   );
-  const report = await executor.look();
+  const report = await executor.fetchStatus();
   const memberStates = memberStatesIn(report);
   const requested = changeOf(viewOf(config, directory, memberStates, corruptIdsIn(report)));
   const coming = await slotsFor(requested.comes, config, memberStates);
@@ -117,7 +117,7 @@ export async function changeLocalMembership(
   ];
   const joinStrategy = { ...joinViaSupervisor(control, coming, joining), remarks };
   try {
-    if (!(await executor.make(change, report, joinStrategy, values, waitMs))) return;
+    if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return;
   } catch (error) {
     // A learner may have been taken back. If this fails, the next start of the cluster sees to it.
     if (values["dry-run"] !== true) await control.settle().catch(() => null);

@@ -84,7 +84,7 @@ export class ChangeExecutor {
   }
 
   /** Rejects with {@link CommandFailure} if no member tells how the cluster is. */
-  async look(): Promise<StatusReport> {
+  async fetchStatus(): Promise<StatusReport> {
     const { credentials } = this.#connection;
     const seen = await collectStatus({ addresses: [...this.#addresses.values()], credentials, ...STATUS_TIMEOUTS });
     const { report } = seen;
@@ -111,7 +111,7 @@ export class ChangeExecutor {
    * Shows the plan, asks, and carries it out. `waitMs`: how long each new member may take to be started and to catch up. Resolves with
    * false for --dry-run. Rejects with {@link CommandFailure}.
    */
-  async make(
+  async execute(
     change: Change,
     report: StatusReport,
     joinStrategy: JoinStrategy,
@@ -132,7 +132,7 @@ export class ChangeExecutor {
       await joinStrategy.expect?.(change, report);
       await this.#runSteps(change, memberStates, joinStrategy, waitMs);
     }
-    const after = steps.length > 0 ? await this.look() : report;
+    const after = steps.length > 0 ? await this.fetchStatus() : report;
     const urls = after.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     printLine(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${arithmetic(memberStatesIn(after))}.`);
     printLine(`Clients find the cluster at ${urls.join()}`);
@@ -149,7 +149,7 @@ export class ChangeExecutor {
     let haveClientsFollowed = false;
     let doing = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
     for (let problem = ""; ; ) {
-      const report = await this.look().catch((error: CommandFailure) => error);
+      const report = await this.fetchStatus().catch((error: CommandFailure) => error);
       const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
       if (step?.kind === "done") return;
       await joinStrategy.follow?.().catch((error: Error) => this.#rollBack(change, error.message));
@@ -200,7 +200,7 @@ export class ChangeExecutor {
 
   /** Rejects with {@link CommandFailure}, which says `why`, and what was taken back. */
   async #rollBack({ comes, goes }: Change, why: string): Promise<never> {
-    const report = await this.look().catch(() => null);
+    const report = await this.fetchStatus().catch(() => null);
     const wasAddedByChange = ({ id, isLearner, peerUrls }: Seat): boolean =>
       isLearner && !goes.includes(id) && comes.some((url) => peerUrls.includes(url));
     const lines = [why];

@@ -90,7 +90,7 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   if (values.with === "") throw new UsageError("--with has no value");
   const locally = (view: LocalView): LocalChange => localReplaceChange(view, name, textOf(values, "with"));
   let isUnknown = false;
-  const token = await run(values, locally, (report) => {
+  const exitCode = await run(values, locally, (report) => {
     const change = replaceChange(memberStatesIn(report), name, textOf(values, "with"), corruptIdsIn(report));
     const { steps, refusal } = planOf(memberStatesIn(report), change);
     isUnknown = steps.length === 0 && findMember(memberStatesIn(report), name) === undefined;
@@ -105,7 +105,7 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
     printLine(
       `The cluster has no member ${JSON.stringify(name)}: it has moved or was replaced, or its name is mistyped.`,
     );
-  return token;
+  return exitCode;
 }
 
 export async function resizeCommand(args: readonly string[]): Promise<number> {
@@ -134,7 +134,7 @@ async function run(
   }
   const waitMs = lifetimeOf(values, "wait");
   const executor = new ChangeExecutor(await resolveConnection(values));
-  const report = await executor.look().catch((error: CommandFailure) => {
+  const report = await executor.fetchStatus().catch((error: CommandFailure) => {
     throw local === null
       ? error
       : new CommandFailure(`${error.message} And ${notRunning(local).message}`, { cause: error });
@@ -154,7 +154,7 @@ async function run(
     (trustedCa === null ? hasOwnCa(report.members) : isOfAuthority(trustedCa)) &&
     report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
   const joinStrategy = usesJoinTokens ? joinByToken(change, report, values, waitMs) : joinByFlags(report);
-  await executor.make(change, report, joinStrategy, values, waitMs);
+  await executor.execute(change, report, joinStrategy, values, waitMs);
   return 0;
 }
 

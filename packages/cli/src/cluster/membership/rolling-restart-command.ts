@@ -116,7 +116,7 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
     given.addresses.every((known) => addressText(known) !== addressText(each)),
   );
   const observers = report.members.filter(isObserving);
-  const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
+  const rolling = { connection: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
   const touched: MemberStatus[] = [];
   const failure = await roll(rolledIn(report), template, rolling, touched);
   if (failure === null) return 0;
@@ -166,7 +166,8 @@ async function roll(
     const address = isDown
       ? undefined
       : connection.addresses.find((each) => addressText(each) === answeringAt(member, seen));
-    const probe = address === undefined ? null : new Endpoint(address, connection.credentials, STATUS_TIMEOUTS.limitMs);
+    const probe =
+      address === undefined ? null : new Endpoint(address, connection.credentials, STATUS_TIMEOUTS.timeoutMs);
     const problem = await restart(command, probe, waitMs).finally(() => probe?.close());
     if (problem !== null) {
       return refusal(
@@ -193,7 +194,7 @@ async function restart(command: string, probe: Endpoint | null, waitMs: number):
   const isSameProcess = async (): Promise<boolean> =>
     probe !== null && (await statusOf(probe).catch(() => null)) !== null && probe.connectionCount === 1;
   await isSameProcess();
-  const token = await run("sh", ["-c", command], process.env);
+  const exitCode = await run("sh", ["-c", command], process.env);
   if (token !== 0) return `the command ended with ${token} for`;
   for (let waitedMs = 0; await isSameProcess(); waitedMs += POLL_INTERVAL_MS) {
     if (waitedMs >= waitMs) return "the command has not restarted";

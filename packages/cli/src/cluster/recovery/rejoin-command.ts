@@ -106,7 +106,7 @@ async function replaceAndSwitch(
   values: OptionValues,
 ): Promise<void> {
   const executor = new ChangeExecutor(await resolveConnection(values));
-  const report = await executor.look();
+  const report = await executor.fetchStatus();
   if (report.clusterId === idText(own.clusterId))
     throw new CommandFailure("--endpoints names this member's own cluster");
   const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
@@ -123,11 +123,11 @@ async function replaceAndSwitch(
     await switchMember(directory, voters.flatMap(({ peerUrls }) => peerUrls).join());
   };
   const joinStrategy = {
-    areInvited: false,
+    usesJoinTokens: false,
     remarks: ["Before the learner starts:", ...steps.map((each) => `  ${each}`)],
     start,
   };
-  await executor.make(
+  await executor.execute(
     replaceChange(memberStates, memberState.id, undefined, []),
     report,
     joinStrategy,

@@ -212,7 +212,7 @@ async function queryMember(
       throw error;
     }
   });
-  return Promise.any(tries).catch(() => ({ member, answer: { problem: problems.join("; ") } }));
+  return Promise.any(tries).catch(() => ({ member, response: { problem: problems.join("; ") } }));
 }
 
 /** A member that seems far behind is asked once more: in a busy cluster the indexes of any two answers differ. */
@@ -271,7 +271,12 @@ function memberOf({ member, response, own }: MemberResult): MemberStatus {
   }
   const { at, status } = response;
   const report = { id: listed.id, ...(own ?? fallbackReportOf(status, at)), ...statusFieldsOf(status) };
-  const reported = { endpoint: at.text, errors: status.errors, apiVersion: status.version, isBrief: own === undefined };
+  const reported = {
+    endpoint: at.text,
+    errors: status.errors,
+    apiVersion: status.version,
+    isStatusOnly: own === undefined,
+  };
   return { ...listed, ...unknown, ...reported, kind: "reported", report, problem: null };
 }
 

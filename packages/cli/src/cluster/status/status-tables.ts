@@ -85,7 +85,7 @@ function tableText(columns: readonly string[], rows: readonly (readonly string[]
   return [rule, line(columns), rule, ...rows.map(line), rule].join("\n");
 }
 
-function rowOf(member: MemberStatus, collectStatus: StatusReport): string[] {
+function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
   if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", member.problem ?? ""];
@@ -97,7 +97,7 @@ function rowOf(member: MemberStatus, collectStatus: StatusReport): string[] {
     String(report.term),
     String(report.committedIndex),
     String(report.appliedIndex),
-    String(entriesBehind(member, collectStatus)),
+    String(entriesBehind(member, cluster)),
     sizeText(databaseBytes),
     databaseBytes === 0 ? "" : `${Math.round((100 * databaseBytesInUse) / databaseBytes)} %`,
     member.errors.join("; "),
