@@ -76,7 +76,7 @@ async function buildS3() {
   const { outputFiles, metafile } = await build({
     ...USUAL_OPTIONS,
     absWorkingDir: ROOT,
-    entryPoints: { s3: join(ROOT, "packages/server/src/backups/bucket.ts") },
+    entryPoints: { s3: join(ROOT, "packages/server/src/backups/s3-destination.ts") },
     entryNames: "[name]-[hash]",
     format: "esm",
     // Unused code can be left out of the SDK's ES modules only.

@@ -1,5 +1,5 @@
 /**
- * Where backups lie: a folder (directory-destination.ts) or a prefix in a bucket (bucket.ts). A place may hang for as long as it likes, so only commands
+ * Where backups lie: a folder (directory-destination.ts) or a prefix in a bucket (s3-destination.ts). A place may hang for as long as it likes, so only commands
  * and the process of backup-worker.ts touch one, and never a member itself.
  */
 import { createHash } from "node:crypto";

@@ -20,6 +20,6 @@ export type { Place };
 export async function openPlace(text: string, environment: NodeJS.ProcessEnv = process.env): Promise<Place> {
   const address = parseDestination(text);
   if (address.kind === "folder") return new Folder(address.text);
-  const { openBucket } = await import("./bucket.ts");
+  const { openBucket } = await import("./s3-destination.ts");
   return openBucket(address, environment);
 }

@@ -8,9 +8,9 @@ import { after, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
 import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
-import { openBucket, partsOf } from "./bucket.ts";
 import type { Place } from "./destination.ts";
 import { TIMING, type Timing } from "./s3-client.ts";
+import { openBucket, partsOf } from "./s3-destination.ts";
 
 const KEYS = { AWS_ACCESS_KEY_ID: "the-id", AWS_SECRET_ACCESS_KEY: "the-secret" };
 const ADDRESS = { kind: "bucket", text: "s3://vault/a", bucket: "vault", prefix: "a/" } as const;
