@@ -88,7 +88,7 @@ async function buildS3() {
   });
   const [file] = outputFiles;
   const imported = () => ({ path: `./${basename(file.path)}`, external: true });
-  const plugin = { name: "s3", setup: ({ onResolve }) => onResolve({ filter: /^\.\/bucket\.ts$/ }, imported) };
+  const plugin = { name: "s3", setup: ({ onResolve }) => onResolve({ filter: /^\.\/s3-destination\.ts$/ }, imported) };
   return { file, plugin, packages: packagesIn(metafile) };
 }
 

@@ -11,7 +11,7 @@ describe("the order of the server's directories", () => {
   it("lets a file import from its own directory, from lower ones and from other packages", () => {
     const text = 'import "./a.ts";\nimport "../system/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
     assert.deepEqual(advices("peers/b.ts", text), []);
-    assert.deepEqual(advices("storage/format-1/b.ts", 'import "../a.ts";'), []);
+    assert.deepEqual(advices("storage/legacy-format/b.ts", 'import "../a.ts";'), []);
   });
 
   it("rejects every kind of import from a higher directory", () => {
@@ -19,11 +19,11 @@ describe("the order of the server's directories", () => {
     for (const text of [`import type { A } from "${from}";`, `export * from "${from}";`, `await import("${from}");`]) {
       assert.deepEqual(advices("peers/b.ts", text), [`peers must not import ${from}`]);
     }
-    assert.equal(advices("storage/format-1/b.ts", 'import "../../process/a.ts";').length, 1);
+    assert.equal(advices("storage/legacy-format/b.ts", 'import "../../process/a.ts";').length, 1);
   });
 
   it("rejects the way around through an entry point", () => {
-    for (const from of ["../index.ts", "@quorate/server", "@quorate/server/offline"]) {
+    for (const from of ["../index.ts", "@quorate/server", "@quorate/server/offline-tools"]) {
       assert.deepEqual(advices("peers/b.ts", `import "${from}";`), [`peers must not import ${from}`]);
     }
   });

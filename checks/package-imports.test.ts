@@ -9,7 +9,7 @@ function advices(path: string, text: string): string[] {
 
 describe("the table of rooms", () => {
   it("lets a room import only what its row names", () => {
-    const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline";\n';
+    const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline-tools";\n';
     const path = "packages/raft/src/a.ts";
     assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline`]);
   });

@@ -44,7 +44,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   server:
     "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member lifecycle bcryptjs jose koffi yaml node:*",
   // The AWS SDK is compiled into one file with these, and into no other.
-  "server/src/backups/bucket":
+  "server/src/backups/s3-":
     "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   console: "health preact uplot",
   client: "platform protobuf api rpc node:stream{Duplex}",

@@ -21,7 +21,7 @@ import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { FENCE_NAME } from "@quorate/lifecycle";
 import { silentLog } from "@quorate/platform";
-import { exportEtcd, exportInPlace } from "@quorate/server/offline";
+import { exportEtcd, exportInPlace } from "@quorate/server/offline-tools";
 import {
   freePorts,
   MAIN,

@@ -1,6 +1,7 @@
 /** Lets commands on a member's machine reach the other members with that member's certificates, as `quorate cluster status` does. */
-import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
-import { readRoster } from "@quorate/server/certificates";
+
+import { readRoster } from "@quorate/server/certificate-inspection";
+import { directoryWithAuthority, ownCertificates } from "@quorate/server/local-ca";
 
 /**
  * The flags --cacert, --cert and --key for `endpoints`, which are https URLs. Empty unless a member with a built-in CA is on this machine,

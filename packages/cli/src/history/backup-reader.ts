@@ -65,7 +65,7 @@ export async function readBackups(
     return { read: [], uncovered: { revision: bounds.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
   }
   let uncovered: BackupsRead["uncovered"] = null;
-  const { visitSnapshotRecords } = await import("@quorate/server/offline");
+  const { visitSnapshotRecords } = await import("@quorate/server/offline-tools");
   const { key: first, rangeEnd: end } = gap.range;
   const isEndless = end.length === 1 && end[0] === 0;
   const read = [];

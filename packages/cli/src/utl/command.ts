@@ -2,7 +2,7 @@
  * `quorate utl`: the commands of etcd's `etcdutl`, for files of Quorate and of etcd. `quorate serve` starts
  * without loading them.
  */
-import { VERSIONS } from "@quorate/server/offline";
+import { VERSIONS } from "@quorate/server/offline-tools";
 import {
   type Command,
   type CommandGroup,

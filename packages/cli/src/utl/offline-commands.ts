@@ -12,7 +12,7 @@ import {
   parseDurationMs,
   restoreSnapshot,
   snapshotStatus as statusOf,
-} from "@quorate/server/offline";
+} from "@quorate/server/offline-tools";
 import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { Printer, rowResult, sizeText } from "../command-line/result-printer.ts";

@@ -5,8 +5,8 @@
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import { endsSoon } from "@quorate/health";
-import { signingCertificate } from "@quorate/server/authority";
-import { askToRenew } from "@quorate/server/certificates";
+import { askToRenew } from "@quorate/server/certificate-inspection";
+import { signingCertificate } from "@quorate/server/local-ca";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";

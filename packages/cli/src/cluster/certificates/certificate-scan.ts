@@ -9,8 +9,8 @@
 import type { X509Certificate } from "node:crypto";
 import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { parseUrl } from "@quorate/membership";
-import { directoryWithData } from "@quorate/server/authority";
-import { certificatesAt, readRoster } from "@quorate/server/certificates";
+import { certificatesAt, readRoster } from "@quorate/server/certificate-inspection";
+import { directoryWithData } from "@quorate/server/local-ca";
 import {
   type ConnectionOptions,
   credentialsAsOf,

@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
-import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
+import { directoryWithAuthority, ownCertificates } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,
@@ -67,7 +67,7 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
   // Only here: they load much of the server, and completing a command in a shell loads this file.
-  const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificates");
+  const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificate-inspection");
   const { scanCertificates } = await import("./certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
   const { isOfAnotherCluster, trustOf } = await import("./trust-check.ts");

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { identify, issuedAtMsOf } from "@quorate/server/authority";
+import { identify, issuedAtMsOf } from "@quorate/server/local-ca";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
 export const DAYS_MAX = 36_500;

@@ -1,7 +1,7 @@
 /** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
 import type { X509Certificate } from "node:crypto";
 import { endsSoon, remainingText, timeText } from "@quorate/health";
-import { isOwnAuthority } from "@quorate/server/authority";
+import { isOwnAuthority } from "@quorate/server/local-ca";
 import { shellWord } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 

@@ -6,8 +6,8 @@
  * with the operator's certificates do not tell which CA they trust for clients. A file that cannot be verified for that reason gets a note.
  */
 import type { X509Certificate } from "node:crypto";
-import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/authority";
-import { refusalApartFromDates } from "@quorate/server/certificates";
+import { refusalApartFromDates } from "@quorate/server/certificate-inspection";
+import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/local-ca";
 import { shellWord } from "../suggested-commands.ts";
 import {
   type CertificateFile,

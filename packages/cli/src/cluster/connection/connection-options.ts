@@ -6,8 +6,8 @@
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialler } from "@quorate/client/machine";
-import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/authority";
 import { ClientTls } from "@quorate/server/client-tls";
+import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
 import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
 import { endpointsOf, readClusterConfig } from "../local/cluster-config.ts";
 import { connectToSupervisor } from "../local/control-api.ts";

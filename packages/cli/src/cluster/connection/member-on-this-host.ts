@@ -1,6 +1,6 @@
 /** What the commands that sign for a cluster need of the member on this machine: its data directory, and whom it knows. */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
-import { closedDirectory, directoryWithAuthority } from "@quorate/server/authority";
+import { closedDirectory, directoryWithAuthority } from "@quorate/server/local-ca";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
 import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
 import { Endpoint, parseAddress } from "./endpoint-client.ts";
@@ -66,7 +66,7 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
  */
 export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
-  const cachedMembers = (await import("@quorate/server/certificates")).readRoster(directory);
+  const cachedMembers = (await import("@quorate/server/certificate-inspection")).readRoster(directory);
   const listed = await listMembersViaHostMember(values).catch((error: Error) => {
     if (cachedMembers === null || error instanceof UsageError) throw error;
     return [];

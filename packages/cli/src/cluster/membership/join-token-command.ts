@@ -4,7 +4,7 @@
  */
 import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
-import { invite, inviteObservers } from "@quorate/server/authority";
+import { invite, inviteObservers } from "@quorate/server/local-ca";
 import { durationOf } from "../../time/time-arguments.ts";
 import {
   HOST_MEMBER_OPTIONS,

@@ -13,7 +13,7 @@ import {
   sentencesOf,
 } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
-import { invite, isOfAuthority } from "@quorate/server/authority";
+import { invite, isOfAuthority } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";

@@ -8,7 +8,7 @@ import type { Cluster } from "@quorate/client/cluster";
 import { compareEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import { divergedDirectory } from "@quorate/server/authority";
+import { divergedDirectory } from "@quorate/server/local-ca";
 import type { Copy } from "@quorate/server/recovery";
 import { counted } from "../../history/output-format.ts";
 import {

@@ -11,7 +11,7 @@ import type { RescueRevisions } from "@quorate/health";
 import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
-import { outlineOfSnapshot } from "@quorate/server/offline";
+import { outlineOfSnapshot } from "@quorate/server/offline-tools";
 import type { Copy } from "@quorate/server/recovery";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
 import { changesOf } from "../../history/change-stream.ts";

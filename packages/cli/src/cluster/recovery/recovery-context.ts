@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
-import { directoryWithData } from "@quorate/server/authority";
+import { directoryWithData } from "@quorate/server/local-ca";
 import type { Copy, Roster, Site } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";

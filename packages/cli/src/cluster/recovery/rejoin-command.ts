@@ -1,7 +1,7 @@
 /** `quorate cluster rejoin`: ends a split on the machine that runs a cluster of its own. The member's process does the work. */
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import { directoryWithAuthority, directoryWithData } from "@quorate/server/authority";
+import { directoryWithAuthority, directoryWithData } from "@quorate/server/local-ca";
 import type { Roster } from "@quorate/server/recovery";
 import {
   CONFIRMATION_OPTIONS,

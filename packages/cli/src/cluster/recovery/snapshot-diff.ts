@@ -15,7 +15,7 @@ import {
   withVersion,
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
-import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline";
+import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { ExternalSorter, foldedByKey } from "../../history/external-sort.ts";
 
 type Side = "copy" | "cluster";

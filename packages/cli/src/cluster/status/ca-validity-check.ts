@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { type Finding, timeText } from "@quorate/health";
-import { isOfAuthority } from "@quorate/server/authority";
+import { isOfAuthority } from "@quorate/server/local-ca";
 
 /** `caFile`: a path, or PEM; null if the command trusts the machine's CAs. */
 export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
