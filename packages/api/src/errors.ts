@@ -6,7 +6,7 @@
  * codes look wrong and are kept on purpose, because that is what etcd sends; their lines say so.
  */
 
-import { Refusal } from "@quorate/platform";
+import { Rejection } from "@quorate/platform";
 import { StatusCode } from "@quorate/protobuf";
 
 export { StatusCode };
@@ -135,7 +135,7 @@ function rows(): Record<ErrorKind, ErrorRow> {
  * {@link ERRORS} does not compile, so code that catches one can always answer the client with it. Any other
  * error is a bug.
  */
-export abstract class RequestRefusal extends Refusal {
+export abstract class RequestRefusal extends Rejection {
   abstract readonly kind: ErrorKind;
 }
 

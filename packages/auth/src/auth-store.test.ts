@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ErrorKind, PermissionType } from "@quorate/api";
-import { endlessPace, finish, Pace } from "@quorate/platform";
+import { runToCompletion, unlimitedBudget, WorkBudget } from "@quorate/platform";
 import { Access, AuthStore } from "./auth-store.ts";
 import type { Permission } from "./role.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
@@ -25,8 +25,8 @@ function opened(tables: FakeTables): AuthStore {
 }
 
 function deleteRole(store: AuthStore, name: string): ErrorKind | null {
-  const pace = endlessPace();
-  return finish(store.deleteRole(name, pace), pace);
+  const pace = unlimitedBudget();
+  return runToCompletion(store.deleteRole(name, pace), pace);
 }
 
 /** A store with the user root, and with auth enabled. */
@@ -314,7 +314,7 @@ test("a role that many users have is taken from all at once, and from their reco
     store.grantRole(`u${i}`, "r");
   }
   const { revision } = store;
-  const pace = new Pace(10);
+  const pace = new WorkBudget(10);
   const work = store.deleteRole("r", pace);
   let pauses = 0;
   for (; work.next().done !== true; pauses++) {

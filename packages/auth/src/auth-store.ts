@@ -16,7 +16,7 @@
  */
 import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
-import { type Ascending, NO_BYTES, type Pace, type Paced } from "@quorate/platform";
+import { type Ascending, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import {
   type AuthTables,
   decodeEnabled,
@@ -257,7 +257,7 @@ export class AuthStore {
     return user === undefined || user.options?.noPassword === true ? "AuthFailed" : null;
   }
 
-  /** How much was written and merged since the last call, in the steps that a {@link Pace} counts. */
+  /** How much was written and merged since the last call, in the steps that a {@link WorkBudget} counts. */
   takeSteps(): number {
     const steps = this.#steps;
     this.#steps = 0;
@@ -358,7 +358,7 @@ export class AuthStore {
    * Deletes a role and takes it from all users. It allows nothing from the first step on. The users' records are changed at the
    * given pace, over many turns if there are a hundred thousand. Nothing else may change the store until it is done.
    */
-  *deleteRole(name: string, pace: Pace): Paced<ErrorKind | null> {
+  *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
     if (!this.#roles.delete(name)) return "RoleNotFound";
     this.#generation++;

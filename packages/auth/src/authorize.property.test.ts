@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
-import { SortedTexts } from "@quorate/platform";
+import { SortedStringSet } from "@quorate/platform";
 import fc from "fast-check";
 import { Access, AuthStore } from "./auth-store.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
@@ -96,7 +96,7 @@ test("a request is allowed exactly if every key it names is granted, whatever ov
           assert.equal(decisionOf(store, access, asked), expected);
           assert.equal(decisionOf(reopened, access, asked), expected, "the same from what is stored");
         }
-        const keys = new SortedTexts();
+        const keys = new SortedStringSet();
         for (const { key } of requests) keys.add(key.toString("latin1"));
         const areAllowed = requests.every(({ key }) => isAllowed(ranges, { key, rangeEnd: noBytes }));
         const decision = store.authoriseKeys({ user: "u", revision: null }, access, keys);

@@ -15,7 +15,7 @@
  *
  * A token may be used here before its log-in was applied. Its index shows that, and the call waits ({@link WaitingTokens}).
  */
-import { type Clock, type Random, Tally } from "@quorate/platform";
+import { type Clock, type Random, UsageTally } from "@quorate/platform";
 import type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
 
 const LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -235,7 +235,7 @@ class WaitingTokens {
   #appliedIndex: number;
   /** In the order they came, which is also the order in which their time ends. */
   #waiting: Waiting[] = [];
-  readonly #sources = new Tally();
+  readonly #sources = new UsageTally();
   /** The lowest index that a call waits for, so that other entries cost one comparison. */
   #leastIndex: number = Number.POSITIVE_INFINITY;
 

@@ -1,5 +1,5 @@
 /** A map of users or roles by name, which lists them as etcd does, in the order of their names' bytes. */
-import { compareBytes, SortedTexts, SpreadMap } from "@quorate/platform";
+import { compareBytes, ShardedMap, SortedStringSet } from "@quorate/platform";
 
 /** Compares keys and names by their bytes, as etcd does. JavaScript compares strings differently. */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
@@ -17,9 +17,9 @@ export interface Listing<Thing> extends Iterable<Thing> {
 }
 
 export class ByName<Entry> {
-  readonly #entries = new SpreadMap<string, Entry>();
+  readonly #entries = new ShardedMap<string, Entry>();
   /** The names in order, as UTF-8 with one character per byte. Sorting a hundred thousand for each list would take too long. */
-  readonly #order = new SortedTexts();
+  readonly #order = new SortedStringSet();
 
   get(name: string): Entry | undefined {
     return this.#entries.get(name);

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { Role, User } from "@quorate/api/messages";
-import { endlessPace, finish } from "@quorate/platform";
+import { runToCompletion, unlimitedBudget } from "@quorate/platform";
 import fc from "fast-check";
 import { AuthStore } from "./auth-store.ts";
 import { encodeRevision } from "./auth-tables.ts";
@@ -147,8 +147,8 @@ const someStep: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: someName.map(
       (name): Step =>
         (store, model) => {
-          const pace = endlessPace();
-          finish(store.deleteRole(name, pace), pace);
+          const pace = unlimitedBudget();
+          runToCompletion(store.deleteRole(name, pace), pace);
           model.deleteRole(name);
         },
     ),

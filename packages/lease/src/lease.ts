@@ -1,5 +1,5 @@
 /** One lease and its keys. Only the lessor creates, changes and sees these objects. */
-import { type Ascending, SortedTexts } from "@quorate/platform";
+import { type Ascending, SortedStringSet } from "@quorate/platform";
 import { type DueEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 
 /**
@@ -11,7 +11,7 @@ import { type DueEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 export class KeySet implements Ascending {
   #only: string | null = null;
   /** Not null if there are several keys. It then holds all of them, and #only is null. */
-  #many: SortedTexts | null = null;
+  #many: SortedStringSet | null = null;
 
   get size(): number {
     return this.#many !== null ? this.#many.size : this.#only !== null ? 1 : 0;
@@ -25,7 +25,7 @@ export class KeySet implements Ascending {
     } else if (this.#only === null) {
       this.#only = text;
     } else if (this.#only !== text) {
-      this.#many = new SortedTexts();
+      this.#many = new SortedStringSet();
       this.#many.add(this.#only);
       this.#many.add(text);
       this.#only = null;

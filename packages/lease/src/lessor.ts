@@ -26,7 +26,7 @@
  * to at most one lease: the store, which knows the key's lease, detaches it before it attaches it to another.
  */
 
-import { type Ascending, assert, type Clock, SpreadMap } from "@quorate/platform";
+import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
 import { DueHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
 import { Lease, LeaseEntry, type RevokeWaiter } from "./lease.ts";
@@ -108,7 +108,7 @@ export class Lessor {
   readonly #minTtlSeconds: number;
   readonly #expiryRetryMs: number;
   readonly #checkpointIntervalMs: number | null;
-  readonly #leases = new SpreadMap<bigint, Lease>();
+  readonly #leases = new ShardedMap<bigint, Lease>();
   readonly #expiries = new DueHeap<LeaseEntry>();
   readonly #checkpoints = new DueHeap<LeaseEntry>();
   #isPrimary = false;

@@ -4,10 +4,10 @@
  */
 
 export type { Consensus } from "./consensus/consensus.ts";
-export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
-export type { StoredLog } from "./consensus/raft-log-storage.ts";
+export type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
+export type { RaftLogStorage } from "./consensus/raft-log-storage.ts";
 export { CorruptionMonitor, checkBeforeServing } from "./corruption/corruption-monitor.ts";
-export { type AskHash, type HashAnswer, hashKv } from "./corruption/hashes.ts";
+export { type FetchHash, type HashAnswer, hashKv } from "./corruption/hashes.ts";
 export {
   Counter,
   exponentialBounds,
@@ -18,8 +18,8 @@ export {
   SNAPSHOT_BOUNDS,
 } from "./counters/instruments.ts";
 export type { AdmissionOptions } from "./interceptors/admission.ts";
-export type { AskVersions } from "./leader/leader-tasks.ts";
-export { Member, type MemberOwner } from "./member.ts";
+export type { FetchVersions } from "./leader/leader-tasks.ts";
+export { Member, type MemberCallbacks } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
@@ -30,10 +30,10 @@ export type {
   UpstreamLink,
 } from "./observer/replication-stream.ts";
 export { ObserverCloned, ObserverDiverged, type UpstreamConnection } from "./observer/upstream.ts";
-export { askAll } from "./peers/fan-out.ts";
+export { fanOut } from "./peers/fan-out.ts";
 export {
   type DatabaseOutcome,
-  type DatabaseWish,
+  type DatabaseRequest,
   type DowngradeOutcome,
   type Failed,
   type HashKv,
@@ -44,8 +44,8 @@ export {
   PEER_TEXTS,
   type PeerRequests,
   type PromoteOutcome,
-  RENEWALS_AT_ONCE_MAX,
-  renewInTurn,
+  RENEWALS_PER_REQUEST_MAX,
+  renewInOrder,
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";
@@ -76,32 +76,37 @@ export {
   bootstrapEntries,
   bootstrapHardState,
   DiscoveryError,
-  type LogIdentity,
+  type WalIdentity,
 } from "./startup/bootstrap.ts";
 export {
   type DatabaseOffer,
-  type Giver,
-  isMendingUnfinished,
-  Mending,
-  mayStopToMend,
+  DatabaseRepair,
+  type Donor,
+  isRepairUnfinished,
+  mayStopToRepair,
 } from "./startup/database-repair.ts";
 export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./startup/database-set.ts";
-export { type FindSurvivors, ForcedMark, type Forcing, type Survivor } from "./startup/force-new-cluster.ts";
-export { OwnerFile } from "./startup/member-id-file.ts";
-export { LogOfMember } from "./startup/offline-wal.ts";
 export {
-  createLog,
+  type FindSurvivors,
+  ForceNewClusterMarker,
+  type ForceNewClusterPlan,
+  type Survivor,
+} from "./startup/force-new-cluster.ts";
+export { MemberIdFile } from "./startup/member-id-file.ts";
+export { OfflineWal } from "./startup/offline-wal.ts";
+export {
+  createWal,
   DataDirectoryError,
   decodeIdentity,
-  isDatabaseDamage,
+  isDatabaseCorruption,
   type MemberParts,
   membersAtLogEnd,
-  type OpeningSettings,
   openMember,
   type Platform,
+  type StartupSettings,
 } from "./startup/open-member.ts";
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
-export { damageText, MemberHalted } from "./state-machine/corruption-tracker.ts";
+export { corruptionMessage, MemberHalted } from "./state-machine/corruption-tracker.ts";
 export type { Databases, OutgoingFile } from "./state-machine/databases.ts";
 export { Traffic } from "./traffic/traffic-accounting.ts";
-export { makeRoomForStart } from "./volumes/reserve-file.ts";
+export { freeSpaceForStart } from "./volumes/reserve-file.ts";

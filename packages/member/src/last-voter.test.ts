@@ -28,8 +28,8 @@ test("a leader that has removed itself stays until the other knows, and votes fo
   cluster.isLost = () => false;
   cluster.advance(5000);
   cluster.call(staying, PUT, PutRequest, WRITE, PutResponse);
-  assert.equal(staying.owner!.isRemoved(leaving.id), true);
-  leaving.owner!.removedFromCluster(staying.id);
+  assert.equal(staying.networkCallbacks!.isRemoved(leaving.id), true);
+  leaving.networkCallbacks!.removedFromCluster(staying.id);
   cluster.advance(1100);
   assert.equal(leaving.isRemoved, true);
 });
@@ -43,11 +43,11 @@ test("the last voter tells the other of its removal only when its database has t
   staying.send(REMOVE, MemberRemoveRequest, { ID: leaving.id });
   cluster.advance(2000);
   assert.equal(staying.member.state.membership.isRemoved(leaving.id), true);
-  assert.deepEqual([staying.owner!.isRemoved(leaving.id), leaving.isRemoved], [false, false]);
+  assert.deepEqual([staying.networkCallbacks!.isRemoved(leaving.id), leaving.isRemoved], [false, false]);
 
   databases.step = step;
   cluster.settle();
-  assert.equal(staying.owner!.isRemoved(leaving.id), true);
+  assert.equal(staying.networkCallbacks!.isRemoved(leaving.id), true);
 });
 
 test("a snapshot from the member that is leaving does not depose the last voter", async () => {
@@ -64,7 +64,7 @@ test("a snapshot from the member that is leaving does not depose the last voter"
   });
   const heard: unknown[] = [];
   staying.databases.removeFile = (path) => void heard.push(path);
-  staying.owner!.receiveSnapshot(message, "file", (error) => heard.push(error?.message));
+  staying.networkCallbacks!.receiveSnapshot(message, "file", (error) => heard.push(error?.message));
   assert.deepEqual(heard, ["file", "its sender was removed from the cluster"]);
   assert.equal(consensus.term, message.term - 1);
 });

@@ -82,7 +82,7 @@ export interface WatchLimits {
 }
 
 /** The sizes of the lines between members and observers. Both ends of a line need the same. */
-export interface LineLimits {
+export interface ReplicationStreamLimits {
   /** A source sends no more while so many bytes of entries are not stored. */
   readonly windowBytes: number;
   /** An observer tells its source when it has stored so many. */
@@ -95,21 +95,21 @@ export interface MemberOptions extends MemberSettings {
   /** The version of etcd that this member is like: "major.minor.patch". */
   readonly serverVersion: string;
   /** Entries and keys applied in one turn. Default 4096, which takes 3 to 10 ms. */
-  readonly applyPace?: number;
+  readonly applyBudget?: number;
   /** After a snapshot was sent, the log keeps the entries behind it for this long. Default 30 s, as in etcd. */
   readonly snapshotHoldMs?: number | undefined;
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
   /** Default: LINE_LIMITS of observer/replication-stream.ts, which are made for megabytes. */
-  readonly lineLimits?: LineLimits | undefined;
+  readonly streamLimits?: ReplicationStreamLimits | undefined;
   /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
   readonly traffic?: Traffic;
   /** What observers and members tell each other of themselves (lifecycle/src/identity). 0 stands for unknown. Default: both are. */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   readonly tokens: Tokens;
   /** What a log-in is told that gets no token. */
-  readonly refusalToIssue: ErrorKind;
+  readonly tokenIssueError: ErrorKind;
   readonly passwords: PasswordHasher;
   /** A client without a token is the user that its verified certificate names. */
   readonly trustsCertificateNames: boolean;

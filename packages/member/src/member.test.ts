@@ -22,7 +22,7 @@ import {
 import { collect } from "@quorate/mvcc/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { systemError } from "@quorate/wal/testing";
-import { createLog } from "./startup/open-member.ts";
+import { createWal } from "./startup/open-member.ts";
 import type { FakeCall } from "./testing/fake-call.ts";
 import { MEMBER_DIRECTORY, SimulatedMember } from "./testing/simulated-member.ts";
 
@@ -69,7 +69,7 @@ test("whatever is crashed or killed at whatever step, nothing acknowledged is lo
           attempted.set(key, value);
           calls.push({ key, call: put(simulated, key, value) });
         } else {
-          simulated.happen(random.below(4));
+          simulated.runOneEvent(random.below(4));
         }
       }
       assert.equal(simulated.failure, null);
@@ -121,10 +121,10 @@ test("large values are cut from the log by their bytes, long before there are ma
 // covers: WA-07, LI-02 (etcd#19166)
 test("a start that is interrupted before the log has its first entry is made good by the next", async () => {
   const simulated = new SimulatedMember();
-  createLog(simulated.identity, simulated.settings.walDirectory, simulated.directories);
+  createWal(simulated.identity, simulated.settings.walDirectory, simulated.directories);
   simulated.disk.crash();
   // The first save is on its way when power fails: the promise never settles.
-  void simulated.openOver({ clock: simulated.world, timers: simulated.world });
+  void simulated.openOver({ clock: simulated.platform, timers: simulated.platform });
   for (let i = 0; i < 10; i++) await Promise.resolve();
   assert.equal(simulated.disk.pendingCount, 1);
   simulated.crash();
@@ -143,7 +143,7 @@ test("a start is made good however often it is cut off", async () => {
     for (let attempt = 0; attempt < 4; attempt++) {
       await simulated.open();
       simulated.member.start();
-      for (let step = random.below(20); step > 0; step--) simulated.happen(random.below(4));
+      for (let step = random.below(20); step > 0; step--) simulated.runOneEvent(random.below(4));
       simulated.crash();
     }
     await simulated.boot();
@@ -476,7 +476,7 @@ test("without writes storage rests first, and the member once, some seconds late
   simulated.storage.releaseIdleResources = () => void storageRests++;
   const { state, options } = simulated.member;
   const restsAfter = (ms: number): [boolean, number] => {
-    const rests = state.rest(options.clock.monotonicMs() + ms);
+    const rests = state.releaseIdleMemory(options.clock.monotonicMs() + ms);
     return [rests, storageRests];
   };
   assert.deepEqual([1000, 5000, 11_000, 12_000].map(restsAfter), [

@@ -23,31 +23,31 @@
 import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
 import { StorageCorruptError } from "@quorate/mvcc";
-import { assert, Intervals, Slices } from "@quorate/platform";
+import { assert, Intervals, SlicedTask } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
-import { Consensus, type ConsensusOwner } from "./consensus/consensus.ts";
-import type { PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
+import { Consensus, type ConsensusCallbacks } from "./consensus/consensus.ts";
+import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
 import type { RequestIds } from "./consensus/request-ids.ts";
-import { LogWriter } from "./consensus/wal-writer.ts";
+import { WalWriter } from "./consensus/wal-writer.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
 import { LeaderWaits } from "./interceptors/leader-waits.ts";
 import { PermissionRecheck } from "./interceptors/permission-recheck.ts";
 import { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import { AutoCompactor } from "./leader/auto-compactor.ts";
-import { SpaceGate } from "./leader/disk-space-guard.ts";
-import { LeaderCertainty } from "./leader/leader-lease.ts";
-import { type AskVersions, LeaderDuties } from "./leader/leader-tasks.ts";
-import { Leadership, Succession, type TimeoutReason } from "./leader/leadership-transfer.ts";
-import { RecentHistory } from "./leader/retention-compactor.ts";
+import { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
+import { LeaderLease } from "./leader/leader-lease.ts";
+import { type FetchVersions, LeaderTasks } from "./leader/leader-tasks.ts";
+import { FastFailover, Leadership, type TimeoutReason } from "./leader/leadership-transfer.ts";
+import { RetentionCompactor } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
 import { ReplicationSender } from "./observer/replication-sender.ts";
 import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
-import { OtherMembers, Publisher } from "./peer-manager.ts";
-import { AppliedWaits } from "./proposals/applied-index-waiters.ts";
+import { PeerManager, Publisher } from "./peer-manager.ts";
+import { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
 import { Proposals } from "./proposals/proposals.ts";
-import { Space } from "./proposals/space-quota.ts";
+import { SpaceQuota } from "./proposals/space-quota.ts";
 import { LongReads } from "./responses/long-reads.ts";
 import { RequestScheduler } from "./responses/request-scheduler.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
@@ -56,11 +56,11 @@ import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
 import type { MemberParts } from "./startup/open-member.ts";
 import { noSpaceRequest } from "./state-machine/alarms.ts";
 import { MemberHalted } from "./state-machine/corruption-tracker.ts";
-import { HeaviestPrefixes } from "./state-machine/largest-prefixes.ts";
-import { StateMachine, type StateMachineOwner } from "./state-machine/state-machine.ts";
-import { Volumes } from "./volumes/volume-monitor.ts";
+import { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
+import { StateMachine, type StateMachineCallbacks } from "./state-machine/state-machine.ts";
+import { VolumeMonitor } from "./volumes/volume-monitor.ts";
 
-export interface MemberOwner {
+export interface MemberCallbacks {
   /** Sends the answers that were given since the last call. */
   flush(): void;
   /**
@@ -69,22 +69,22 @@ export interface MemberOwner {
    */
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state-machine/corruption-tracker.ts). Must not call the member. Default: nothing. */
-  damaged?(error: StorageCorruptError): void;
+  corruptionFound?(error: StorageCorruptError): void;
   /** The leader's snapshot has replaced the damaged database, or a compaction has repaired it. Must not call the member. Default: nothing. */
-  damageGone?(): void;
+  corruptionCleared?(): void;
   /** The member knows a leader and has published its name: let clients in. */
   ready(): void;
   /** The member was removed from the cluster: end the process, without haste. */
   removed(): void;
   /** Nothing has been written for a while: a good moment to release memory. */
-  resting(): void;
+  idle(): void;
 }
 
 /** How a member reaches the others. */
-export interface Outward {
+export interface PeerDeps {
   /** Makes the network. The member is still being built then and may only be kept. */
-  readonly network: (owner: PeerNetworkOwner, member: MemberView) => PeerNetwork;
-  readonly askVersions: AskVersions;
+  readonly network: (callbacks: PeerNetworkCallbacks, member: MemberView) => PeerNetwork;
+  readonly fetchVersions: FetchVersions;
   /** An observer has this in place of the network. */
   readonly upstream?: UpstreamLink | undefined;
 }
@@ -102,40 +102,40 @@ export class Member implements MemberView {
   readonly id: bigint;
   readonly options: MemberOptions;
   readonly requestTimeoutMs: number;
-  readonly header: HeaderEncoder;
+  readonly responseHeader: HeaderEncoder;
   readonly ids: RequestIds;
   readonly counters: MemberCounters;
   readonly state: StateMachine;
   readonly consensus: Consensus;
   readonly proposals: Proposals;
-  readonly space: Space;
-  readonly volumes: Volumes;
-  readonly heaviest: HeaviestPrefixes;
-  readonly appliedWaits: AppliedWaits;
+  readonly spaceQuota: SpaceQuota;
+  readonly volumes: VolumeMonitor;
+  readonly largestPrefixes: LargestPrefixes;
+  readonly appliedIndexWaiters: AppliedIndexWaiters;
   readonly freshness: StalenessTracker;
   readonly leaderWaits: LeaderWaits;
-  readonly certainty: LeaderCertainty;
+  readonly leaderLease: LeaderLease;
   readonly leadership: Leadership;
   readonly longReads: LongReads;
-  readonly requestTurns: RequestScheduler;
-  readonly rightsReview: PermissionRecheck;
-  readonly watchReplay: Slices;
+  readonly requestScheduler: RequestScheduler;
+  readonly permissionRecheck: PermissionRecheck;
+  readonly watchReplay: SlicedTask;
   readonly clientSnapshots: ClientSnapshots;
   readonly outgoingSnapshots: OutgoingSnapshots;
-  readonly logWriter: LogWriter;
+  readonly walWriter: WalWriter;
   readonly network: PeerNetwork;
-  readonly feeds: ReplicationSender;
+  readonly observerStreams: ReplicationSender;
   readonly upstream: Upstream | null;
-  readonly #owner: MemberOwner;
-  readonly #firstPeers: readonly ClusterMember[];
-  readonly #gate: SpaceGate;
-  readonly #duties: LeaderDuties;
-  readonly #others: OtherMembers;
-  readonly #succession: Succession;
+  readonly #callbacks: MemberCallbacks;
+  readonly #initialPeers: readonly ClusterMember[];
+  readonly #spaceGuard: DiskSpaceGuard;
+  readonly #leaderTasks: LeaderTasks;
+  readonly #peers: PeerManager;
+  readonly #failover: FastFailover;
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
   readonly #autoCompactor: AutoCompactor | null;
-  readonly #recentHistory: RecentHistory | null;
+  readonly #retentionCompactor: RetentionCompactor | null;
   readonly #intervals: Intervals;
   #lastLeader: NodeId = NO_NODE;
   /**
@@ -149,50 +149,50 @@ export class Member implements MemberView {
   /** The state in memory may hold a part of an entry, and is not written any more. */
   #isHalted = false;
   /** At the last sweep an entry was taking many turns to apply. */
-  #wasHeldUp = false;
+  #wasApplyBlocked = false;
 
   /**
    * Makes the parts in the order in which a write passes them from the log on, then those that reads, other members and a leader
    * need. A part reaches those made after it through its owner's callbacks.
    */
-  constructor(parts: MemberParts, options: MemberOptions, outward: Outward, owner: MemberOwner) {
-    const { id: memberId, ids, wal, databases, logStorage, indexFile } = parts;
-    const { clusterId } = parts.state.membership;
+  constructor(opened: MemberParts, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
+    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint: indexFile } = opened;
+    const { clusterId } = opened.state.membership;
     const { clock, timers } = options;
     const electionMs = options.electionTicks * options.heartbeatMs;
     const requestTimeoutMs = 5000 + 2 * electionMs;
-    const flush = (): void => owner.flush();
+    const flush = (): void => callbacks.flush();
     const counters = new MemberCounters(clock);
     this.id = memberId;
     this.options = options;
     this.requestTimeoutMs = requestTimeoutMs;
-    this.header = new HeaderEncoder({ clusterId, memberId });
+    this.responseHeader = new HeaderEncoder({ clusterId, memberId });
     this.ids = ids;
     this.counters = counters;
-    this.#owner = owner;
-    this.#firstPeers = parts.firstPeers;
+    this.#callbacks = callbacks;
+    this.#initialPeers = opened.initialPeers;
     this.#intervals = new Intervals(timers);
 
     // An entry is written into the log, committed, and applied to the state.
-    const logWriter = new LogWriter(wal, parts.markedIndex, (error) => owner.failed(error));
-    this.logWriter = logWriter;
+    const walWriter = new WalWriter(wal, opened.markerIndex, (error) => callbacks.failed(error));
+    this.walWriter = walWriter;
     const state = new StateMachine(
-      parts.state,
-      { wal, logStorage, logWriter, databases, indexFile, counters },
+      opened.state,
+      { wal, logStorage, walWriter, databases, indexCheckpoint: indexFile, counters },
       options,
-      this.#stateOwner(),
+      this.#stateMachineCallbacks(),
     );
     this.state = state;
-    const volumes = new Volumes({ ...parts.places, wal, state, measured: () => this.#measured() }, options);
+    const volumes = new VolumeMonitor({ ...opened.volumePaths, wal, state, measured: () => this.#measured() }, options);
     this.volumes = volumes;
     const alarmOf = (id: bigint): Uint8Array => this.proposals.ownEntry(RaftOp.Alarm, noSpaceRequest(id));
-    this.#gate = new SpaceGate({ memberId, state, volumes, alarmOf }, options);
+    this.#spaceGuard = new DiskSpaceGuard({ memberId, state, volumes, alarmOf }, options);
     const consensus = new Consensus(
       {
-        raft: parts.raft,
+        raft: opened.raft,
         storage: logStorage,
-        wal: logWriter,
-        owner: this.#consensusOwner(),
+        wal: walWriter,
+        callbacks: this.#consensusCallbacks(),
         clock,
         timers,
         log: options.log,
@@ -206,13 +206,13 @@ export class Member implements MemberView {
     this.consensus = consensus;
 
     // What is read, watched and downloaded takes turns with everything else.
-    this.appliedWaits = new AppliedWaits(consensus, clock);
+    this.appliedIndexWaiters = new AppliedIndexWaiters(consensus, clock);
     this.freshness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
     this.longReads = new LongReads(timers, flush);
-    this.requestTurns = new RequestScheduler(clock, timers, flush);
-    this.rightsReview = new PermissionRecheck(timers, flush);
-    this.watchReplay = new Slices(timers, () => {
+    this.requestScheduler = new RequestScheduler(clock, timers, flush);
+    this.permissionRecheck = new PermissionRecheck(timers, flush);
+    this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
       // A compaction waits for watchers that have yet to be told of what it removes.
       state.resumeCompaction();
@@ -238,73 +238,81 @@ export class Member implements MemberView {
       holdMs: options.snapshotHoldMs,
     });
     this.#installation = new SnapshotInstallation(
-      { databases, consensus, logWriter, state, counters },
+      { databases, consensus, walWriter, state, counters },
       { ...options, clusterId },
       {
         stateReplaced: (old) => this.#stateReplaced(old),
-        diverged: parts.isObserver ? null : (error) => this.#withdraw(error),
+        diverged: opened.isObserver ? null : (error) => this.#withdraw(error),
       },
     );
-    this.#others = new OtherMembers(
+    this.#peers = new PeerManager(
       {
         memberId,
         state,
         consensus,
         outgoing: this.outgoingSnapshots,
         installation: this.#installation,
-        network: (networkOwner) => {
-          if (!parts.isObserver) return outward.network(networkOwner, this);
-          const link = outward.upstream;
+        network: (networkCallbacks) => {
+          if (!opened.isObserver) return peerDeps.network(networkCallbacks, this);
+          const link = peerDeps.upstream;
           assert(link !== undefined, "an observer has a link to the members");
-          const upstreamParts = { observerId: memberId, state, logStorage, consensus, link, snapshots: networkOwner };
-          return new Upstream(upstreamParts, options, (error) => owner.failed(error));
+          const upstreamDeps = {
+            observerId: memberId,
+            state,
+            logStorage,
+            consensus,
+            link,
+            snapshots: networkCallbacks,
+          };
+          return new Upstream(upstreamDeps, options, (error) => callbacks.failed(error));
         },
       },
       options,
       {
-        gone: (id, why) => this.#succession.memberGone(id, why),
+        gone: (id, why) => this.#failover.memberGone(id, why),
         unreachable: (id) => {
           if (id === consensus.leader) this.proposals.leaderUnreachable();
         },
         snapshotFailed: () => {
-          if (state.damage.text !== null) this.#succession.makeWay(electionMs);
+          if (state.corruption.text !== null) this.#failover.transferAfterCorruption(electionMs);
         },
-        logRefuted: (error) => this.#withdraw(error),
-        removed: () => owner.removed(),
+        logDiverged: (error) => this.#withdraw(error),
+        removed: () => callbacks.removed(),
       },
     );
-    this.network = this.#others.network;
+    this.network = this.#peers.network;
     this.upstream = this.network instanceof Upstream ? this.network : null;
 
     // One member leads. The others know who, and take over.
     this.leadership = new Leadership(consensus, options);
-    this.certainty = new LeaderCertainty(consensus, options);
-    this.#succession = new Succession(
+    this.leaderLease = new LeaderLease(consensus, options);
+    this.#failover = new FastFailover(
       { memberId, state, consensus, leadership: this.leadership, network: this.network },
       options,
     );
 
     // What clients and this member itself propose.
-    const timeoutOf = (startedMs: number): TimeoutReason => this.leadership.timeoutOf(startedMs, this.#others.reach);
+    const timeoutOf = (startedMs: number): TimeoutReason =>
+      this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
     // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
-    const limits = parts.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
-    this.space = new Space({ memberId, state, proposals, volumes, gate: this.#gate }, limits);
-    this.feeds = new ReplicationSender(
-      { memberId, state, logStorage, consensus, space: this.space, network: this.network },
+    const limits = opened.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
+    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
+    this.observerStreams = new ReplicationSender(
+      { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
       options,
     );
-    this.heaviest = new HeaviestPrefixes({ state, longReads: this.longReads, space: this.space });
-    this.#duties = new LeaderDuties(
-      { state, consensus, certainty: this.certainty, proposals, counters, longReads: this.longReads },
-      { ...options, memberId, askVersions: outward.askVersions },
+    this.largestPrefixes = new LargestPrefixes({ state, longReads: this.longReads, space: this.spaceQuota });
+    this.#leaderTasks = new LeaderTasks(
+      { state, consensus, leaderLease: this.leaderLease, proposals, counters, longReads: this.longReads },
+      { ...options, memberId, fetchVersions: peerDeps.fetchVersions },
     );
     const { autoCompaction } = options;
-    this.#recentHistory =
+    this.#retentionCompactor =
       autoCompaction?.mode === "recent"
-        ? new RecentHistory(
-            { state, consensus, proposals, longReads: this.longReads, space: this.space },
+        ? new RetentionCompactor(
+            { state, consensus, proposals, longReads: this.longReads, space: this.spaceQuota },
             { ...options, retentionMs: autoCompaction.retentionMs },
           )
         : null;
@@ -324,7 +332,7 @@ export class Member implements MemberView {
       { ...options, memberId },
       {
         propose: (op, bytes, handler) => proposals.proposeOwn(op, bytes, handler),
-        mayPropose: () => !this.#isStopping && !this.#others.isRemoved,
+        mayPropose: () => !this.#isStopping && !this.#peers.isRemoved,
         published: () => this.#announced(),
       },
     );
@@ -348,23 +356,23 @@ export class Member implements MemberView {
   }
 
   flush(): void {
-    this.#owner.flush();
+    this.#callbacks.flush();
   }
 
   /** Starts the timers. A member that is alone stands for election at once. */
   start(): void {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
-    this.volumes.start(this.logWriter.markedIndex);
-    this.#others.begin(this.#firstPeers);
+    this.volumes.start(this.walWriter.markerIndex);
+    this.#peers.begin(this.#initialPeers);
     this.#intervals.every(heartbeatMs, () => this.#tick());
     this.#intervals.every(SWEEP_MS, () => this.#sweep());
     this.#intervals.every(REPLAY_MS, () => this.watchReplay.begin());
     this.#intervals.every(VERSION_CHECK_MS, () => {
-      this.#duties.checkVersions();
-      this.#duties.disarmRemoved();
+      this.#leaderTasks.checkVersions();
+      this.#leaderTasks.disarmRemoved();
       this.state.followClusterVersion();
     });
-    if (downgradeCheckMs > 0) this.#intervals.every(downgradeCheckMs, () => this.#duties.checkDowngrade());
+    if (downgradeCheckMs > 0) this.#intervals.every(downgradeCheckMs, () => this.#leaderTasks.checkDowngrade());
     this.#intervals.every(TOKEN_EXPIRY_MS, () => tokens.expire());
     // What the log says is committed is applied first: for a new member that is the configuration itself.
     this.consensus.begin();
@@ -376,7 +384,7 @@ export class Member implements MemberView {
     if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
     this.#autoCompactor?.start();
-    this.#recentHistory?.start();
+    this.#retentionCompactor?.start();
     this.state.followClusterVersion();
     this.state.resumeCompaction();
   }
@@ -388,14 +396,14 @@ export class Member implements MemberView {
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.announceShutdown();
     if (this.#isStopping) done();
-    else this.#succession.handOver(limitMs, done);
+    else this.#failover.handOver(limitMs, done);
   }
 
   /** Fails what waits, writes what was applied into storage, closes everything and calls back. */
   stop(done: (error: Error | null) => void): void {
     this.#stopWork();
     // A snapshot that is being installed replaces the state first, and the new state is the one to close.
-    this.logWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
+    this.walWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
   }
 
   #stopWork(): void {
@@ -404,31 +412,31 @@ export class Member implements MemberView {
     this.#intervals.stop();
     this.volumes.stop();
     this.#autoCompactor?.stop();
-    this.#recentHistory?.stop();
+    this.#retentionCompactor?.stop();
     this.watchReplay.stop();
     this.longReads.stop();
-    this.requestTurns.stop();
-    this.rightsReview.stop();
-    this.#others.stop();
-    this.feeds.stop();
-    this.#succession.stop();
+    this.requestScheduler.stop();
+    this.permissionRecheck.stop();
+    this.#peers.stop();
+    this.observerStreams.stop();
+    this.#failover.stop();
     this.outgoingSnapshots.stop();
     this.#installation.stop();
     this.clientSnapshots.stop();
     this.state.stop();
     this.leadership.stop();
-    this.appliedWaits.stop();
+    this.appliedIndexWaiters.stop();
     this.freshness.stop();
     this.leaderWaits.stop();
     this.consensus.stop();
     this.proposals.stop();
-    this.#owner.flush();
+    this.#callbacks.flush();
   }
 
   /** From this call on the member sends no vote, acknowledgement or answer. */
   #withdraw(error: Error): void {
     this.#stopWork();
-    this.#owner.failed(error);
+    this.#callbacks.failed(error);
   }
 
   /** As {@link StateMachine.apply}. An entry that needs a damaged record can be neither completed nor taken back. */
@@ -440,12 +448,12 @@ export class Member implements MemberView {
       this.#isHalted = true;
       this.state.abandon();
       this.#stopWork();
-      this.#owner.failed(new MemberHalted(error));
+      this.#callbacks.failed(new MemberHalted(error));
       return first;
     }
   }
 
-  #consensusOwner(): ConsensusOwner {
+  #consensusCallbacks(): ConsensusCallbacks {
     const { state, counters } = this;
     return {
       apply: (entries, first) => this.#apply(entries, first),
@@ -455,66 +463,66 @@ export class Member implements MemberView {
       send: (message) => this.network.send(message),
       flushPeers: () => this.network.flush(),
       installSnapshot: (snapshot, hardState, done) => this.#installation.install(snapshot, hardState, done),
-      get isStorageBehind(): boolean {
-        return state.isStorageBehind;
+      get isStorageLagging(): boolean {
+        return state.isStorageLagging;
       },
       windowBytes: () => this.volumes.windowBytes,
-      logRoomBytes: () => this.volumes.walRoomBytes,
-      gate: () => this.#gate,
-      logFailed: (error) => this.#owner.failed(error),
+      walFreeBytes: () => this.volumes.walFreeBytes,
+      guard: () => this.#spaceGuard,
+      walFailed: (error) => this.#callbacks.failed(error),
       saved: (tookMs) => {
         counters.logWriteSeconds.observe(tookMs / 1000);
         counters.logWrites.observe(tookMs);
       },
       turnEnded: () => {
-        this.appliedWaits.release();
+        this.appliedIndexWaiters.release();
         this.freshness.release();
         this.leaderWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
-        this.#recentHistory?.checkSpace();
+        this.#retentionCompactor?.checkSpace();
         if (this.#isUnknown && this.consensus.appliedIndex > 0) {
           this.#isUnknown = false;
           this.#announce();
         }
-        this.#owner.flush();
-        this.feeds.sendEntries();
+        this.#callbacks.flush();
+        this.observerStreams.sendEntries();
       },
     };
   }
 
-  #stateOwner(): StateMachineOwner {
+  #stateMachineCallbacks(): StateMachineCallbacks {
     return {
       entryApplied: (idHigh, idLow, outcome) => this.proposals.entryApplied(idHigh, idLow, outcome),
       applyConfChange: (change) => this.consensus.applyConfChange(change),
-      membershipChanged: (change) => this.#others.changed(change),
+      membershipChanged: (change) => this.#peers.changed(change),
       clusterVersionSet: (version) => this.#clusterVersionSet(version),
       termBegan: (term) => {
         this.proposals.termBegan(term);
-        this.#duties.termBegan(term);
+        this.#leaderTasks.termBegan(term);
       },
       loggedIn: (login) => this.options.tokens.loggedIn(login),
       credentialsDropped: (user) => this.#dropCredentials(user),
-      rightsChanged: () => this.#rightsChanged(),
-      hardStateForMark: () => this.consensus.hardStateForMark,
-      neededIndex: () => Math.min(this.#others.neededIndex, this.feeds.neededIndex),
-      isFollowerAway: () => this.#others.isFollowerAway,
+      permissionsChanged: () => this.#permissionsChanged(),
+      hardStateForMarker: () => this.consensus.hardStateForMarker,
+      neededIndex: () => Math.min(this.#peers.neededIndex, this.observerStreams.neededIndex),
+      isFollowerInactive: () => this.#peers.isFollowerInactive,
       flushed: () => {
         this.consensus.resume();
-        this.#owner.flush();
+        this.#callbacks.flush();
       },
       windowBytes: () => this.volumes.windowBytes,
-      hasRoomForCaches: () => this.volumes.hasRoomAgain,
+      hasSpaceForCaches: () => this.volumes.hasEnoughSpace,
       flushRejected: (error) => {
         const isFreed = this.volumes.commitRejected(error);
         this.consensus.resume();
         return isFreed;
       },
-      failed: (error) => this.#owner.failed(error),
-      damaged: (error) => this.#owner.damaged?.(error),
-      damageGone: () => this.#owner.damageGone?.(),
+      failed: (error) => this.#callbacks.failed(error),
+      corruptionFound: (error) => this.#callbacks.corruptionFound?.(error),
+      corruptionCleared: () => this.#callbacks.corruptionCleared?.(),
     };
   }
 
@@ -527,21 +535,21 @@ export class Member implements MemberView {
     }
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
-    this.#gate.leaderChanged();
-    this.feeds.broadcastStatus();
+    this.#spaceGuard.leaderChanged();
+    this.observerStreams.broadcastStatus();
     if (role === Role.Leader) return;
-    this.certainty.deposed();
-    this.#duties.deposed();
+    this.leaderLease.deposed();
+    this.#leaderTasks.deposed();
   }
 
   /** An installed snapshot has replaced the state: whoever keeps something of the old one hears of it here. */
   #stateReplaced(old: Membership): void {
     const { membership } = this.state;
     this.proposals.stateReplaced();
-    this.#others.replaced(old);
+    this.#peers.replaced(old);
     // The entries that the snapshot stands for may have dropped any user's credentials.
     this.#dropCredentials(null);
-    this.#rightsChanged();
+    this.#permissionsChanged();
     if (membership.clusterVersion !== null) this.#clusterVersionSet(membership.clusterVersion);
     this.#publisher.replaced(membership.member(this.id));
     this.watchReplay.begin();
@@ -557,14 +565,14 @@ export class Member implements MemberView {
   }
 
   /** While authentication is off, no change takes anything from anybody. */
-  #rightsChanged(): void {
-    if (this.state.auth.isEnabled) this.rightsReview.changed();
+  #permissionsChanged(): void {
+    if (this.state.auth.isEnabled) this.permissionRecheck.changed();
   }
 
   #clusterVersionSet(version: string): void {
     const tooOld = tooOldComplaint(this.options.serverVersion, version);
     if (tooOld !== null) {
-      this.#owner.failed(new Error(tooOld));
+      this.#callbacks.failed(new Error(tooOld));
       return;
     }
     // Not now: an entry is being applied.
@@ -588,49 +596,49 @@ export class Member implements MemberView {
   #becomeReady(): void {
     if (this.#isReady || !this.#isPublished || this.state.membership.clusterVersion === null) return;
     this.#isReady = true;
-    this.space.started();
-    this.#owner.ready();
+    this.spaceQuota.started();
+    this.#callbacks.ready();
   }
 
   #measured(): void {
-    this.#gate.measured();
-    this.space.measured();
+    this.#spaceGuard.measured();
+    this.spaceQuota.measured();
   }
 
   #tick(): void {
     const { consensus } = this;
-    this.certainty.tick();
+    this.leaderLease.tick();
     const { lastTickMs } = consensus;
     consensus.tick();
     // The followers have heard nothing since the last tick.
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
-    this.feeds.tick();
+    this.observerStreams.tick();
     this.upstream?.tick();
-    this.appliedWaits.expire();
+    this.appliedIndexWaiters.expire();
     this.freshness.tick();
     this.leaderWaits.tick();
-    if (!this.#others.isRemoved) return;
+    if (!this.#peers.isRemoved) return;
     // No entry arrives here any more. Clients are sent to the others now, not when the process ends.
     this.proposals.stop();
-    this.#owner.flush();
+    this.#callbacks.flush();
   }
 
   #sweep(): void {
     const nowMs = this.options.clock.monotonicMs();
     // A proposal that waits for an entry which takes many turns, or behind one, is answered when that is applied, perhaps just now.
-    const { isHeldUp } = this.consensus;
-    if (!isHeldUp && !this.#wasHeldUp) this.proposals.expire(nowMs);
-    this.#wasHeldUp = isHeldUp;
-    this.#duties.expireLeases();
+    const { isApplyBlocked: isHeldUp } = this.consensus;
+    if (!isHeldUp && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
+    this.#wasApplyBlocked = isHeldUp;
+    this.#leaderTasks.expireLeases();
     // In this order, so that the leader has heard of the room by which an alarm ends.
-    this.space.check();
+    this.spaceQuota.check();
     this.volumes.measure();
-    this.heaviest.check();
-    this.#recentHistory?.checkSpace();
+    this.largestPrefixes.check();
+    this.#retentionCompactor?.checkSpace();
     this.options.traffic?.sweep(nowMs);
-    if (this.state.rest(nowMs)) this.#owner.resting();
-    this.#owner.flush();
+    if (this.state.releaseIdleMemory(nowMs)) this.#callbacks.idle();
+    this.#callbacks.flush();
   }
 }

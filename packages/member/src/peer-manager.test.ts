@@ -3,10 +3,10 @@ import { beforeEach, test } from "node:test";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import type { PeerNetworkOwner } from "./consensus/peer-network.ts";
-import { OtherMembers, Publisher } from "./peer-manager.ts";
-import type { Pending, ProposalHandler } from "./proposals/pending-proposals.ts";
-import type { Outcome } from "./state-machine/apply-result.ts";
+import type { PeerNetworkCallbacks } from "./consensus/peer-network.ts";
+import { PeerManager, Publisher } from "./peer-manager.ts";
+import type { PendingProposal, ProposalHandler } from "./proposals/pending-proposals.ts";
+import type { ApplyResult } from "./state-machine/apply-result.ts";
 
 const SELF = {
   id: 1n,
@@ -35,16 +35,16 @@ beforeEach(() => {
 });
 
 test("what is lost is proposed again until it is applied", () => {
-  proposals[0]!.failed({} as Pending, "Timeout");
+  proposals[0]!.failed({} as PendingProposal, "Timeout");
   assert.equal(proposals.length, 2);
-  proposals[1]!.applied({} as Pending, {} as Outcome);
+  proposals[1]!.applied({} as PendingProposal, {} as ApplyResult);
   assert.equal(publishedCount, 1);
 });
 
 test("an entry that was passed over with a snapshot is not waited for", () => {
   publisher.replaced(SELF);
   assert.equal(publishedCount, 1);
-  proposals[0]!.failed({} as Pending, "Timeout");
+  proposals[0]!.failed({} as PendingProposal, "Timeout");
   assert.deepEqual([publishedCount, proposals.length], [1, 1]);
 });
 
@@ -65,16 +65,16 @@ test("one of several others is not believed that this member was removed, most o
     const world = new ManualPlatform();
     const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
     let isRemoved = false;
-    let network: PeerNetworkOwner;
+    let network: PeerNetworkCallbacks;
     const parts = {
       memberId: SELF.id,
       state: { membership: { members: () => members } },
-      network: (owner: PeerNetworkOwner) => {
-        network = owner;
+      network: (callbacks: PeerNetworkCallbacks) => {
+        network = callbacks;
       },
     };
-    const owner = { removed: () => (isRemoved = true) };
-    new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    const callbacks = { removed: () => (isRemoved = true) };
+    new PeerManager(parts as never, { log: silentLog, timers: world }, callbacks as never);
     for (const id of removers) network!.removedFromCluster(id);
     world.fireNext(Number.POSITIVE_INFINITY);
     return isRemoved;
@@ -95,7 +95,7 @@ test("one of several others is not believed that this member was removed, most o
 });
 
 test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
-  const endsAfter = (history: (others: OtherMembers, become: (role: string) => void) => void): boolean => {
+  const endsAfter = (history: (others: PeerManager, become: (role: string) => void) => void): boolean => {
     const world = new ManualPlatform();
     let role = "learner";
     let hasEnded = false;
@@ -107,8 +107,8 @@ test("a removed learner ends without the last voter's word, unless it was promot
       isRemoved: () => role === "removed",
     };
     const parts = { memberId: SELF.id, state: { membership }, consensus: { trustLogOf: () => {} }, network: () => {} };
-    const owner = { removed: () => (hasEnded = true) };
-    const others = new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    const callbacks = { removed: () => (hasEnded = true) };
+    const others = new PeerManager(parts as never, { log: silentLog, timers: world }, callbacks as never);
     others.begin([]);
     history(others, (next) => (role = next));
     world.fireNext(Number.POSITIVE_INFINITY);

@@ -20,8 +20,8 @@ import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
 import { EntriesForgotten, type HistoryDiverged, type NodeId, Role } from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
-import type { PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
-import type { Reach } from "./leader/leadership-transfer.ts";
+import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
+import type { Connectivity } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { checkForwarded } from "./proposals/forwarded-proposals.ts";
 import type { ProposalHandler } from "./proposals/pending-proposals.ts";
@@ -29,22 +29,29 @@ import type { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import type { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
 
-interface OtherMembersParts {
+interface PeerManagerDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership" | "whenFlushed">;
   readonly consensus: Pick<
     Consensus,
-    "role" | "divergenceIn" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot" | "trustLogOf"
+    | "role"
+    | "divergenceIn"
+    | "sendHeartbeats"
+    | "progress"
+    | "step"
+    | "reportUnreachable"
+    | "reportSnapshot"
+    | "trustLogOf"
   >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
   /** Makes the network that connects this member with the others. */
-  readonly network: (owner: PeerNetworkOwner) => PeerNetwork;
+  readonly network: (callbacks: PeerNetworkCallbacks) => PeerNetwork;
 }
 
-type OtherMembersOptions = Pick<MemberOptions, "log" | "timers">;
+type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 
-interface OtherMembersOwner {
+interface PeerManagerCallbacks {
   /** Another member's process has ended, or it was removed from the cluster. */
   gone(id: NodeId, why: "has ended" | "was removed"): void;
   /** A message to this member did not arrive. */
@@ -52,7 +59,7 @@ interface OtherMembersOwner {
   /** The snapshot that a follower needs could not be written. */
   snapshotFailed(): void;
   /** A leader's message has shown that this member's log is not the cluster's. The member must take no further part. */
-  logRefuted(error: EntriesForgotten | HistoryDiverged): void;
+  logDiverged(error: EntriesForgotten | HistoryDiverged): void;
   /** This member was removed from the cluster, a second ago: its process should end. */
   removed(): void;
 }
@@ -60,11 +67,11 @@ interface OtherMembersOwner {
 /** etcd's wait between learning of its own removal and ending. */
 const REMOVED_STOP_MS = 1000;
 
-export class OtherMembers {
+export class PeerManager {
   readonly network: PeerNetwork;
-  readonly #parts: OtherMembersParts;
-  readonly #options: OtherMembersOptions;
-  readonly #owner: OtherMembersOwner;
+  readonly #deps: PeerManagerDeps;
+  readonly #options: PeerManagerOptions;
+  readonly #callbacks: PeerManagerCallbacks;
   /** Those that say this member was removed. */
   readonly #removers: Set<NodeId> = new Set();
   /** Removed members whose removal a crash could still make this one forget. */
@@ -72,14 +79,14 @@ export class OtherMembers {
   /** This member was a learner before the change that is being applied. */
   #wasLearner = false;
   #isRemoved = false;
-  #isEnding = false;
+  #isExiting = false;
   #isStopped = false;
 
-  constructor(parts: OtherMembersParts, options: OtherMembersOptions, owner: OtherMembersOwner) {
-    this.#parts = parts;
+  constructor(deps: PeerManagerDeps, options: PeerManagerOptions, callbacks: PeerManagerCallbacks) {
+    this.#deps = deps;
     this.#options = options;
-    this.#owner = owner;
-    this.network = parts.network(this.#networkOwner());
+    this.#callbacks = callbacks;
+    this.network = deps.network(this.#networkCallbacks());
   }
 
   /** This member was removed from the cluster, and takes no more part in it than the others need. */
@@ -88,8 +95,8 @@ export class OtherMembers {
   }
 
   /** Which members are connected, so that a timed-out request can say whether the connection was the cause. */
-  get reach(): Reach {
-    const { memberId, state } = this.#parts;
+  get connectivity(): Connectivity {
+    const { memberId, state } = this.#deps;
     return {
       memberId,
       memberIds: state.membership.members().map(({ id }) => id),
@@ -99,7 +106,7 @@ export class OtherMembers {
 
   /** A connected follower still needs the entries after this index; Infinity if none needs any. */
   get neededIndex(): number {
-    const { memberId, consensus, outgoing } = this.#parts;
+    const { memberId, consensus, outgoing } = this.#deps;
     let needed = outgoing.heldIndex;
     if (consensus.role !== Role.Leader) return needed;
     for (const { id, match, pendingSnapshot, recentActive } of consensus.progress) {
@@ -110,15 +117,15 @@ export class OtherMembers {
   }
 
   /** This member leads, and has not heard from some other since raft last checked its quorum. */
-  get isFollowerAway(): boolean {
-    const { memberId, consensus } = this.#parts;
+  get isFollowerInactive(): boolean {
+    const { memberId, consensus } = this.#deps;
     return consensus.progress.some(({ id, recentActive }) => id !== memberId && !recentActive);
   }
 
   /** Connects to the members of the applied state and to `first`, those that the configuration names. */
   begin(first: readonly ClusterMember[]): void {
     for (const peer of first) this.#addPeer(peer);
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     for (const peer of state.membership.members()) this.#addPeer(peer);
     if (state.membership.isRemoved(memberId)) this.#removalApplied();
     this.#noteRole();
@@ -126,7 +133,7 @@ export class OtherMembers {
 
   /** Call when a change of the membership was applied. */
   changed(change: MembershipChange): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     switch (change.kind) {
       case "add": {
         const { id, peerUrls, isLearner } = change.member;
@@ -150,8 +157,8 @@ export class OtherMembers {
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
         // Nobody needs a learner's vote. Only the log shows that for sure: a snapshot may hide a promotion.
         if (change.id === memberId) return this.#wasLearner ? this.#removed() : this.#removalApplied();
-        this.#dismiss(change.id);
-        this.#owner.gone(change.id, "was removed");
+        this.#disconnectRemoved(change.id);
+        this.#callbacks.gone(change.id, "was removed");
         return;
       default:
         change satisfies never;
@@ -160,7 +167,7 @@ export class OtherMembers {
 
   /** Call when an installed snapshot has brought another membership; `old` is the one before. */
   replaced(old: Membership): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     for (const { id } of old.members()) {
       if (id !== memberId && state.membership.member(id) === undefined) this.network.removePeer(id);
     }
@@ -174,53 +181,53 @@ export class OtherMembers {
     this.network.stop();
   }
 
-  #networkOwner(): PeerNetworkOwner {
-    const { state, consensus, outgoing, installation } = this.#parts;
+  #networkCallbacks(): PeerNetworkCallbacks {
+    const { state, consensus, outgoing, installation } = this.#deps;
     return {
       step: (message) => {
         if (state.membership.isRemoved(message.from)) return;
         checkForwarded(message);
         const divergence = consensus.divergenceIn(message);
-        if (divergence !== null) return this.#owner.logRefuted(divergence);
+        if (divergence !== null) return this.#callbacks.logDiverged(divergence);
         try {
           consensus.step(message);
         } catch (error) {
           if (!(error instanceof EntriesForgotten)) throw error;
-          this.#owner.logRefuted(error);
+          this.#callbacks.logDiverged(error);
         }
       },
       receiveSnapshot: (message, path, done, checkpoint) => installation.receive(message, path, done, checkpoint),
-      peerGone: (id) => this.#owner.gone(id, "has ended"),
-      peerConnected: () => consensus.greet(),
+      peerGone: (id) => this.#callbacks.gone(id, "has ended"),
+      peerConnected: () => consensus.sendHeartbeats(),
       reportUnreachable: (id) => {
         consensus.reportUnreachable(id);
-        this.#owner.unreachable(id);
+        this.#callbacks.unreachable(id);
       },
       reportSnapshot: (id, status) => consensus.reportSnapshot(id, status),
       openSnapshot: (message, done, form) => {
         const opened: typeof done = (error, snapshot) => {
           done(error, snapshot);
-          if (error !== null) this.#owner.snapshotFailed();
+          if (error !== null) this.#callbacks.snapshotFailed();
         };
         outgoing.open(message, opened, form);
       },
       isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
-      removedFromCluster: (by) => this.#toldRemoved(by),
+      removedFromCluster: (by) => this.#removalReported(by),
     };
   }
 
   #noteRole(): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     this.#wasLearner = state.membership.member(memberId)?.isLearner === true;
   }
 
   #addPeer({ id, peerUrls }: ClusterMember): void {
-    if (id !== this.#parts.memberId && peerUrls.length > 0) this.network.addPeer(id, peerUrls);
+    if (id !== this.#deps.memberId && peerUrls.length > 0) this.network.addPeer(id, peerUrls);
   }
 
   /** Cuts a removed member off: at once if a majority is left without it, otherwise when the database has its removal. */
-  #dismiss(id: NodeId): void {
-    const { state } = this.#parts;
+  #disconnectRemoved(id: NodeId): void {
+    const { state } = this.#deps;
     if (state.membership.voters().length > 1) return this.network.removePeer(id);
     this.#leaving.add(id);
     // Not now: the entry is still being applied.
@@ -235,7 +242,7 @@ export class OtherMembers {
 
   /** The applied state has this member's own removal. */
   #removalApplied(): void {
-    const { state, consensus } = this.#parts;
+    const { state, consensus } = this.#deps;
     const [last, ...more] = state.membership.voters();
     if (last === undefined || more.length > 0) return this.#removed();
     this.#isRemoved = true;
@@ -249,9 +256,9 @@ export class OtherMembers {
    * One that --force-new-cluster has made a cluster of its own says so too, to members that may have the newest data. It is believed when
    * most of the other voters agree.
    */
-  #toldRemoved(by: NodeId): void {
-    if (this.#isEnding) return;
-    const { memberId, state } = this.#parts;
+  #removalReported(by: NodeId): void {
+    if (this.#isExiting) return;
+    const { memberId, state } = this.#deps;
     this.#removers.add(by);
     const members = state.membership.members();
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
@@ -273,16 +280,16 @@ export class OtherMembers {
 
   /** The process ends a second later, so that the others get our acknowledgement and waiting clients their answers. */
   #removed(): void {
-    if (this.#isEnding || this.#isStopped) return;
-    this.#isEnding = true;
+    if (this.#isExiting || this.#isStopped) return;
+    this.#isExiting = true;
     this.#isRemoved = true;
     this.#options.timers.after(REMOVED_STOP_MS, () => {
-      if (!this.#isStopped) this.#owner.removed();
+      if (!this.#isStopped) this.#callbacks.removed();
     });
   }
 
   #logChange(text: string, fields: Record<string, unknown>): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     this.#options.log.info(text, {
       "cluster-id": idText(state.membership.clusterId),
       "local-member-id": idText(memberId),
@@ -295,7 +302,7 @@ type PublisherOptions = Pick<MemberOptions, "advertiseClientUrls" | "log" | "nam
   readonly memberId: bigint;
 };
 
-interface PublisherOwner {
+interface PublisherCallbacks {
   propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void;
   /** A lost proposal is made again as long as this holds. */
   mayPropose(): boolean;
@@ -308,19 +315,19 @@ interface PublisherOwner {
  */
 export class Publisher {
   readonly #options: PublisherOptions;
-  readonly #owner: PublisherOwner;
+  readonly #callbacks: PublisherCallbacks;
   #isPublished = false;
 
-  constructor(options: PublisherOptions, owner: PublisherOwner) {
+  constructor(options: PublisherOptions, callbacks: PublisherCallbacks) {
     this.#options = options;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
   }
 
   /** Once. Without a leader the proposal waits for one. */
   begin(): void {
     const { memberId, name, advertiseClientUrls: clientUrls } = this.#options;
     const bytes = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes: { name, clientUrls } });
-    this.#owner.propose(RaftOp.ClusterMemberAttrSet, bytes, this.#handler);
+    this.#callbacks.propose(RaftOp.ClusterMemberAttrSet, bytes, this.#handler);
   }
 
   /**
@@ -338,13 +345,13 @@ export class Publisher {
     this.#isPublished = true;
     const { log, memberId } = this.#options;
     log.info("published local member to cluster through raft", { "local-member-id": idText(memberId) });
-    this.#owner.published();
+    this.#callbacks.published();
   }
 
   readonly #handler: ProposalHandler = {
     applied: () => this.#published(),
     failed: (_pending, error) => {
-      if (this.#isPublished || !this.#owner.mayPropose()) return;
+      if (this.#isPublished || !this.#callbacks.mayPropose()) return;
       this.#options.log.warn("failed to publish local member to cluster through raft; trying again", {
         error: ERRORS[error].message,
       });

@@ -39,7 +39,7 @@ test("a write that meets the next leader's heartbeat in one turn is applied by a
   assert.equal(old.member.consensus.isLeader, true);
 
   old.send(PUT, PutRequest, WRITE);
-  old.owner!.step(missed.find(({ type }) => type === MessageType.Heartbeat)!);
+  old.networkCallbacks!.step(missed.find(({ type }) => type === MessageType.Heartbeat)!);
   heal(cluster);
   assertEqualRevisions(cluster);
 });
@@ -70,7 +70,7 @@ test("a leader that stepped down while its successor caught up takes writes when
 test("a follower whose conflicting log reaches beyond a snapshot takes the entries behind the snapshot", async () => {
   const cluster = await SimulatedCluster.serving(3, { snapshotCatchupEntries: 1 });
   const old = cluster.leader;
-  cluster.cutOff(old);
+  cluster.partition(old);
   for (let i = 0; i < 30; i++) old.send(PUT, PutRequest, WRITE);
   cluster.advance(RECOVERY_MS);
   for (let i = 0; i < 5; i++) put(cluster, cluster.leader);
@@ -109,7 +109,7 @@ test("three of five voters elect a leader although one of them still hears the o
   const cluster = await SimulatedCluster.serving(5);
   const old = cluster.leader;
   const [bridge, isolated] = cluster.followers as [ClusterMachine, ClusterMachine];
-  cluster.cutOff(isolated);
+  cluster.partition(isolated);
   cluster.isLost = ({ from, to }) => [from, to].includes(old.id) && ![from, to].includes(bridge.id);
   cluster.advance(RECOVERY_MS);
   put(cluster, bridge);

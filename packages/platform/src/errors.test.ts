@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { Refusal } from "./errors.ts";
+import { Rejection } from "./errors.ts";
 
-class Full extends Refusal {
+class Full extends Rejection {
   readonly kind = "Full";
 }
 

@@ -31,7 +31,7 @@ export class BrokenInvariant extends Error {
  * An error for a refused request, which has no stack trace. Clients can cause any number of refusals, and the message says
  * what was wrong; recording the stack would take four times as long as the rest of the refusal.
  */
-export abstract class Refusal extends Error {
+export abstract class Rejection extends Error {
   constructor(message: string, options?: ErrorOptions) {
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crowdOf, Tally } from "./fair-share.ts";
+import { itemsOfHeaviestHolder, UsageTally } from "./fair-share.ts";
 
 /** "alice1 x" is an item of alice's on connection 1. */
 const userOf = (item: string): string => /^[a-z]+/.exec(item)![0];
@@ -8,18 +8,16 @@ const connectionOf = (item: string): string => item.split(" ")[0]!;
 
 test("room is made by the user with the most, on the connection with the most", () => {
   const items = ["alice1 a", "bob1 a", "alice2 a", "bob1 b", "alice2 b", "carol1 a"];
-  assert.deepEqual(crowdOf(items, [userOf, connectionOf]), ["alice2 a", "alice2 b"]);
-  assert.deepEqual(crowdOf(items, [userOf]), ["alice1 a", "alice2 a", "alice2 b"]);
-  assert.deepEqual(crowdOf([], [userOf]), []);
+  assert.deepEqual(itemsOfHeaviestHolder(items, [userOf, connectionOf]), ["alice2 a", "alice2 b"]);
+  assert.deepEqual(itemsOfHeaviestHolder(items, [userOf]), ["alice1 a", "alice2 a", "alice2 b"]);
+  assert.deepEqual(itemsOfHeaviestHolder([], [userOf]), []);
 });
 
 test("of those who hold as much, all may have to make room", () => {
-  assert.deepEqual(crowdOf(["alice1 a", "bob1 a", "alice1 b", "carol1 a", "bob1 b"], [userOf, connectionOf]), [
-    "alice1 a",
-    "bob1 a",
-    "alice1 b",
-    "bob1 b",
-  ]);
+  assert.deepEqual(
+    itemsOfHeaviestHolder(["alice1 a", "bob1 a", "alice1 b", "carol1 a", "bob1 b"], [userOf, connectionOf]),
+    ["alice1 a", "bob1 a", "alice1 b", "bob1 b"],
+  );
 });
 
 test("what is held may have a size", () => {
@@ -29,13 +27,13 @@ test("what is held may have a size", () => {
     ["bob1 a", 3],
   ]);
   assert.deepEqual(
-    crowdOf(sizes.keys(), [userOf], (item) => sizes.get(item)!),
+    itemsOfHeaviestHolder(sizes.keys(), [userOf], (item) => sizes.get(item)!),
     ["bob1 a"],
   );
 });
 
 test("a tally knows who holds the most, and of several the one who came first", () => {
-  const tally = new Tally();
+  const tally = new UsageTally();
   assert.equal(tally.most(), undefined);
   for (const [holder, by] of [
     ["a", 1],

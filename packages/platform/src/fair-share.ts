@@ -11,14 +11,14 @@ export type HolderOf<Item> = (item: Item) => unknown;
  * the items on the connection with the most, among those of the user with the most. If several hold as much, it is the items of
  * all of them. They stay in their order, and there are none only if `items` has none.
  */
-export function crowdOf<Item>(
+export function itemsOfHeaviestHolder<Item>(
   items: Iterable<Item>,
   holders: readonly HolderOf<Item>[],
   weightOf: (item: Item) => number = () => 1,
 ): readonly Item[] {
-  let crowd = [...items];
-  for (const holderOf of holders) crowd = heaviestOf(crowd, holderOf, weightOf);
-  return crowd;
+  let heaviest = [...items];
+  for (const holderOf of holders) heaviest = heaviestOf(heaviest, holderOf, weightOf);
+  return heaviest;
 }
 
 function heaviestOf<Item>(items: readonly Item[], holderOf: HolderOf<Item>, weightOf: (item: Item) => number): Item[] {
@@ -30,7 +30,7 @@ function heaviestOf<Item>(items: readonly Item[], holderOf: HolderOf<Item>, weig
 }
 
 /** Knows who holds the most without looking at every item, for limits that strangers reach thousands of times in a second. */
-export class Tally {
+export class UsageTally {
   /** Those who hold anything, in the order in which they came. */
   readonly #held = new Map<unknown, number>();
 

@@ -15,13 +15,13 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /** `%q`: in double quotes, with escapes for what cannot be printed. Bytes that are no UTF-8 become \xNN. */
 export function quoted(bytes: Uint8Array | string): string {
-  const text = typeof bytes === "string" ? bytes : keptText(bytes);
+  const text = typeof bytes === "string" ? bytes : losslessText(bytes);
   // Compiled with the first call: with the file it would take every command 0.6 ms.
   const unprintable = /["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
   return `"${text.replace(unprintable, (character) => ESCAPES[character] ?? escaped(character))}"`;
 }
 
-/** A character's escape, or that of a byte that `keptText` has kept. */
+/** A character's escape, or that of a byte that `losslessText` has kept. */
 export function escaped(character: string): string {
   const code = character.codePointAt(0)!;
   if (code >= 0xdc80 && code <= 0xdcff) return `\\x${(code - 0xdc00).toString(16)}`;
@@ -30,7 +30,7 @@ export function escaped(character: string): string {
 }
 
 /** Bytes as text. A byte that is no UTF-8 is kept as a lone surrogate, U+DC80 to U+DCFF. */
-export function keptText(bytes: Uint8Array): string {
+export function losslessText(bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   if (isUtf8(buffer)) return buffer.toString();
   let text = "";

@@ -15,9 +15,9 @@ export {
   readOrZeroes,
 } from "./corruption.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
-export { assert, BrokenInvariant, isNoSpace, lacksSpace, Refusal, throwIfBroken } from "./errors.ts";
-export { crowdOf, type HolderOf, Tally } from "./fair-share.ts";
-export { escaped, keptText, quoted } from "./go-quoting.ts";
+export { assert, BrokenInvariant, isNoSpace, lacksSpace, Rejection, throwIfBroken } from "./errors.ts";
+export { type HolderOf, itemsOfHeaviestHolder, UsageTally } from "./fair-share.ts";
+export { escaped, losslessText, quoted } from "./go-quoting.ts";
 export { Intervals } from "./intervals.ts";
 export type {
   Clock,
@@ -34,8 +34,8 @@ export type {
 } from "./io-interfaces.ts";
 export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
 export { plainAddress } from "./ip-address.ts";
-export { SpreadMap } from "./sharded-map.ts";
-export { shellWord } from "./shell-quoting.ts";
-export { type Ascending, SortedTexts } from "./sorted-string-set.ts";
+export { ShardedMap } from "./sharded-map.ts";
+export { shellQuote } from "./shell-quoting.ts";
+export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";
 export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
-export { endlessPace, finish, Pace, type Paced, Slices } from "./work-budget.ts";
+export { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, WorkBudget } from "./work-budget.ts";

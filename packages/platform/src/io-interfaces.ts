@@ -13,7 +13,7 @@ export interface Clock {
    * while other processes have the CPU. For sharing a thread's time fairly. A call takes ten times as long as one of
    * `monotonicMs`, which is used instead if this is missing.
    */
-  workedMs?(): number;
+  cpuTimeMs?(): number;
 }
 
 export interface Timers {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SPREAD_FROM, SpreadMap } from "./sharded-map.ts";
+import { SHARDING_THRESHOLD, ShardedMap } from "./sharded-map.ts";
 
-const COUNT = SPREAD_FROM + 1000;
+const COUNT = SHARDING_THRESHOLD + 1000;
 
 for (const [how, keyOf] of [
   ["numbers counted up", (i: number) => BigInt(i + 1)],
@@ -12,11 +12,11 @@ for (const [how, keyOf] of [
   ["texts counted up", (i: number) => `/registry/pods/${i}`],
 ] as const) {
   test(`very many entries, ${how}, are found, and never in a map that has to move many at once`, () => {
-    const map = new SpreadMap<bigint | string, number>();
+    const map = new ShardedMap<bigint | string, number>();
     for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i);
     for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i + 1);
     assert.equal(map.size, COUNT);
-    assert.ok(map.fullest < COUNT / 64, `${map.fullest} in one map`);
+    assert.ok(map.largestShardSize < COUNT / 64, `${map.largestShardSize} in one map`);
     for (let i = 0; i < COUNT; i += 97) assert.equal(map.get(keyOf(i)), i + 1);
     assert.equal(map.has(keyOf(COUNT)), false);
     let seen = 0;
@@ -30,19 +30,19 @@ for (const [how, keyOf] of [
 }
 
 test("the maps of very many entries do not grow at the same time", () => {
-  const map = new SpreadMap<bigint, null>();
+  const map = new ShardedMap<bigint, null>();
   const fullest = 512;
-  for (let i = 1; map.fullest < fullest; i++) for (let j = 0; j < 64; j++) map.set(BigInt(64 * i + j), null);
+  for (let i = 1; map.largestShardSize < fullest; i++) for (let j = 0; j < 64; j++) map.set(BigInt(64 * i + j), null);
   assert.ok(map.size < 0.95 * 256 * fullest, `${map.size} entries`);
 });
 
 test("who goes through entries while they become very many sees all that were there", () => {
-  const map = new SpreadMap<bigint, number>();
-  for (let i = 1; i < SPREAD_FROM; i++) map.set(BigInt(i), i);
+  const map = new ShardedMap<bigint, number>();
+  for (let i = 1; i < SHARDING_THRESHOLD; i++) map.set(BigInt(i), i);
   const seen = new Set<number>();
   for (const value of map.values()) {
-    if (seen.size === 10) map.set(BigInt(SPREAD_FROM), SPREAD_FROM);
+    if (seen.size === 10) map.set(BigInt(SHARDING_THRESHOLD), SHARDING_THRESHOLD);
     seen.add(value);
   }
-  for (let i = 1; i < SPREAD_FROM; i++) assert.ok(seen.has(i));
+  for (let i = 1; i < SHARDING_THRESHOLD; i++) assert.ok(seen.has(i));
 });

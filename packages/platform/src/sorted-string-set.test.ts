@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LEAF_TEXTS, SortedTexts } from "./sorted-string-set.ts";
+import { LEAF_CAPACITY, SortedStringSet } from "./sorted-string-set.ts";
 
-const COUNT = 20 * LEAF_TEXTS;
+const COUNT = 20 * LEAF_CAPACITY;
 
 /** Scattered, each once. */
 function scattered(count: number): string[] {
@@ -15,7 +15,7 @@ for (const [order, texts] of [
   ["scattered", scattered(COUNT)],
 ] as const) {
   test(`${order} texts are held once each, in order, and go once each`, () => {
-    const set = new SortedTexts();
+    const set = new SortedStringSet();
     for (const text of texts) assert.equal(set.add(text), true);
     for (const text of texts) assert.equal(set.add(text), false);
     assert.equal(set.size, COUNT);
@@ -33,7 +33,7 @@ for (const [order, texts] of [
 }
 
 test("the first text at or after another is found, whether that is there or not", () => {
-  const set = new SortedTexts();
+  const set = new SortedStringSet();
   assert.equal(set.atOrAfter(""), undefined);
   const texts = scattered(COUNT).sort();
   for (const text of texts) set.add(text);
@@ -45,7 +45,7 @@ test("the first text at or after another is found, whether that is there or not"
 });
 
 test("a view shows what there was when it was begun, whatever comes and goes meanwhile", () => {
-  const set = new SortedTexts();
+  const set = new SortedStringSet();
   const texts = scattered(COUNT);
   for (const text of texts) set.add(text);
   const before = texts.toSorted();

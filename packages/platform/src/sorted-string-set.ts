@@ -10,7 +10,7 @@
  */
 
 /** The most texts that an addition or deletion moves: 4 KB, a few hundred nanoseconds. */
-export const LEAF_TEXTS = 512;
+export const LEAF_CAPACITY = 512;
 
 /** A collection whose texts can be read in ascending order. */
 export interface Ascending {
@@ -24,7 +24,7 @@ interface Leaf {
   readonly views: number;
 }
 
-export class SortedTexts implements Ascending {
+export class SortedStringSet implements Ascending {
   readonly #leaves: Leaf[] = [];
   #size = 0;
   #views = 0;
@@ -39,16 +39,16 @@ export class SortedTexts implements Ascending {
     if (leaves.length === 0) leaves.push(this.#leaf([]));
     const at = this.#leafOf(text);
     const { texts } = leaves[at]!;
-    const place = placeOf(texts, text);
-    if (texts[place] === text) return false;
+    const position = lowerBound(texts, text);
+    if (texts[position] === text) return false;
     this.#size++;
-    if (texts.length < LEAF_TEXTS) {
-      this.#changing(at).splice(place, 0, text);
-    } else if (place === LEAF_TEXTS) {
+    if (texts.length < LEAF_CAPACITY) {
+      this.#writableLeaf(at).splice(position, 0, text);
+    } else if (position === LEAF_CAPACITY) {
       // When texts are added in ascending order, full leaves stay full instead of being split.
       leaves.splice(at + 1, 0, this.#leaf([text]));
     } else {
-      const both = texts.toSpliced(place, 0, text);
+      const both = texts.toSpliced(position, 0, text);
       const half = both.length >>> 1;
       leaves.splice(at, 1, this.#leaf(both.slice(0, half)), this.#leaf(both.slice(half)));
     }
@@ -60,10 +60,10 @@ export class SortedTexts implements Ascending {
     const at = this.#leafOf(text);
     const texts = this.#leaves[at]?.texts;
     if (texts === undefined) return false;
-    const place = placeOf(texts, text);
-    if (texts[place] !== text) return false;
+    const position = lowerBound(texts, text);
+    if (texts[position] !== text) return false;
     if (texts.length === 1) this.#leaves.splice(at, 1);
-    else this.#changing(at).splice(place, 1);
+    else this.#writableLeaf(at).splice(position, 1);
     this.#size--;
     return true;
   }
@@ -72,7 +72,7 @@ export class SortedTexts implements Ascending {
     const at = this.#leafOf(text);
     const texts = this.#leaves[at]?.texts;
     if (texts === undefined) return undefined;
-    return texts[placeOf(texts, text)] ?? this.#leaves[at + 1]?.texts[0];
+    return texts[lowerBound(texts, text)] ?? this.#leaves[at + 1]?.texts[0];
   }
 
   /** The present texts in ascending order. Later additions and deletions do not show, however long the caller takes. */
@@ -102,7 +102,7 @@ export class SortedTexts implements Ascending {
   }
 
   /** The texts of the leaf, to be changed: a copy, which replaces it, if a view may read the old ones. */
-  #changing(at: number): string[] {
+  #writableLeaf(at: number): string[] {
     const leaf = this.#leaves[at]!;
     if (leaf.views === this.#views) return leaf.texts;
     const texts = leaf.texts.slice();
@@ -116,7 +116,7 @@ function* textsIn(leaves: readonly Leaf[]): Generator<string, void> {
 }
 
 /** The position of the first text that is `text` or comes after it. */
-function placeOf(texts: readonly string[], text: string): number {
+function lowerBound(texts: readonly string[], text: string): number {
   let low = 0;
   let high = texts.length;
   while (low < high) {

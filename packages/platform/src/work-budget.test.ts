@@ -1,30 +1,30 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "./simulated.ts";
-import { endlessPace, finish, type Pace, type Paced, Slices } from "./work-budget.ts";
+import { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, type WorkBudget } from "./work-budget.ts";
 
 /** Does one step each time its pace allows, and uses the whole pace up. */
-function* greedy(pace: Pace, pieces: number): Paced<number> {
+function* greedy(budget: WorkBudget, pieces: number): SlicedWork<number> {
   let pauses = 0;
   for (let done = 0; done < pieces; done++) {
-    while (pace.left <= 0) {
+    while (budget.left <= 0) {
       if (++pauses > pieces) return pauses;
       yield;
     }
-    pace.left = 0;
+    budget.left = 0;
   }
   return pauses;
 }
 
 test("work that is done at once comes to its end though it has used its pace up", () => {
-  const pace = endlessPace();
-  assert.equal(finish(greedy(pace, 10), pace), 9);
+  const budget = unlimitedBudget();
+  assert.equal(runToCompletion(greedy(budget, 10), budget), 9);
 });
 
 test("work is done a slice in each turn while there is more, however often it is begun, and not after a stop", () => {
   const world = new ManualPlatform();
   let left = 0;
-  const slices = new Slices(world, () => --left > 0);
+  const slices = new SlicedTask(world, () => --left > 0);
   const turnsFor = (pieces: number): number => {
     left = pieces;
     slices.begin();

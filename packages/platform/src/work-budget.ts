@@ -10,7 +10,7 @@
  */
 import type { Timers } from "./io-interfaces.ts";
 
-export class Pace {
+export class WorkBudget {
   /** Keys that may still be touched before the next pause. Set by the driver before each `next`, above zero. */
   left: number;
 
@@ -20,21 +20,21 @@ export class Pace {
 }
 
 /** Work that yields whenever its pace is used up. Any `next` may throw; the function that makes it says what. */
-export type Paced<Result> = Generator<undefined, Result, undefined>;
+export type SlicedWork<Result> = Generator<undefined, Result, undefined>;
 
-/** Does all the work at once. `pace` is the one that the work was made with. */
-export function finish<Result>(work: Paced<Result>, pace: Pace): Result {
+/** Does all the work at once. `budget` is the one that the work was made with. */
+export function runToCompletion<Result>(work: SlicedWork<Result>, budget: WorkBudget): Result {
   for (;;) {
     // Set before each step, because work may set a number of its own.
-    pace.left = Number.POSITIVE_INFINITY;
+    budget.left = Number.POSITIVE_INFINITY;
     const step = work.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** A new pace for work that is done at once, by {@link finish} or in one step. */
-export function endlessPace(): Pace {
-  return new Pace(Number.POSITIVE_INFINITY);
+/** A new pace for work that is done at once, by {@link runToCompletion} or in one step. */
+export function unlimitedBudget(): WorkBudget {
+  return new WorkBudget(Number.POSITIVE_INFINITY);
 }
 
 /**
@@ -43,7 +43,7 @@ export function endlessPace(): Pace {
  *     begin ─▶ next turn: slice ─┬─ true: there is more ─▶ next turn: slice …
  *                                └─ false: it rests until `begin` is called again
  */
-export class Slices {
+export class SlicedTask {
   readonly #timers: Timers;
   readonly #slice: () => boolean;
   #isDue = false;

@@ -2,7 +2,7 @@
  * The errors of reading and writing protobuf. Bytes come from sockets and files, so none of these is a failed assertion: the
  * caller refuses what it was given, or ends the process if the bytes are a committed log entry's.
  */
-import { Refusal } from "@quorate/platform";
+import { Rejection } from "@quorate/platform";
 
 /** The bytes are not a protobuf message we can read. */
 export class MalformedMessage extends Error {
@@ -19,7 +19,7 @@ export class MalformedMessage extends Error {
 }
 
 /** The message has more values than the caller is willing to decode: see {@link Reader.valuesMax}. */
-export class TooManyValues extends Refusal {
+export class TooManyValues extends Rejection {
   readonly kind = "TooManyValues";
   constructor(valuesMax: number) {
     super(`message of more than ${valuesMax} values`);

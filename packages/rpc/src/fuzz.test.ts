@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type Chance, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { literalBlock } from "./hpack/encoder.ts";
 import { clientPreface, FrameType } from "./http2/frames.ts";
 import { RpcServer } from "./server/server.ts";
@@ -14,7 +14,7 @@ import { frame, message, requestFields, settings, uint32, WirePeer } from "./tes
 
 const paths = ["/t.Test/Echo", "/t.Test/Hold", "/t.Test/Chat", "/t.Test/Count", "/t.Test/Sum", "/t.Test/Fail", "/nope"];
 
-function someFrame(chance: Chance, nextId: number): Buffer {
+function someFrame(chance: FuzzRandom, nextId: number): Buffer {
   const id = chance.below(4) === 0 ? chance.below(nextId + 4) : Math.max(1, nextId - 2 * chance.below(3));
   const flags = chance.pick([0, 1, 4, 5, 8, 9, 0x20, 0x24, 0x25, 0xff]);
   const bytes = Buffer.alloc(chance.below(chance.pick([1, 10, 40, 3000])), chance.below(256));

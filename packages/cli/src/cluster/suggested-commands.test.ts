@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { ownCommand, shellWord, suggestedCtlCommand } from "./suggested-commands.ts";
+import { ownCommand, shellQuote, suggestedCtlCommand } from "./suggested-commands.ts";
 
 /** A fresh directory; `add` puts an empty file there, or a link to `target`. */
 function place(t: TestContext): { directory: string; add(path: string, target?: string): string } {
@@ -59,7 +59,7 @@ test("a folder with its own Node is run by its launcher", (t) => {
 });
 
 test("a word is quoted if a shell would read it as something else", () => {
-  assert.deepEqual(["./a-b_c.etcd", "my data", "it's"].map(shellWord), ["./a-b_c.etcd", "'my data'", "'it'\\''s'"]);
+  assert.deepEqual(["./a-b_c.etcd", "my data", "it's"].map(shellQuote), ["./a-b_c.etcd", "'my data'", "'it'\\''s'"]);
 });
 
 test("a command that is advised has the flags of the one that was typed, and no password", () => {

@@ -4,10 +4,10 @@
  */
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
-import { shellWord } from "@quorate/platform";
+import { shellQuote } from "@quorate/platform";
 import { type OptionValues, textOf } from "./option-parser.ts";
 
-export { shellWord };
+export { shellQuote };
 
 export interface Invocation {
   /** The program's main file. */
@@ -53,7 +53,7 @@ export function ownCommand(
   const file = hasLauncher ? launcher : main;
   const path = relative(directory, file);
   const shown = path.startsWith("..") ? file : hasLauncher ? `./${path}` : path;
-  return hasLauncher ? shellWord(shown) : `node ${shellWord(shown)}`;
+  return hasLauncher ? shellQuote(shown) : `node ${shellQuote(shown)}`;
 }
 
 /** Null if there is no such file. */
@@ -80,7 +80,7 @@ export function shownDirectory(directory: string): string {
 
 /** ` --data-dir=...` for a command that is to find the directory; empty if it does so without. */
 export function directoryFlag(directory: string): string {
-  return directory === resolve(DIRECTORY_DEFAULT) ? "" : ` --data-dir=${shellWord(shownDirectory(directory))}`;
+  return directory === resolve(DIRECTORY_DEFAULT) ? "" : ` --data-dir=${shellQuote(shownDirectory(directory))}`;
 }
 
 /**
@@ -111,7 +111,7 @@ export function connectionFlags(values: OptionValues, endpoints: string | null):
   const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];
-    return [`--${name}=${shellWord(name === "user" ? value.split(":")[0]! : value)}`];
+    return [`--${name}=${shellQuote(name === "user" ? value.split(":")[0]! : value)}`];
   });
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
   return flags;

@@ -1,7 +1,7 @@
 /** Texts, numbers, errors and JSON as Go's libraries write and read them, for output that scripts take apart. */
 import type { Field, MessageType } from "@quorate/api/messages";
 
-export { escaped, keptText, quoted } from "@quorate/platform";
+export { escaped, losslessText, quoted } from "@quorate/platform";
 
 /** A number as Go's strconv reads it. Throws Error in Go's words. */
 export function parseInt64(text: string, radix: 10 | 16): bigint {

@@ -9,7 +9,7 @@
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { keptText } from "../command-line/go-formatting.ts";
+import { losslessText } from "../command-line/go-formatting.ts";
 
 /** `args`: the last ones of this process. On other systems than Linux they stay as Node has read them. */
 export function exactArguments(args: readonly string[]): readonly string[] {
@@ -24,7 +24,7 @@ export function exactArguments(args: readonly string[]): readonly string[] {
 /** `line`: all arguments, each with a zero byte behind it. */
 export function lastArguments(line: Uint8Array, count: number): string[] {
   const texts = Buffer.from(line).toString("latin1").split("\0").slice(0, -1);
-  return texts.slice(-count).map((text) => keptText(Buffer.from(text, "latin1")));
+  return texts.slice(-count).map((text) => losslessText(Buffer.from(text, "latin1")));
 }
 
 /** An argument: as it was typed, or the bytes that a line of input has in its place. */

@@ -2,7 +2,7 @@
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { escaped, keptText } from "../command-line/go-formatting.ts";
+import { escaped, losslessText } from "../command-line/go-formatting.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
@@ -126,7 +126,7 @@ const UNSAFE_CHARACTERS = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\
  * \xNN.
  */
 export function escapeForTerminal(bytes: Uint8Array): string {
-  return keptText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
+  return losslessText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
 }
 
 const CELL: Int32Array = new Int32Array(new SharedArrayBuffer(4));

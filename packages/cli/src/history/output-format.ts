@@ -1,14 +1,14 @@
 /** How the commands about the history show keys, values and stamps: in columns for people, and as JSON for programs. */
 import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
-import { keptText, quoted } from "../command-line/go-formatting.ts";
+import { losslessText, quoted } from "../command-line/go-formatting.ts";
 import { sizeText } from "../command-line/result-printer.ts";
 import type { CommandIo } from "../ctl/session.ts";
 import { timeText } from "../time/time-arguments.ts";
 
 /** Stored text as one word of a line: as it is, or in quotes with escapes if it has spaces, controls or bytes that are no text. */
 export function displayText(bytes: Uint8Array | string): string {
-  const text = typeof bytes === "string" ? bytes : keptText(bytes);
+  const text = typeof bytes === "string" ? bytes : losslessText(bytes);
   return /^[\p{L}\p{M}\p{N}\p{P}\p{S}]+$/u.test(text) && !text.startsWith('"') ? text : quoted(text);
 }
 

@@ -2,7 +2,7 @@
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
-import { shellWord } from "../cluster/suggested-commands.ts";
+import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
@@ -188,7 +188,7 @@ function* keysToRestore({ keys }: Plan): Generator<Row> {
 function resumeHint(values: FlagValues, { period }: Plan): string {
   if (values.isSet("revision")) return "The same command goes on from there.";
   const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
-    shellWord(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
+    shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
   );
   return `The same command with --since ${since} --until ${until} goes on from there.`;
 }

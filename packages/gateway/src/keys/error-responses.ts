@@ -3,7 +3,7 @@
  * asks for JSON gets an object, everybody else a line of text.
  */
 import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
-import { Refusal, type Timer, type Timers } from "@quorate/platform";
+import { Rejection, type Timer, type Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { type CallFailure, httpStatusOf } from "../context.ts";
 import { type KeyRequest, watchedSpan } from "./key-request.ts";
@@ -17,7 +17,7 @@ export interface Problem {
 }
 
 /** Thrown by what reads a request, before anything is asked of a service. {@link KeyUrls} answers with the problem. */
-export class BadRequest extends Refusal {
+export class BadRequest extends Rejection {
   readonly problem: Problem;
 
   constructor(error: string, hint?: string, status: number = 400) {

@@ -1,7 +1,7 @@
 /** The configured members of a cluster, and the checks that a new cluster and a running one have in common. */
 
 import { isIP } from "node:net";
-import { askAll, BootstrapError } from "@quorate/member";
+import { BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { sleep } from "@quorate/platform";
@@ -69,7 +69,7 @@ function isRunning(members: readonly Member[], memberId: bigint): boolean {
 
 /** What the members at these URLs say of their cluster. All are asked at once; those that do not answer soon are left out. */
 export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryWorld): Promise<MemberList[]> {
-  const { answers } = await askAll(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
+  const { answers } = await fanOut(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
   return [...answers.values()];
 }
 

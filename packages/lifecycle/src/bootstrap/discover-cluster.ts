@@ -17,7 +17,7 @@
  * The next start then has a log that says who the member is, with every vote that it has given, so nothing is forgotten, and it
  * goes on. It only asks again who the others are. Not before its log has entries does a member let the cluster know that it runs.
  */
-import { type Bootstrap, BootstrapError, type LogIdentity } from "@quorate/member";
+import { type Bootstrap, BootstrapError, type WalIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
 import { assert, sleep } from "@quorate/platform";
 import {
@@ -55,7 +55,7 @@ export async function discoverCluster(config: ClusterConfig, world: DiscoveryWor
  * enough to refuse it. Rejects as {@link discoverCluster} does.
  */
 export async function discoverAgain(
-  stored: LogIdentity,
+  stored: WalIdentity,
   config: ClusterConfig,
   world: DiscoveryWorld,
 ): Promise<Bootstrap> {

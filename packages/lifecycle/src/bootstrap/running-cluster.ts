@@ -3,7 +3,7 @@
  * checks that it can work with their version. Ids come from the cluster, not from the configuration.
  */
 
-import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
+import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import { addAdvice } from "./advice.ts";
@@ -144,7 +144,7 @@ export async function checkVersions(
   { peers, log }: DiscoveryWorld,
 ): Promise<void> {
   const timeoutMs = 5000 + 2 * config.electionTicks * config.heartbeatMs;
-  const { answers } = await askAll(others, async ([member, id]) => {
+  const { answers } = await fanOut(others, async ([member, id]) => {
     const fields = { "remote-member-id": idText(id) };
     const version = await firstAnswer(member.peerUrls, (url) => peers.version(url, timeoutMs));
     if (version === null) {

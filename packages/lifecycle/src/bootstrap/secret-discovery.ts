@@ -7,7 +7,7 @@
  *
  * Invariant: a machine whose files show that a cluster exists bootstraps none.
  */
-import { askAll, BootstrapError, type Unreachable } from "@quorate/member";
+import { BootstrapError, fanOut, type Unreachable } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
 import { decodeJoinToken } from "../join/join-token.ts";
@@ -178,10 +178,10 @@ async function handshakeAll(
       return { kind: "unreachable", message: `${endpoint.host}, port ${endpoint.port}: ${code ?? message}` };
     }
   };
-  const { answers } = await askAll(endpoints, async ({ host, port }) => {
+  const { answers } = await fanOut(endpoints, async ({ host, port }) => {
     const addresses = await network.addresses(host).catch(() => []);
     if (addresses.length === 0) return [`${host} does not resolve`];
-    return (await askAll(new Set(addresses), (address) => ask({ host: address, port }))).problems;
+    return (await fanOut(new Set(addresses), (address) => ask({ host: address, port }))).problems;
   });
   return { statuses, doubts: [...answers.values()].flat().sort() };
 }

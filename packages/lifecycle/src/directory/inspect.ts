@@ -1,5 +1,5 @@
 /** Reads what a data directory holds as one value, by which the state machine decides what a start does. Nothing is changed. */
-import { databasesIn, isMendingUnfinished } from "@quorate/member";
+import { databasesIn, isRepairUnfinished } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./conversion.ts";
@@ -97,7 +97,7 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (disk.exists(markerPath(dataDirectory, "switchRequested"))) return { kind: "switchRequested" };
   const memberDirectory = `${dataDirectory}/member`;
   if (Wal.exists({ disk, directory: walDirectory })) {
-    return { kind: isMendingUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };
+    return { kind: isRepairUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };
   }
   const hasDatabase = databasesIn(disk, memberDirectory).some((each) => disk.readDirectory(each).length > 0);
   if (hasDatabase) return { kind: "databaseWithoutWal" };

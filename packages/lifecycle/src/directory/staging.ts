@@ -7,7 +7,7 @@
  * The server's data-directory/staging-and-quarantine.test.ts crashes at every step.
  */
 import { posix } from "node:path";
-import { createLog, ForcedMark, type LogIdentity, type Platform } from "@quorate/member";
+import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
 import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
@@ -48,7 +48,7 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
 /** Makes the directory of a member that will get its data from the leader, and returns its path, for {@link stage}. */
 export function buildFollower(
   dataDirectory: string,
-  { clusterId, memberId }: Omit<LogIdentity, "kind">,
+  { clusterId, memberId }: Omit<WalIdentity, "kind">,
   files: Files,
   world: Platform,
 ): string {
@@ -56,7 +56,7 @@ export function buildFollower(
   discardFollower(dataDirectory, files);
   files.makeDurably(`${directory}/wal`);
   const identity = { kind: "join", clusterId, memberId, members: [], token: "" } as const;
-  createLog(identity, `${directory}/wal`, { ...world, log: silentLog });
+  createWal(identity, `${directory}/wal`, { ...world, log: silentLog });
   return directory;
 }
 
@@ -90,7 +90,8 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
   // A --force-new-cluster that was forgotten in a unit file stays disarmed.
-  if (new ForcedMark(`${dataDirectory}/member`, files).exists()) new ForcedMark(claimed, files).write();
+  if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
+    new ForceNewClusterMarker(claimed, files).write();
   const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";
   if (needsSwap(paths, files)) {
     beginSwap(paths, claimed, asideName(why, files), files);

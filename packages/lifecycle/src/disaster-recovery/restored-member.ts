@@ -8,7 +8,7 @@ import {
   bootstrapHardState,
   CONF_STATE_KEY,
   confStateJson,
-  createLog,
+  createWal,
   type Platform,
 } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
@@ -153,7 +153,7 @@ function bigEndian64(value: number): Uint8Array {
 
 /** Makes a log with a snapshot mark in place of the entries that begin the cluster, which the database has applied already. */
 async function buildLog(directory: string, bootstrap: Bootstrap, world: Platform): Promise<void> {
-  createLog(bootstrap, directory, { ...world, log: silentLog });
+  createWal(bootstrap, directory, { ...world, log: silentLog });
   const { disk, log, segmentBytes } = world;
   const { wal } = Wal.open({ disk, directory, log, ...(segmentBytes === undefined ? {} : { segmentBytes }) });
   try {

@@ -7,7 +7,7 @@
  * second.
  */
 import type { SelfReport } from "@quorate/health";
-import { askAll, type Survivor, type Unreachable } from "@quorate/member";
+import { fanOut, type Survivor, type Unreachable } from "@quorate/member";
 import { type Member, type Membership, parseUrls } from "@quorate/membership";
 import { assert, sleep, type Timers } from "@quorate/platform";
 import { headerOf, idOf, type ReceivedHeaders } from "../identity/compatibility.ts";
@@ -99,7 +99,7 @@ export async function lookForAll(
   clusterId: bigint,
   search: Pick<Search, "probes" | "ownUrls">,
 ): Promise<Sighting[]> {
-  return [...(await askAll(members, (member) => lookFor(member, clusterId, search))).answers.values()];
+  return [...(await fanOut(members, (member) => lookFor(member, clusterId, search))).answers.values()];
 }
 
 async function lookFor(
@@ -110,7 +110,7 @@ async function lookFor(
   for (const url of member.peerUrls) {
     if (ownUrls.includes(url) || !(await probes.isListening(url))) continue;
     const answer = await probes.members(url);
-    if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
+    if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isOtherService) continue;
     if (answer.kind === "unreachable" && ((await probes.hangsUp(url)) || (await probes.isWaitingToJoin(url)))) continue;
     const report = await probes.report(url, member.id, clusterId);
     // A learner stands for no election, so it never forgets a leader that is gone.

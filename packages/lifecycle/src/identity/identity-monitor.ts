@@ -30,7 +30,7 @@ export interface IdentityMonitorOptions {
   readonly member: () => Member;
   readonly inquire: Inquire;
   /** As in MemberParts. */
-  readonly firstPeers: MemberParts["firstPeers"];
+  readonly firstPeers: MemberParts["initialPeers"];
   /** Whether the member updates its peer URL by itself, as with the cluster's own CA. */
   readonly canMove: boolean;
   /** Makes the record durable before it returns. */

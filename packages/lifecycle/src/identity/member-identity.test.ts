@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Forcing } from "@quorate/member";
+import type { ForceNewClusterPlan } from "@quorate/member";
 import { property } from "@quorate/platform/testing";
 import { decodeClaim, encodeClaim, isOutdated } from "./claim.ts";
 import { answerIn, type Profile, questionIn } from "./inquiry.ts";
@@ -9,7 +9,7 @@ import { identityOn, newDisk, OWN_URL, worldOn } from "./testing/identities.ts";
 
 const MOVED = { number: 3, peerUrl: OWN_URL, stage: "listed" } as const;
 
-function forcing(otherUrls: readonly string[]): Forcing {
+function forcing(otherUrls: readonly string[]): ForceNewClusterPlan {
   const member = (id: number, url: string) => ({
     id: BigInt(id),
     peerUrls: [url],
@@ -18,7 +18,7 @@ function forcing(otherUrls: readonly string[]): Forcing {
     isLearner: false,
   });
   const others = otherUrls.map((url, at) => member(at + 2, url));
-  const state = { auth: { revision: 1, isEnabled: false } } as Forcing["state"];
+  const state = { auth: { revision: 1, isEnabled: false } } as ForceNewClusterPlan["state"];
   return {
     clusterId: 0xcn,
     memberId: 1n,

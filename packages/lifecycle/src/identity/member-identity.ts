@@ -8,7 +8,7 @@
  * history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";
-import type { Forcing, MemberParts, Platform } from "@quorate/member";
+import type { ForceNewClusterPlan, MemberParts, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { MARKER_FILES, markerPath } from "../directory/layout.ts";
@@ -36,7 +36,7 @@ export interface IdentityRecord {
 }
 
 export type IdentityWorld = Pick<Platform, "clock" | "disk" | "log" | "random">;
-type Ids = Pick<Forcing, "clusterId" | "memberId">;
+type Ids = Pick<ForceNewClusterPlan, "clusterId" | "memberId">;
 
 export class MemberIdentity {
   readonly process: bigint;
@@ -102,7 +102,7 @@ export class MemberIdentity {
 
 /** Call before a forced start changes the log. `peerUrls`: those that the member advertises. Throws if the record is not durable. */
 export function recordForcedStart(
-  forcing: Forcing,
+  forcing: ForceNewClusterPlan,
   peerUrls: readonly string[],
   dataDirectory: string,
   world: IdentityWorld,

@@ -55,7 +55,9 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...
     },
     reshape: (_change, done) => done({ kind: "done" }),
   };
-  const client = { members: async () => reached ?? { kind: "unreachable" as const, message: "", isStranger: true } };
+  const client = {
+    members: async () => reached ?? { kind: "unreachable" as const, message: "", isOtherService: true },
+  };
   const service = new JoinService({
     authority,
     admitObserver: () => assert.fail("no observer asks"),

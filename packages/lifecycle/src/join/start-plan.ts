@@ -10,7 +10,7 @@
  *
  * Invariant: a machine that has data, has run a member, or is given a join token never bootstraps a cluster.
  */
-import type { LogIdentity } from "@quorate/member";
+import type { WalIdentity } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import type { CaFiles } from "../pki/recovered-ca.ts";
@@ -77,7 +77,7 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
  * "awaitLeader": the cluster knows the member already, as after a rescue that has taken it along.
  */
 export function planEntry(
-  stored: Pick<LogIdentity, "kind" | "memberId"> | null,
+  stored: Pick<WalIdentity, "kind" | "memberId"> | null,
   token: string | null,
 ): "bootstrap" | "join" | "awaitLeader" {
   if (stored === null) return token === null ? "bootstrap" : "join";

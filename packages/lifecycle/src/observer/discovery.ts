@@ -9,7 +9,7 @@
  * Invariant: only the last changes the membership, so it needs the answer of every member.
  */
 
-import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
+import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
@@ -60,7 +60,7 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
   const { clusterId, members } = list;
   const own = search.mayBeLearner ? members.find((each) => isOwnLearner(config, each)) : undefined;
   const others = members.filter((each) => each !== own);
-  const { answers, problems } = await askAll(others, ({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS));
+  const { answers, problems } = await fanOut(others, ({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS));
   const isFed = [...answers.values()].some(({ kind }) => kind === "feeds");
   if (own === undefined && !isFed && problems.length > 0) {
     return `waiting for a member that serves observers, or for all to say that they do not: ${problems.join("; ")}`;
@@ -79,7 +79,7 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
 }
 
 async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList | string> {
-  const { answers, problems } = await askAll(seeds, (url) => client.members([url], ANSWER_MS));
+  const { answers, problems } = await fanOut(seeds, (url) => client.members([url], ANSWER_MS));
   const lists = [...answers.values()];
   if (lists.length === 0) return ["waiting for a member to answer", ...problems].join("; ");
   const ids = new Set(lists.map((each) => idText(each.clusterId)));
@@ -93,7 +93,7 @@ async function hasFittingVersion(
   members: readonly Member[],
   { config, client, world }: Search,
 ): Promise<boolean> {
-  const { answers } = await askAll(answering, ({ peerUrls }) => client.version(peerUrls, ANSWER_MS));
+  const { answers } = await fanOut(answering, ({ peerUrls }) => client.version(peerUrls, ANSWER_MS));
   const versions = [...answers.values()].flatMap(({ cluster }) => cluster ?? []);
   const version = versions.find((each) => parseVersion(each) !== null);
   if (version === undefined) return false;

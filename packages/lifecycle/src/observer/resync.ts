@@ -9,7 +9,7 @@
  *  - the largest intact directory is never deleted, so no number of empty starts displaces it;
  *  - corrupt files never displace intact ones.
  */
-import { askAll } from "@quorate/member";
+import { fanOut } from "@quorate/member";
 import { assert } from "@quorate/platform";
 import type { ResyncCause } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
@@ -68,7 +68,7 @@ export async function findReplacement(
   const { seeds, connected } = search;
   // A member that is connected is of the same cluster, and is spared hundreds of handshakes while it elects a leader.
   const strangers = seeds.filter((url) => !connected.includes(url));
-  const [news] = (await askAll(strangers, (url) => search.supersession(url))).answers.values();
+  const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {
     const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${timeText(news.atMs)}`;
     return { clusterId: news.clusterId, why };

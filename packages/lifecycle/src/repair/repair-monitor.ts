@@ -2,7 +2,7 @@
  * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the answers of the
  * other members allow it (mayStopToMend in member/src/startup/database-repair.ts).
  */
-import { askAll, type DatabaseOffer, type Member, mayStopToMend } from "@quorate/member";
+import { type DatabaseOffer, fanOut, type Member, mayStopToRepair } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
 import type { Disk } from "@quorate/platform";
 import { readMarker } from "../directory/markers.ts";
@@ -33,18 +33,18 @@ export class RepairMonitor {
   /** Call periodically. Does nothing while the database is intact, or an earlier call waits for answers. */
   async check(): Promise<void> {
     const { member, askForOffer, offered } = this.#options;
-    const { damage, membership, backend } = member.state;
+    const { corruption: damage, membership, backend } = member.state;
     if (damage.text === null || this.#isAsking || member.options.clock.monotonicMs() < this.#notBeforeMs) return;
     this.#isAsking = true;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const answers: { readonly id: bigint; readonly offer: DatabaseOffer }[] = [];
-    await askAll(others, async (peer) => {
+    await fanOut(others, async (peer) => {
       const offer = await askForOffer(peer, backend.flushedIndex);
       answers.push({ id: peer.id, offer });
       const connected = answers.filter(({ id }) => member.network.activeSinceMs(id) !== null);
       const voters = membership.voters().map(({ id }) => id);
       // The leader's snapshot may have replaced the database meanwhile.
-      if (damage.text !== null && mayStopToMend(member.id, voters, connected)) offered();
+      if (damage.text !== null && mayStopToRepair(member.id, voters, connected)) offered();
     });
     this.#isAsking = false;
   }
@@ -57,7 +57,7 @@ export class RepairMonitor {
 export function recallCorruption(member: Member, dataDirectory: string, disk: Disk): string | null {
   const text = readMarker(dataDirectory, "corrupt", disk);
   if (text === null) return null;
-  member.state.damage.recall(text);
-  member.state.recheckDamage();
+  member.state.corruption.recall(text);
+  member.state.recheckCorruption();
   return text;
 }

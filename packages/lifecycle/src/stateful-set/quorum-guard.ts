@@ -14,7 +14,7 @@
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
 
-import { askAll, type Member, type Platform } from "@quorate/member";
+import { fanOut, type Member, type Platform } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { assert, sleep } from "@quorate/platform";
 import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
@@ -93,7 +93,7 @@ export class QuorumGuard {
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
-    const { answers } = await askAll(lower, (each) => this.#ask(each));
+    const { answers } = await fanOut(lower, (each) => this.#ask(each));
     // A voter that has not answered may be unguarded too, but it may also be the only other pod, and clients need one that is ready.
     const unguarded = lower.filter((each) => answers.get(each) === "unguarded");
     if (unguarded.length === 0) return null;
@@ -135,7 +135,7 @@ export class QuorumGuard {
   }
 
   async #askOthers(): Promise<ReadonlyMap<ClusterMember, VoterState>> {
-    return (await askAll(this.#otherVoters(), (each) => this.#ask(each))).answers;
+    return (await fanOut(this.#otherVoters(), (each) => this.#ask(each))).answers;
   }
 
   async #ask(other: ClusterMember): Promise<VoterState> {

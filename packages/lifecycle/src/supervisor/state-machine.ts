@@ -26,7 +26,7 @@
  *    replaced its cluster;
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
-import { BootstrapError, isDatabaseDamage } from "@quorate/member";
+import { BootstrapError, isDatabaseCorruption } from "@quorate/member";
 import { assert, Backoff } from "@quorate/platform";
 import type { Inspection } from "../directory/inspect.ts";
 import { timeText } from "../time-text.ts";
@@ -321,7 +321,7 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
     return isRejected ? take(state, { kind: "discard" }, { kind: "exit", exit: failed }) : exit(state, failed);
   }
   if (!isCorruption(error)) return exit(state, failed);
-  if (isDatabaseDamage(error) && state.remedy === "none" && !directory.isObserver) {
+  if (isDatabaseCorruption(error) && state.remedy === "none" && !directory.isObserver) {
     return take({ ...state, corruption: error }, { kind: "repair", error });
   }
   return giveUpFiles({ ...state, corruption: error }, directory, "damaged", error);
@@ -329,7 +329,7 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
 
 /** Whether opening a member has failed because files are corrupt, rather than misplaced, in use or of another version. */
 export function isCorruption(error: unknown): boolean {
-  return isDatabaseDamage(error) || (error as { kind?: unknown } | null)?.kind === "WalCorrupt";
+  return isDatabaseCorruption(error) || (error as { kind?: unknown } | null)?.kind === "WalCorrupt";
 }
 
 function take(state: State, action: Action, ...queued: Action[]): Step {

@@ -20,7 +20,7 @@ import {
   term,
 } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
-import { Consensus, type ConsensusOwner, type Proposal } from "./consensus.ts";
+import { Consensus, type ConsensusCallbacks, type Proposal } from "./consensus.ts";
 import type { ReadWaiter } from "./read-index-batcher.ts";
 import { RequestIds } from "./request-ids.ts";
 import type { DurableLog } from "./wal-writer.ts";
@@ -45,7 +45,7 @@ class FixedConfStorage extends MemoryLogStorage {
 }
 
 /** Member 1 of a group, its log completing writes when told, its owner writing down what it hears. */
-class Bench implements ConsensusOwner, DurableLog {
+class Fixture implements ConsensusCallbacks, DurableLog {
   readonly world = new ManualPlatform();
   readonly counters = new MemberCounters(this.world);
   readonly storage: FixedConfStorage;
@@ -55,14 +55,14 @@ class Bench implements ConsensusOwner, DurableLog {
   writesDone = 0;
   readonly events: string[] = [];
   readonly sent: Message[] = [];
-  isStorageBehind = false;
+  isStorageLagging = false;
   readonly windowBytes = (): number => Number.POSITIVE_INFINITY;
-  readonly logRoomBytes = (): number => Number.POSITIVE_INFINITY;
-  readonly gate: ConsensusOwner["gate"] = () => ({
+  readonly walFreeBytes = (): number => Number.POSITIVE_INFINITY;
+  readonly guard: ConsensusCallbacks["guard"] = () => ({
     isActive: false,
     entryBefore: () => null,
-    heard: () => {},
-    tell: () => {},
+    onHeartbeatResponse: () => {},
+    annotateHeartbeatResponse: () => {},
   });
   onApply: (entry: Entry) => void = () => {};
   failure: Error | null = null;
@@ -104,7 +104,7 @@ class Bench implements ConsensusOwner, DurableLog {
         raft: this.raft,
         storage: this.storage,
         wal: this,
-        owner: this,
+        callbacks: this,
         clock: this.world,
         timers: this.world,
         log: silentLog,
@@ -155,7 +155,7 @@ class Bench implements ConsensusOwner, DurableLog {
     this.unflushed++;
   }
 
-  logFailed(error: Error): void {
+  walFailed(error: Error): void {
     this.failure = error;
   }
 
@@ -228,223 +228,229 @@ function names(entries: readonly Entry[]): string {
 
 // covers: AP-06 (etcd#14370), AP-13
 test("a lone voter applies an entry only after its own save completed", () => {
-  const bench = new Bench().lead();
-  bench.propose("a");
-  bench.turn();
-  assert.deepEqual(bench.events, ["save a"]);
-  bench.turn();
-  bench.tick(500);
-  assert.deepEqual(bench.events, ["save a"]);
-  bench.durable();
-  assert.deepEqual(bench.events, ["save a", "durable", "apply a"]);
+  const fixture = new Fixture().lead();
+  fixture.propose("a");
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["save a"]);
+  fixture.turn();
+  fixture.tick(500);
+  assert.deepEqual(fixture.events, ["save a"]);
+  fixture.durable();
+  assert.deepEqual(fixture.events, ["save a", "durable", "apply a"]);
 });
 
 test("what is proposed while a save is under way goes out as one save, in order", () => {
-  const bench = new Bench().lead();
-  bench.propose("a");
-  bench.turn();
-  bench.propose("b");
-  bench.turn();
-  bench.propose("c");
-  bench.propose("d");
-  bench.turn();
-  assert.deepEqual(bench.events, ["save a"]);
-  bench.durable();
-  assert.deepEqual(bench.events, ["save a", "durable", "save bcd", "apply a"]);
-  bench.durable();
-  assert.deepEqual(bench.events.slice(4), ["durable", "apply bcd"]);
+  const fixture = new Fixture().lead();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.propose("b");
+  fixture.turn();
+  fixture.propose("c");
+  fixture.propose("d");
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["save a"]);
+  fixture.durable();
+  assert.deepEqual(fixture.events, ["save a", "durable", "save bcd", "apply a"]);
+  fixture.durable();
+  assert.deepEqual(fixture.events.slice(4), ["durable", "apply bcd"]);
 });
 
 test("a commit index is not written by itself, and the next save carries it", () => {
-  const bench = new Bench().lead();
-  bench.propose("a");
-  bench.turn();
-  const commitBefore = bench.saves[0]!.hardState!.commit;
-  bench.durable();
-  assert.equal(bench.consensus.appliedIndex, commitBefore + 1);
-  bench.tick(1000);
-  assert.equal(bench.saves.length, 0);
-  bench.propose("b");
-  bench.turn();
-  assert.equal(bench.saves[0]!.hardState!.commit, commitBefore + 1);
+  const fixture = new Fixture().lead();
+  fixture.propose("a");
+  fixture.turn();
+  const commitBefore = fixture.saves[0]!.hardState!.commit;
+  fixture.durable();
+  assert.equal(fixture.consensus.appliedIndex, commitBefore + 1);
+  fixture.tick(1000);
+  assert.equal(fixture.saves.length, 0);
+  fixture.propose("b");
+  fixture.turn();
+  assert.equal(fixture.saves[0]!.hardState!.commit, commitBefore + 1);
 });
 
 // covers: WA-08
 test("after a failed save nothing is applied, answered, proposed or read", () => {
-  const bench = new Bench().lead();
-  bench.propose("a");
-  bench.turn();
-  bench.propose("b");
-  bench.durable(new Error("EIO"));
-  assert.equal(bench.failure?.message, "EIO");
-  bench.turn();
-  bench.tick(10_000);
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
-  assert.deepEqual(bench.events, ["save a", "durable", "r Stopped"]);
-  assert.equal(bench.saves.length, 0);
+  const fixture = new Fixture().lead();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.propose("b");
+  fixture.durable(new Error("EIO"));
+  assert.equal(fixture.failure?.message, "EIO");
+  fixture.turn();
+  fixture.tick(10_000);
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["save a", "durable", "r Stopped"]);
+  assert.equal(fixture.saves.length, 0);
 });
 
 test("a proposal nobody waits for any more is not proposed", () => {
-  const bench = new Bench();
-  bench.propose("a").isAbandoned = true;
-  bench.propose("b");
-  bench.turn();
-  bench.lead();
-  const stored = bench.storage.entries(index(1), index(bench.storage.lastIndex() + 1), 1e6)!;
+  const fixture = new Fixture();
+  fixture.propose("a").isAbandoned = true;
+  fixture.propose("b");
+  fixture.turn();
+  fixture.lead();
+  const stored = fixture.storage.entries(index(1), index(fixture.storage.lastIndex() + 1), 1e6)!;
   assert.deepEqual(names(stored), "-b");
 });
 
 test("what is proposed and read while entries are applied is done in the same turn", () => {
-  const bench = new Bench().lead();
-  bench.onApply = (entry) => {
+  const fixture = new Fixture().lead();
+  fixture.onApply = (entry) => {
     if (Buffer.from(entry.data).toString() !== "a") return;
-    bench.propose("b");
-    bench.consensus.read(bench.reader("r"));
+    fixture.propose("b");
+    fixture.consensus.read(fixture.reader("r"));
   };
-  bench.propose("a");
-  bench.turn();
-  bench.durable();
-  assert.deepEqual(bench.events, ["save a", "durable", "apply a", "save b", "read r"]);
+  fixture.propose("a");
+  fixture.turn();
+  fixture.durable();
+  assert.deepEqual(fixture.events, ["save a", "durable", "apply a", "save b", "read r"]);
 });
 
 // covers: RA-18 (etcd#10167)
 test("proposals that raft refuses end nothing, and later ones are taken", () => {
-  const bench = new Bench().lead();
-  bench.propose("x".repeat(900));
-  bench.turn();
-  bench.propose("y".repeat(900));
-  bench.turn();
-  bench.durable();
-  assert.equal(bench.saves.length, 0);
-  bench.propose("b");
-  bench.turn();
-  assert.equal(names(bench.saves[0]!.entries), "b");
+  const fixture = new Fixture().lead();
+  fixture.propose("x".repeat(900));
+  fixture.turn();
+  fixture.propose("y".repeat(900));
+  fixture.turn();
+  fixture.durable();
+  assert.equal(fixture.saves.length, 0);
+  fixture.propose("b");
+  fixture.turn();
+  assert.equal(names(fixture.saves[0]!.entries), "b");
 });
 
 // covers: RA-02
 test("a vote given while a save is under way is itself saved before it is told", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     index: index(0),
     logTerm: term(0),
     entries: [entry],
     commit: index(0),
   });
-  assert.equal(bench.saves.length, 1);
+  assert.equal(fixture.saves.length, 1);
   // The leader of term 1 is gone, so member 3 stands in term 2; its log is as good as ours.
-  bench.step(MessageType.Vote, 3n, {
+  fixture.step(MessageType.Vote, 3n, {
     term: term(2),
     index: index(1),
     logTerm: term(1),
     context: Buffer.from("CampaignTransfer"),
   });
-  assert.equal(bench.sent.length, 0);
-  bench.durable();
+  assert.equal(fixture.sent.length, 0);
+  fixture.durable();
   assert.deepEqual(
-    bench.sent.map((each) => each.type),
+    fixture.sent.map((each) => each.type),
     [MessageType.AppResp],
   );
-  assert.equal(bench.saves.length, 1, "the vote is written before it is told");
-  assert.deepEqual([bench.saves[0]!.hardState!.term, bench.saves[0]!.hardState!.vote], [2, 3n]);
-  bench.durable();
-  assert.equal(bench.sent.at(-1)!.type, MessageType.VoteResp);
-  assert.equal(bench.sent.at(-1)!.reject, false);
+  assert.equal(fixture.saves.length, 1, "the vote is written before it is told");
+  assert.deepEqual([fixture.saves[0]!.hardState!.term, fixture.saves[0]!.hardState!.vote], [2, 3n]);
+  fixture.durable();
+  assert.equal(fixture.sent.at(-1)!.type, MessageType.VoteResp);
+  assert.equal(fixture.sent.at(-1)!.reject, false);
 });
 
 // covers: RA-02
 test("a vote in a term that is durable already is saved before it is told", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.step(MessageType.AppResp, 2n, { term: term(2) });
-  bench.durable();
-  bench.step(MessageType.Vote, 3n, { term: term(2) });
-  assert.equal(bench.sent.length, 0);
-  assert.equal(bench.saves[0]!.hardState!.vote, 3n);
-  bench.durable();
-  assert.equal(bench.sent.at(-1)!.type, MessageType.VoteResp);
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.step(MessageType.AppResp, 2n, { term: term(2) });
+  fixture.durable();
+  fixture.step(MessageType.Vote, 3n, { term: term(2) });
+  assert.equal(fixture.sent.length, 0);
+  assert.equal(fixture.saves[0]!.hardState!.vote, 3n);
+  fixture.durable();
+  assert.equal(fixture.sent.at(-1)!.type, MessageType.VoteResp);
 });
 
 // covers: RA-03
 test("a follower acknowledges entries only when they are durable", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     index: index(0),
     logTerm: term(0),
     entries: [entry],
     commit: index(1),
   });
-  assert.equal(bench.sent.length, 0);
+  assert.equal(fixture.sent.length, 0);
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("apply")),
+    fixture.events.filter((each) => each.startsWith("apply")),
     [],
   );
-  bench.durable();
-  assert.equal(bench.sent[0]!.type, MessageType.AppResp);
+  fixture.durable();
+  assert.equal(fixture.sent[0]!.type, MessageType.AppResp);
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("apply")),
+    fixture.events.filter((each) => each.startsWith("apply")),
     ["apply a"],
   );
 });
 
 test("entries that commit while their own save is under way are said to be durable once", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = (at: number): Entry => new Entry(EntryType.Normal, term(1), index(at), Buffer.from(`e${at}`));
   const append = { term: term(1), logTerm: term(1) };
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     ...append,
     logTerm: term(0),
     index: index(0),
     entries: [entry(1)],
     commit: index(0),
   });
-  bench.step(MessageType.App, 2n, { ...append, index: index(1), entries: [], commit: index(1) });
-  bench.logged.length = 0;
-  bench.durable();
-  assert.deepEqual(bench.logged, []);
+  fixture.step(MessageType.App, 2n, { ...append, index: index(1), entries: [], commit: index(1) });
+  fixture.logged.length = 0;
+  fixture.durable();
+  assert.deepEqual(fixture.logged, []);
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("apply")),
+    fixture.events.filter((each) => each.startsWith("apply")),
     ["apply e1"],
   );
-  bench.step(MessageType.App, 2n, { ...append, index: index(1), entries: [entry(2)], commit: index(1) });
-  bench.durable();
+  fixture.step(MessageType.App, 2n, { ...append, index: index(1), entries: [entry(2)], commit: index(1) });
+  fixture.durable();
   assert.deepEqual(
-    bench.sent.map((each) => each.index),
+    fixture.sent.map((each) => each.index),
     [1, 1, 2],
     "the next entry is stored and told as ever",
   );
 });
 
 test("entries whose save ends after a change of term are durable for raft with the next write", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
   const from = { logTerm: term(0), index: index(0), entries: [entry], commit: index(0) };
-  bench.step(MessageType.App, 2n, { ...from, term: term(1) });
+  fixture.step(MessageType.App, 2n, { ...from, term: term(1) });
   // This is term 2: our answer to the write of term 1 counts for nothing.
-  bench.step(MessageType.App, 3n, { term: term(2), logTerm: term(1), index: index(1), entries: [], commit: index(1) });
-  bench.durable();
-  bench.durable();
+  fixture.step(MessageType.App, 3n, {
+    term: term(2),
+    logTerm: term(1),
+    index: index(1),
+    entries: [],
+    commit: index(1),
+  });
+  fixture.durable();
+  fixture.durable();
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("apply")),
+    fixture.events.filter((each) => each.startsWith("apply")),
     ["apply a"],
   );
 });
 
 test("the hard state for a mark is never behind the log's, and covers what is applied and no more than the log has", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = (i: number) =>
     ({ type: EntryType.Normal, term: term(1), index: index(i), data: Buffer.from("a") }) as Entry;
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     index: index(0),
     logTerm: term(0),
     entries: [entry(1)],
     commit: index(1),
   });
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     index: index(1),
     logTerm: term(1),
@@ -452,369 +458,369 @@ test("the hard state for a mark is never behind the log's, and covers what is ap
     commit: index(2),
   });
   // Entry 2 is known to be committed but not even being written.
-  assert.deepEqual(bench.consensus.hardStateForMark, { term: 1, vote: 0n, commit: 1 });
-  bench.durable();
-  bench.durable();
-  assert.equal(bench.consensus.hardStateForMark.commit, 2);
+  assert.deepEqual(fixture.consensus.hardStateForMarker, { term: 1, vote: 0n, commit: 1 });
+  fixture.durable();
+  fixture.durable();
+  assert.equal(fixture.consensus.hardStateForMarker.commit, 2);
 });
 
 test("a lone leader that has applied everything answers at once, and not otherwise", () => {
-  const bench = new Bench();
-  bench.consensus.read(bench.reader("early"));
-  bench.turn();
-  assert.equal(bench.events.length, 0);
-  bench.consensus.campaign();
-  assert.equal(bench.consensus.mayReadNow, false);
-  while (bench.saves.length > 0) {
-    assert.equal(bench.events.includes("read early"), false);
-    bench.durable();
+  const fixture = new Fixture();
+  fixture.consensus.read(fixture.reader("early"));
+  fixture.turn();
+  assert.equal(fixture.events.length, 0);
+  fixture.consensus.campaign();
+  assert.equal(fixture.consensus.mayReadNow, false);
+  while (fixture.saves.length > 0) {
+    assert.equal(fixture.events.includes("read early"), false);
+    fixture.durable();
   }
-  assert.equal(bench.events.at(-1), "read early");
-  assert.equal(bench.consensus.mayReadNow, true);
-  bench.events.length = 0;
-  bench.consensus.read(bench.reader("r"));
-  assert.deepEqual(bench.events, ["read r"]);
-  bench.propose("a");
-  bench.turn();
+  assert.equal(fixture.events.at(-1), "read early");
+  assert.equal(fixture.consensus.mayReadNow, true);
+  fixture.events.length = 0;
+  fixture.consensus.read(fixture.reader("r"));
+  assert.deepEqual(fixture.events, ["read r"]);
+  fixture.propose("a");
+  fixture.turn();
   // Not committed yet, so nobody was told of it: reading is allowed.
-  assert.equal(bench.consensus.mayReadNow, true);
-  bench.onApply = () => assert.equal(bench.consensus.mayReadNow, false);
-  bench.durable();
-  assert.equal(bench.consensus.mayReadNow, true);
+  assert.equal(fixture.consensus.mayReadNow, true);
+  fixture.onApply = () => assert.equal(fixture.consensus.mayReadNow, false);
+  fixture.durable();
+  assert.equal(fixture.consensus.mayReadNow, true);
 });
 
 /** Leads members 2 and 3, who acknowledged its first entry. */
-function leadThree(): Bench {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.consensus.campaign();
-  bench.durable();
-  bench.step(MessageType.VoteResp, 2n, { term: term(1) });
-  bench.durable();
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(1) });
-  assert.equal(bench.consensus.isLeader, true);
-  assert.equal(bench.consensus.appliedIndex, 1);
-  bench.events.length = 0;
-  bench.sent.length = 0;
-  return bench;
+function leadThree(): Fixture {
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.consensus.campaign();
+  fixture.durable();
+  fixture.step(MessageType.VoteResp, 2n, { term: term(1) });
+  fixture.durable();
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(1) });
+  assert.equal(fixture.consensus.isLeader, true);
+  assert.equal(fixture.consensus.appliedIndex, 1);
+  fixture.events.length = 0;
+  fixture.sent.length = 0;
+  return fixture;
 }
 
-function heartbeatContexts(bench: Bench): Buffer[] {
-  const contexts = bench.sent
+function heartbeatContexts(fixture: Fixture): Buffer[] {
+  const contexts = fixture.sent
     .filter((each) => each.type === MessageType.Heartbeat && each.to === 2n && each.context.length > 0)
     .map((each) => Buffer.from(each.context));
-  bench.sent.length = 0;
+  fixture.sent.length = 0;
   return contexts;
 }
 
 // covers: RA-05 (etcd#21399, raft#397)
 test("a read never uses a round that began before it", () => {
-  const bench = leadThree();
-  bench.consensus.read(bench.reader("first"));
-  bench.turn();
-  const [context] = heartbeatContexts(bench);
-  bench.consensus.read(bench.reader("second"));
-  bench.turn();
-  assert.equal(heartbeatContexts(bench).length, 0, "one round at a time");
-  bench.step(MessageType.HeartbeatResp, 2n, { term: term(1), context: context! });
-  assert.deepEqual(bench.events, ["read first"]);
-  const [next] = heartbeatContexts(bench);
+  const fixture = leadThree();
+  fixture.consensus.read(fixture.reader("first"));
+  fixture.turn();
+  const [context] = heartbeatContexts(fixture);
+  fixture.consensus.read(fixture.reader("second"));
+  fixture.turn();
+  assert.equal(heartbeatContexts(fixture).length, 0, "one round at a time");
+  fixture.step(MessageType.HeartbeatResp, 2n, { term: term(1), context: context! });
+  assert.deepEqual(fixture.events, ["read first"]);
+  const [next] = heartbeatContexts(fixture);
   assert.notDeepEqual(next, context);
-  bench.step(MessageType.HeartbeatResp, 3n, { term: term(1), context: context! });
-  assert.deepEqual(bench.events, ["read first"]);
-  bench.step(MessageType.HeartbeatResp, 3n, { term: term(1), context: next! });
-  assert.deepEqual(bench.events, ["read first", "read second"]);
-  assert.equal(bench.counters.readRoundsSlow, 0, "both were answered in time");
+  fixture.step(MessageType.HeartbeatResp, 3n, { term: term(1), context: context! });
+  assert.deepEqual(fixture.events, ["read first"]);
+  fixture.step(MessageType.HeartbeatResp, 3n, { term: term(1), context: next! });
+  assert.deepEqual(fixture.events, ["read first", "read second"]);
+  assert.equal(fixture.counters.readRoundsSlow, 0, "both were answered in time");
 });
 
 // covers: RA-05
 test("a follower does not take the leader's late answer to one round for an answer to the next", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
-  bench.durable();
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
+  fixture.durable();
   const ask = (name: string): Partial<Message> => {
-    bench.consensus.read(bench.reader(name));
-    bench.turn();
-    return { term: term(1), entries: bench.sent.findLast(({ type }) => type === MessageType.ReadIndex)!.entries };
+    fixture.consensus.read(fixture.reader(name));
+    fixture.turn();
+    return { term: term(1), entries: fixture.sent.findLast(({ type }) => type === MessageType.ReadIndex)!.entries };
   };
   const first = ask("first");
-  bench.step(MessageType.ReadIndexResp, 2n, first);
+  fixture.step(MessageType.ReadIndexResp, 2n, first);
   const second = ask("second");
-  bench.step(MessageType.ReadIndexResp, 2n, first);
-  assert.equal(bench.events.at(-1), "read first");
-  bench.step(MessageType.ReadIndexResp, 2n, second);
-  assert.equal(bench.events.at(-1), "read second");
+  fixture.step(MessageType.ReadIndexResp, 2n, first);
+  assert.equal(fixture.events.at(-1), "read first");
+  fixture.step(MessageType.ReadIndexResp, 2n, second);
+  assert.equal(fixture.events.at(-1), "read second");
 });
 
 // covers: RA-05, RA-07
 test("each retry has an id of its own, and an answer to any try of the round will do", () => {
-  const bench = leadThree();
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
-  const first = heartbeatContexts(bench)[0]!;
-  bench.tick(600);
-  const all = heartbeatContexts(bench).map((each) => each.toString("hex"));
+  const fixture = leadThree();
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
+  const first = heartbeatContexts(fixture)[0]!;
+  fixture.tick(600);
+  const all = heartbeatContexts(fixture).map((each) => each.toString("hex"));
   const retries = new Set(all.filter((each) => each !== first.toString("hex")));
   assert.equal(retries.size, 1);
-  bench.step(MessageType.HeartbeatResp, 2n, { term: term(1), context: Buffer.from([...retries][0]!, "hex") });
-  assert.deepEqual(bench.events, ["read r"]);
+  fixture.step(MessageType.HeartbeatResp, 2n, { term: term(1), context: Buffer.from([...retries][0]!, "hex") });
+  assert.deepEqual(fixture.events, ["read r"]);
 });
 
 test("a confirmed read waits until the confirmed index is applied", () => {
-  const bench = leadThree();
-  bench.propose("a");
-  bench.turn();
+  const fixture = leadThree();
+  fixture.propose("a");
+  fixture.turn();
   // Members 2 and 3 have it: committed, while our own disk still works, so it is not applied here.
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
-  bench.step(MessageType.AppResp, 3n, { term: term(1), index: index(2) });
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
-  const context = heartbeatContexts(bench).at(-1)!;
-  bench.step(MessageType.HeartbeatResp, 2n, { term: term(1), context });
-  assert.equal(bench.events.includes("read r"), false);
-  bench.durable();
-  assert.deepEqual(bench.events.slice(-2), ["apply a", "read r"]);
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
+  fixture.step(MessageType.AppResp, 3n, { term: term(1), index: index(2) });
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
+  const context = heartbeatContexts(fixture).at(-1)!;
+  fixture.step(MessageType.HeartbeatResp, 2n, { term: term(1), context });
+  assert.equal(fixture.events.includes("read r"), false);
+  fixture.durable();
+  assert.deepEqual(fixture.events.slice(-2), ["apply a", "read r"]);
 });
 
 // covers: RA-06 (etcd#21375)
 test("the reads of a round fail when the leader changes, also if its confirmation comes with the news", () => {
-  const bench = leadThree();
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
-  const [context] = heartbeatContexts(bench);
+  const fixture = leadThree();
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
+  const [context] = heartbeatContexts(fixture);
   const confirmation = new Message(MessageType.HeartbeatResp, 1n, 2n);
   confirmation.term = term(1);
   confirmation.context = context!;
   const deposed = new Message(MessageType.App, 1n, 3n);
   Object.assign(deposed, { term: term(2), index: index(1), logTerm: term(1), commit: index(1) });
-  bench.consensus.step(confirmation);
-  bench.consensus.step(deposed);
-  bench.turn();
+  fixture.consensus.step(confirmation);
+  fixture.consensus.step(deposed);
+  fixture.turn();
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("r")),
+    fixture.events.filter((each) => each.startsWith("r")),
     ["r LeaderChanged"],
   );
-  assert.equal(bench.counters.readRoundsFailed, 1);
+  assert.equal(fixture.counters.readRoundsFailed, 1);
 });
 
 // covers: RA-07, RA-12
 test("a round that is never confirmed times out", () => {
-  const bench = leadThree();
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
+  const fixture = leadThree();
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
   for (let i = 0; i < 80; i++) {
-    bench.tick(100);
+    fixture.tick(100);
     // Alive, but its answers carry no context: the quorum holds, the round is never confirmed.
-    bench.step(MessageType.HeartbeatResp, 2n, { term: term(1) });
+    fixture.step(MessageType.HeartbeatResp, 2n, { term: term(1) });
   }
   assert.deepEqual(
-    bench.events.filter((each) => each.startsWith("r")),
+    fixture.events.filter((each) => each.startsWith("r")),
     ["r Timeout"],
   );
-  assert.deepEqual([bench.counters.readRoundsFailed, bench.counters.readRoundsSlow], [0, 1]);
+  assert.deepEqual([fixture.counters.readRoundsFailed, fixture.counters.readRoundsSlow], [0, 1]);
 });
 
 test("without a leader every read waits its own full time", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.consensus.read(bench.reader("first"));
-  bench.tick(6000);
-  bench.consensus.read(bench.reader("second"));
-  bench.tick(1000);
-  const heard = (): string[] => bench.events.filter((each) => /^(first|second)/.test(each));
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.consensus.read(fixture.reader("first"));
+  fixture.tick(6000);
+  fixture.consensus.read(fixture.reader("second"));
+  fixture.tick(1000);
+  const heard = (): string[] => fixture.events.filter((each) => /^(first|second)/.test(each));
   assert.deepEqual(heard(), ["first Timeout"]);
-  bench.tick(5900);
+  fixture.tick(5900);
   assert.deepEqual(heard(), ["first Timeout"]);
-  bench.tick(200);
+  fixture.tick(200);
   assert.deepEqual(heard(), ["first Timeout", "second Timeout"]);
 });
 
 test("a stop fails every read and lets nothing more happen", () => {
-  const bench = leadThree();
-  bench.consensus.read(bench.reader("first"));
-  bench.turn();
-  bench.consensus.read(bench.reader("second"));
-  bench.propose("a");
-  bench.consensus.stop();
-  bench.turn();
-  assert.deepEqual(bench.events, ["first Stopped", "second Stopped"]);
+  const fixture = leadThree();
+  fixture.consensus.read(fixture.reader("first"));
+  fixture.turn();
+  fixture.consensus.read(fixture.reader("second"));
+  fixture.propose("a");
+  fixture.consensus.stop();
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["first Stopped", "second Stopped"]);
 });
 
 /** Member 1, following member 2 in term 1, sent a snapshot up to index 9. */
-function sentSnapshot(): Bench {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
-  while (bench.saves.length > 0) bench.durable();
-  bench.events.length = 0;
+function sentSnapshot(): Fixture {
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
+  while (fixture.saves.length > 0) fixture.durable();
+  fixture.events.length = 0;
   const confState = { voters: [1n, 2n, 3n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const metadata = { index: index(9), term: term(1), confState };
-  bench.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
-  return bench;
+  fixture.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
+  return fixture;
 }
 
 // covers: SN-02
 test("a snapshot is installed alone: what follows is saved and applied behind it, and its answer waits for it", () => {
-  const bench = sentSnapshot();
-  assert.deepEqual(bench.events, ["install 9 commit 9"]);
-  assert.equal(bench.consensus.isInstalling(9), true);
+  const fixture = sentSnapshot();
+  assert.deepEqual(fixture.events, ["install 9 commit 9"]);
+  assert.equal(fixture.consensus.isInstalling(9), true);
   const next = new Entry(EntryType.Normal, term(1), index(10), Buffer.from("x"));
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     logTerm: term(1),
     index: index(9),
     entries: [next],
     commit: index(10),
   });
-  assert.deepEqual(bench.events, ["install 9 commit 9"]);
-  assert.equal(bench.sent.filter((each) => each.type === MessageType.AppResp).length, 0);
-  bench.installs.shift()!();
-  assert.deepEqual(bench.events, ["install 9 commit 9", "save x"]);
-  assert.equal(bench.consensus.appliedIndex, 9);
-  assert.equal(bench.consensus.isInstalling(9), false);
-  assert.equal(bench.sent.find((each) => each.type === MessageType.AppResp)?.index, 9);
-  bench.durable();
-  assert.deepEqual(bench.events.slice(2), ["durable", "apply x"]);
+  assert.deepEqual(fixture.events, ["install 9 commit 9"]);
+  assert.equal(fixture.sent.filter((each) => each.type === MessageType.AppResp).length, 0);
+  fixture.installs.shift()!();
+  assert.deepEqual(fixture.events, ["install 9 commit 9", "save x"]);
+  assert.equal(fixture.consensus.appliedIndex, 9);
+  assert.equal(fixture.consensus.isInstalling(9), false);
+  assert.equal(fixture.sent.find((each) => each.type === MessageType.AppResp)?.index, 9);
+  fixture.durable();
+  assert.deepEqual(fixture.events.slice(2), ["durable", "apply x"]);
 });
 
 test("what was being saved when a snapshot came is saved first, with the hard state of its own time", () => {
-  const bench = new Bench([1n, 2n, 3n]);
+  const fixture = new Fixture([1n, 2n, 3n]);
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
-  bench.step(MessageType.App, 2n, { term: term(1), entries: [entry], commit: index(1) });
+  fixture.step(MessageType.App, 2n, { term: term(1), entries: [entry], commit: index(1) });
   const confState = { voters: [1n, 2n, 3n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const metadata = { index: index(9), term: term(1), confState };
-  bench.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
-  assert.equal(bench.saves[0]!.hardState!.commit, 1);
+  fixture.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
+  assert.equal(fixture.saves[0]!.hardState!.commit, 1);
   assert.equal(
-    bench.events.some((each) => each.startsWith("install")),
+    fixture.events.some((each) => each.startsWith("install")),
     false,
   );
-  bench.durable();
-  assert.equal(bench.events.at(-1), "install 9 commit 9");
+  fixture.durable();
+  assert.equal(fixture.events.at(-1), "install 9 commit 9");
 });
 
 // covers: WA-11
 test("a leader whose log does not answer for an election timeout falls silent", () => {
-  const bench = leadThree();
-  bench.propose("a");
-  bench.turn();
-  bench.tick(900);
-  bench.sent.length = 0;
-  bench.tick(500);
+  const fixture = leadThree();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.tick(900);
+  fixture.sent.length = 0;
+  fixture.tick(500);
   assert.deepEqual(
-    bench.sent.filter((each) => each.type === MessageType.Heartbeat),
+    fixture.sent.filter((each) => each.type === MessageType.Heartbeat),
     [],
   );
-  bench.durable();
-  bench.tick(100);
-  assert.notEqual(bench.sent.filter((each) => each.type === MessageType.Heartbeat).length, 0);
+  fixture.durable();
+  fixture.tick(100);
+  assert.notEqual(fixture.sent.filter((each) => each.type === MessageType.Heartbeat).length, 0);
 });
 
 test("a leader whose log takes long and gets on goes on leading", () => {
-  const bench = leadThree();
-  bench.propose("large");
-  bench.turn();
-  bench.tick(900);
-  bench.writesDone++;
-  bench.sent.length = 0;
-  bench.tick(500);
-  assert.notEqual(bench.sent.filter((each) => each.type === MessageType.Heartbeat).length, 0);
+  const fixture = leadThree();
+  fixture.propose("large");
+  fixture.turn();
+  fixture.tick(900);
+  fixture.writesDone++;
+  fixture.sent.length = 0;
+  fixture.tick(500);
+  assert.notEqual(fixture.sent.filter((each) => each.type === MessageType.Heartbeat).length, 0);
 });
 
 // covers: LE-01
 test("the clock of a leader whose log does not answer stands still", () => {
-  const bench = leadThree();
-  bench.propose("a");
-  bench.turn();
-  bench.tick(900);
-  const lastMs = bench.world.nowMs;
-  assert.equal(bench.consensus.lastTickMs, lastMs);
-  bench.tick(2000);
-  assert.equal(bench.consensus.lastTickMs, lastMs);
-  bench.durable();
-  bench.tick(100);
-  assert.equal(bench.consensus.lastTickMs, bench.world.nowMs);
+  const fixture = leadThree();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.tick(900);
+  const lastMs = fixture.world.nowMs;
+  assert.equal(fixture.consensus.lastTickMs, lastMs);
+  fixture.tick(2000);
+  assert.equal(fixture.consensus.lastTickMs, lastMs);
+  fixture.durable();
+  fixture.tick(100);
+  assert.equal(fixture.consensus.lastTickMs, fixture.world.nowMs);
 });
 
 // covers: WA-11
 test("a leader whose log does not answer is not heard of either when clients write and read on", () => {
-  const bench = leadThree();
-  bench.propose("a");
-  bench.turn();
-  bench.tick(1000);
-  bench.sent.length = 0;
-  bench.propose("b");
-  bench.consensus.read(bench.reader("r"));
-  bench.turn();
+  const fixture = leadThree();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.tick(1000);
+  fixture.sent.length = 0;
+  fixture.propose("b");
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.turn();
   // What comes in is answered with nothing that keeps the others from electing somebody.
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
-  bench.tick(500);
-  assert.equal(bench.sent.length, 0);
-  bench.durable();
-  bench.turn();
-  bench.world.fireNext(bench.world.nowMs + 10);
-  assert.notEqual(bench.sent.filter((each) => each.type === MessageType.App).length, 0);
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
+  fixture.tick(500);
+  assert.equal(fixture.sent.length, 0);
+  fixture.durable();
+  fixture.turn();
+  fixture.world.fireNext(fixture.world.nowMs + 10);
+  assert.notEqual(fixture.sent.filter((each) => each.type === MessageType.App).length, 0);
 });
 
 test("a configuration change waits for a leader and is proposed then", () => {
-  const bench = new Bench([1n]);
+  const fixture = new Fixture([1n]);
   const change = { id: 7n, type: ConfChangeType.AddNode, nodeId: 2n, context: new Uint8Array(0) };
-  bench.consensus.proposeConfChange(change, () => true);
-  bench.turn();
-  assert.deepEqual(bench.saves, []);
-  bench.lead();
-  const stored = bench.storage.entries(index(1), index(bench.storage.lastIndex() + 1), 1e6)!;
+  fixture.consensus.proposeConfChange(change, () => true);
+  fixture.turn();
+  assert.deepEqual(fixture.saves, []);
+  fixture.lead();
+  const stored = fixture.storage.entries(index(1), index(fixture.storage.lastIndex() + 1), 1e6)!;
   assert.deepEqual(
     stored.map((each) => each.type),
     [EntryType.Normal, EntryType.ConfChange],
   );
 });
 
-function appendsTo(bench: Bench, to: NodeId): string[] {
-  return bench.sent
+function appendsTo(fixture: Fixture, to: NodeId): string[] {
+  return fixture.sent
     .filter((each) => each.type === MessageType.App && each.to === to)
     .map((each) => `${names(each.entries)}@${each.commit}`);
 }
 
 test("news of the commit alone waits for the next entries, which tell it too, and for no longer than 2 ms", () => {
-  const bench = leadThree();
-  bench.propose("a");
-  bench.turn();
-  bench.durable();
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
-  bench.propose("b");
-  bench.turn();
-  assert.deepEqual(appendsTo(bench, 2n), ["a@1", "b@2"]);
-  bench.durable();
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(3) });
-  assert.deepEqual(appendsTo(bench, 2n), ["a@1", "b@2"]);
-  bench.world.fireNext(bench.world.nowMs + 2);
-  assert.deepEqual(appendsTo(bench, 2n), ["a@1", "b@2", "@3"]);
+  const fixture = leadThree();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.durable();
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
+  fixture.propose("b");
+  fixture.turn();
+  assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2"]);
+  fixture.durable();
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(3) });
+  assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2"]);
+  fixture.world.fireNext(fixture.world.nowMs + 2);
+  assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2", "@3"]);
 });
 
 test("a member that passed on a request hears of the commit at once, because somebody waits there", () => {
-  const bench = leadThree();
-  bench.step(MessageType.AppResp, 3n, { term: term(1), index: index(1) });
+  const fixture = leadThree();
+  fixture.step(MessageType.AppResp, 3n, { term: term(1), index: index(1) });
   const entry = new Entry(EntryType.Normal, term(0), index(0), Buffer.from("a"));
-  bench.step(MessageType.Prop, 2n, { entries: [entry] });
-  bench.durable();
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
-  bench.step(MessageType.AppResp, 3n, { term: term(1), index: index(2) });
-  assert.deepEqual([appendsTo(bench, 2n), appendsTo(bench, 3n)], [["a@1", "@2"], ["a@1"]]);
+  fixture.step(MessageType.Prop, 2n, { entries: [entry] });
+  fixture.durable();
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
+  fixture.step(MessageType.AppResp, 3n, { term: term(1), index: index(2) });
+  assert.deepEqual([appendsTo(fixture, 2n), appendsTo(fixture, 3n)], [["a@1", "@2"], ["a@1"]]);
 });
 
 test("while storage is behind, proposals wait, its own and passed on ones, and none is refused", () => {
-  const bench = leadThree();
-  bench.step(MessageType.AppResp, 2n, { term: term(1), index: index(1) });
-  bench.events.length = 0;
-  bench.isStorageBehind = true;
-  bench.propose("a");
+  const fixture = leadThree();
+  fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(1) });
+  fixture.events.length = 0;
+  fixture.isStorageLagging = true;
+  fixture.propose("a");
   const entry = new Entry(EntryType.Normal, term(0), index(0), Buffer.from("b"));
-  bench.step(MessageType.Prop, 2n, { entries: [entry] });
-  bench.turn();
-  assert.deepEqual([bench.events, bench.dropped], [[], []]);
-  bench.isStorageBehind = false;
-  bench.consensus.resume();
-  bench.turn();
-  while (bench.saves.length > 0) bench.durable();
-  assert.deepEqual(bench.events, ["save ba", "durable"]);
+  fixture.step(MessageType.Prop, 2n, { entries: [entry] });
+  fixture.turn();
+  assert.deepEqual([fixture.events, fixture.dropped], [[], []]);
+  fixture.isStorageLagging = false;
+  fixture.consensus.resume();
+  fixture.turn();
+  while (fixture.saves.length > 0) fixture.durable();
+  assert.deepEqual(fixture.events, ["save ba", "durable"]);
 });
 
 const passedOn = (data: Uint8Array): Partial<Message> => ({
@@ -823,55 +829,55 @@ const passedOn = (data: Uint8Array): Partial<Message> => ({
 
 test("what was passed on while storage was behind is dropped if raft does not take it any more", () => {
   const deposed = leadThree();
-  deposed.isStorageBehind = true;
+  deposed.isStorageLagging = true;
   deposed.step(MessageType.Prop, 2n, passedOn(Buffer.from("b")));
   // Somebody is further: nobody leads for us.
   deposed.step(MessageType.AppResp, 2n, { term: term(5) });
   while (deposed.saves.length > 0) deposed.durable();
-  deposed.isStorageBehind = false;
+  deposed.isStorageLagging = false;
   deposed.consensus.resume();
 
   const handingOver = leadThree();
-  handingOver.isStorageBehind = true;
+  handingOver.isStorageLagging = true;
   handingOver.step(MessageType.Prop, 2n, passedOn(Buffer.from("b")));
   handingOver.consensus.transferLeadership(2n);
-  handingOver.isStorageBehind = false;
+  handingOver.isStorageLagging = false;
   handingOver.consensus.resume();
 
   const overloaded = leadThree();
-  overloaded.isStorageBehind = true;
+  overloaded.isStorageLagging = true;
   for (let i = 0; i < 3; i++) overloaded.step(MessageType.Prop, 2n, passedOn(Buffer.alloc(600)));
-  overloaded.isStorageBehind = false;
+  overloaded.isStorageLagging = false;
   overloaded.consensus.resume();
   overloaded.turn();
   assert.equal(overloaded.saves[0]?.entries.length, 1);
 });
 
 test("what was passed on goes on waiting while storage is still behind, and takes no more memory than a limit", () => {
-  const bench = leadThree();
-  bench.events.length = 0;
-  bench.isStorageBehind = true;
+  const fixture = leadThree();
+  fixture.events.length = 0;
+  fixture.isStorageLagging = true;
   const large = Buffer.alloc(1024 * 1024);
-  for (let i = 0; i < 100; i++) bench.step(MessageType.Prop, 2n, passedOn(large));
-  bench.consensus.resume();
-  bench.turn();
-  assert.deepEqual(bench.events, []);
+  for (let i = 0; i < 100; i++) fixture.step(MessageType.Prop, 2n, passedOn(large));
+  fixture.consensus.resume();
+  fixture.turn();
+  assert.deepEqual(fixture.events, []);
   let taken = 0;
-  bench.raft.step = () => taken++;
-  bench.isStorageBehind = false;
-  bench.consensus.resume();
+  fixture.raft.step = () => taken++;
+  fixture.isStorageLagging = false;
+  fixture.consensus.resume();
   assert.equal(taken, 63);
 });
 
 test("while storage is behind, a follower with entries it has not saved still helps to elect, and stands itself", () => {
-  const behind = (): Bench => {
-    const bench = new Bench([1n, 2n, 3n], true);
-    bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
-    bench.durable();
-    bench.isStorageBehind = true;
+  const behind = (): Fixture => {
+    const fixture = new Fixture([1n, 2n, 3n], true);
+    fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
+    fixture.durable();
+    fixture.isStorageLagging = true;
     const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
-    bench.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
-    return bench;
+    fixture.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
+    return fixture;
   };
   const voter = behind();
   voter.consensus.forgetLeader();
@@ -888,59 +894,59 @@ test("while storage is behind, a follower with entries it has not saved still he
 });
 
 test("a candidate asks for votes only when its term and its own vote are durable", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.consensus.campaign();
-  assert.deepEqual([bench.saves[0]!.hardState!.term, bench.saves[0]!.hardState!.vote], [1, 1n]);
-  assert.equal(countOf(bench, MessageType.Vote), 0);
-  bench.durable();
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.consensus.campaign();
+  assert.deepEqual([fixture.saves[0]!.hardState!.term, fixture.saves[0]!.hardState!.vote], [1, 1n]);
+  assert.equal(countOf(fixture, MessageType.Vote), 0);
+  fixture.durable();
   assert.deepEqual(
-    bench.sent.filter((each) => each.type === MessageType.Vote).map((each) => [each.to, each.term]),
+    fixture.sent.filter((each) => each.type === MessageType.Vote).map((each) => [each.to, each.term]),
     [
       [2n, 1],
       [3n, 1],
     ],
   );
-  bench.step(MessageType.VoteResp, 2n, { term: term(1) });
-  assert.equal(bench.raft.role, Role.Leader);
+  fixture.step(MessageType.VoteResp, 2n, { term: term(1) });
+  assert.equal(fixture.raft.role, Role.Leader);
 });
 
-function countOf(bench: Bench, type: MessageType): number {
-  return bench.sent.filter((each) => each.type === type).length;
+function countOf(fixture: Fixture, type: MessageType): number {
+  return fixture.sent.filter((each) => each.type === type).length;
 }
 
 test("while storage is behind, a follower saves no entries and acknowledges none, but votes", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
-  bench.durable();
-  bench.isStorageBehind = true;
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
+  fixture.durable();
+  fixture.isStorageLagging = true;
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
-  bench.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
-  bench.turn();
-  assert.deepEqual([bench.saves.length, bench.sent.filter((each) => each.type === MessageType.AppResp)], [0, []]);
-  bench.consensus.forgetLeader();
-  bench.step(MessageType.Vote, 3n, { term: term(2), logTerm: term(1), index: index(1) });
-  bench.turn();
-  assert.equal(bench.saves[0]?.hardState?.vote, 3n);
-  bench.durable();
+  fixture.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
+  fixture.turn();
+  assert.deepEqual([fixture.saves.length, fixture.sent.filter((each) => each.type === MessageType.AppResp)], [0, []]);
+  fixture.consensus.forgetLeader();
+  fixture.step(MessageType.Vote, 3n, { term: term(2), logTerm: term(1), index: index(1) });
+  fixture.turn();
+  assert.equal(fixture.saves[0]?.hardState?.vote, 3n);
+  fixture.durable();
   assert.deepEqual(
-    bench.sent.filter((each) => each.type === MessageType.VoteResp).map((each) => [each.to, each.reject]),
+    fixture.sent.filter((each) => each.type === MessageType.VoteResp).map((each) => [each.to, each.reject]),
     [[3n, false]],
   );
 });
 
 test("a follower goes on with what it held back when storage has caught up", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
-  bench.durable();
-  bench.isStorageBehind = true;
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
+  fixture.durable();
+  fixture.isStorageLagging = true;
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
-  bench.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
-  bench.turn();
-  bench.isStorageBehind = false;
-  bench.consensus.resume();
-  bench.turn();
-  bench.durable();
-  const answers = bench.sent.filter((each) => each.type === MessageType.AppResp);
+  fixture.step(MessageType.App, 2n, { term: term(1), entries: [entry] });
+  fixture.turn();
+  fixture.isStorageLagging = false;
+  fixture.consensus.resume();
+  fixture.turn();
+  fixture.durable();
+  const answers = fixture.sent.filter((each) => each.type === MessageType.AppResp);
   assert.deepEqual(
     answers.map((each) => each.index),
     [1],
@@ -948,81 +954,81 @@ test("a follower goes on with what it held back when storage has caught up", () 
 });
 
 test("while an entry takes many turns the log goes on, and what is committed, read or proposed waits its turn", () => {
-  const bench = new Bench().lead();
-  bench.propose("a");
-  bench.turn();
-  bench.propose("b");
-  bench.entriesPerTurn = 0;
-  bench.durable();
-  assert.deepEqual(bench.events, ["save a", "durable", "save b", "apply "]);
-  bench.durable();
-  bench.consensus.read(bench.reader("r"));
-  bench.propose("c");
+  const fixture = new Fixture().lead();
+  fixture.propose("a");
+  fixture.turn();
+  fixture.propose("b");
+  fixture.entriesPerTurn = 0;
+  fixture.durable();
+  assert.deepEqual(fixture.events, ["save a", "durable", "save b", "apply "]);
+  fixture.durable();
+  fixture.consensus.read(fixture.reader("r"));
+  fixture.propose("c");
   // Longer than any of them would wait for a leader.
   for (let i = 0; i < 100; i++) {
-    bench.tick(100);
-    assert.ok(bench.world.runTurn());
+    fixture.tick(100);
+    assert.ok(fixture.world.runTurn());
   }
-  assert.ok(bench.consensus.isHeldUp);
-  assert.deepEqual(new Set(bench.events.slice(4)), new Set(["durable", "apply "]));
-  bench.events.length = 0;
-  bench.entriesPerTurn = 1;
-  bench.turn();
-  assert.deepEqual(bench.events, ["apply a", "apply b", "save c", "read r"]);
+  assert.ok(fixture.consensus.isApplyBlocked);
+  assert.deepEqual(new Set(fixture.events.slice(4)), new Set(["durable", "apply "]));
+  fixture.events.length = 0;
+  fixture.entriesPerTurn = 1;
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["apply a", "apply b", "save c", "read r"]);
 });
 
 test("a leader in the midst of an entry goes on with its heartbeats, and a follower answers them and votes", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.entriesPerTurn = 0;
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.entriesPerTurn = 0;
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
   const append = { term: term(1), index: index(0), logTerm: term(0), entries: [entry], commit: index(1) };
   const oneTurn = (type: MessageType, from: NodeId, fields: Partial<Message>): MessageType[] => {
-    bench.sent.length = 0;
-    bench.consensus.step(Object.assign(new Message(type, 1n, from), fields));
-    for (let i = 0; i < 3; i++) bench.world.runTurn();
-    while (bench.saves.length > 0) bench.durable();
-    return bench.sent.map((each) => each.type);
+    fixture.sent.length = 0;
+    fixture.consensus.step(Object.assign(new Message(type, 1n, from), fields));
+    for (let i = 0; i < 3; i++) fixture.world.runTurn();
+    while (fixture.saves.length > 0) fixture.durable();
+    return fixture.sent.map((each) => each.type);
   };
   oneTurn(MessageType.App, 2n, append);
-  assert.ok(bench.consensus.isHeldUp);
+  assert.ok(fixture.consensus.isApplyBlocked);
   assert.deepEqual(oneTurn(MessageType.Heartbeat, 2n, { term: term(1), commit: index(1) }), [
     MessageType.HeartbeatResp,
   ]);
   const vote = { term: term(2), index: index(1), logTerm: term(1), context: Buffer.from("CampaignTransfer") };
   assert.deepEqual(oneTurn(MessageType.Vote, 3n, vote), [MessageType.VoteResp]);
-  assert.equal(bench.consensus.appliedIndex, 0);
+  assert.equal(fixture.consensus.appliedIndex, 0);
 });
 
 // covers: AP-02 (etcd#13933)
 test("a snapshot that comes in the midst of an entry ends it: nothing is applied to a state that is to be replaced", () => {
-  const bench = new Bench([1n, 2n, 3n]);
-  bench.entriesPerTurn = 0;
+  const fixture = new Fixture([1n, 2n, 3n]);
+  fixture.entriesPerTurn = 0;
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
   const append = { term: term(1), index: index(0), logTerm: term(0), entries: [entry], commit: index(1) };
-  bench.consensus.step(Object.assign(new Message(MessageType.App, 1n, 2n), append));
-  bench.world.runTurn();
-  while (bench.saves.length > 0) bench.durable();
-  assert.ok(bench.consensus.isHeldUp);
-  bench.entriesPerTurn = 1;
-  bench.events.length = 0;
+  fixture.consensus.step(Object.assign(new Message(MessageType.App, 1n, 2n), append));
+  fixture.world.runTurn();
+  while (fixture.saves.length > 0) fixture.durable();
+  assert.ok(fixture.consensus.isApplyBlocked);
+  fixture.entriesPerTurn = 1;
+  fixture.events.length = 0;
   const confState = { voters: [1n, 2n, 3n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const metadata = { index: index(9), term: term(1), confState };
-  bench.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
-  bench.turn();
-  assert.deepEqual(bench.events, ["install 9 commit 9"]);
-  bench.installs.shift()!();
-  bench.turn();
-  assert.equal(bench.consensus.appliedIndex, 9);
-  assert.equal(bench.consensus.isHeldUp, false);
+  fixture.step(MessageType.Snap, 2n, { term: term(1), snapshot: { data: new Uint8Array(0), metadata } });
+  fixture.turn();
+  assert.deepEqual(fixture.events, ["install 9 commit 9"]);
+  fixture.installs.shift()!();
+  fixture.turn();
+  assert.equal(fixture.consensus.appliedIndex, 9);
+  assert.equal(fixture.consensus.isApplyBlocked, false);
   const next = { type: EntryType.Normal, term: term(1), index: index(10), data: Buffer.from("b") } as Entry;
-  bench.step(MessageType.App, 2n, {
+  fixture.step(MessageType.App, 2n, {
     term: term(1),
     index: index(9),
     logTerm: term(1),
     entries: [next],
     commit: index(10),
   });
-  while (bench.saves.length > 0) bench.durable();
-  bench.turn();
-  assert.equal(bench.events.at(-1), "apply b");
+  while (fixture.saves.length > 0) fixture.durable();
+  fixture.turn();
+  assert.equal(fixture.events.at(-1), "apply b");
 });

@@ -58,10 +58,10 @@ import {
 } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { DivergenceCheck } from "./log-divergence.ts";
-import { CommitNews } from "./peer-network.ts";
-import { ReadRounds, type ReadWaiter } from "./read-index-batcher.ts";
+import { CommitNotifier } from "./peer-network.ts";
+import { ReadIndexBatcher, type ReadWaiter } from "./read-index-batcher.ts";
 import type { RequestIds } from "./request-ids.ts";
-import { type DurableLog, entryBytesOf, LogAppends, type LogAppendsOwner } from "./wal-writer.ts";
+import { AppendBatcher, type AppendBatcherCallbacks, type DurableLog, entryBytesOf } from "./wal-writer.ts";
 
 export interface Proposal {
   /** The entry's data; immutable from here on. */
@@ -85,7 +85,7 @@ export interface Proposal {
   proposedTerm: number;
 }
 
-export interface ConsensusOwner {
+export interface ConsensusCallbacks {
   /**
    * Committed entries in order, each once, from `entries[first]` on: as many as one turn has time for. Returns how many of
    * `entries` are applied by now; is called again with that in the next turn if there are more.
@@ -105,35 +105,35 @@ export interface ConsensusOwner {
    */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
   /** Storage is too far behind the applied entries. Once it has caught up, the owner calls {@link Consensus.resume}. */
-  readonly isStorageBehind: boolean;
+  readonly isStorageLagging: boolean;
   /** Bytes of entries that may enter the log at a time; infinite unless a volume has little room. */
   windowBytes(): number;
   /** Bytes that the log's volume can still take. */
-  logRoomBytes(): number;
+  walFreeBytes(): number;
   /** While `isActive`, it sees each entry that this member appends as the leader. */
-  gate(): EntryGate;
+  guard(): EntryGuard;
   /** The log could not be written; the process must end. */
-  logFailed(error: Error): void;
+  walFailed(error: Error): void;
   /** This turn's work is done: its answers can be sent. */
   turnEnded(): void;
   /** A durable write of the log has ended. */
   saved(tookMs: number): void;
 }
 
-export interface EntryGate {
+export interface EntryGuard {
   readonly isActive: boolean;
   /** The data of an entry to append before the one that would get this index; null for none. */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null;
   /** Gets each answer to a heartbeat that arrives, and each that leaves, which it may change. */
-  heard(answer: Message): void;
-  tell(answer: Message): void;
+  onHeartbeatResponse(response: Message): void;
+  annotateHeartbeatResponse(response: Message): void;
 }
 
 export interface ConsensusOptions {
   readonly raft: RawNode;
   readonly storage: MemoryLogStorage;
   readonly wal: DurableLog;
-  readonly owner: ConsensusOwner;
+  readonly callbacks: ConsensusCallbacks;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -154,16 +154,16 @@ const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
 export class Consensus {
   readonly #raft: RawNode;
   readonly #storage: MemoryLogStorage;
-  readonly #owner: ConsensusOwner;
+  readonly #callbacks: ConsensusCallbacks;
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #log: Log;
   readonly #counters: MemberCounters;
-  readonly #reads: ReadRounds;
+  readonly #reads: ReadIndexBatcher;
   /** Rounds that only prove who leads; they wait for nothing to be applied. */
-  readonly #proofs: ReadRounds;
-  readonly #commitNews: CommitNews;
-  readonly #appends: LogAppends;
+  readonly #leadershipChecks: ReadIndexBatcher;
+  readonly #commitNotifier: CommitNotifier;
+  readonly #appends: AppendBatcher;
   readonly #divergence: DivergenceCheck;
   /** The network was given messages since its last flush. */
   #hasSent = false;
@@ -191,52 +191,52 @@ export class Consensus {
   /** The last turn ended with proposals that could not be made, for instance because there was no leader. */
   #haveWaited = false;
   /** One entry has taken a whole turn's time and is not applied yet. */
-  #isHeldUp = false;
+  #isApplyBlocked = false;
   #appliedIndex: number;
   /** Term of the last entry applied here; 0 before the first since the start. */
   #appliedTerm = 0;
   #lastTickMs: number;
   #leader: NodeId = NO_NODE;
   #role: Role = Role.Follower;
-  #isLoneVoter: boolean;
+  #isSoleVoter: boolean;
 
   constructor(options: ConsensusOptions, appliedIndex: number) {
     this.#raft = options.raft;
     this.#storage = options.storage;
-    this.#owner = options.owner;
+    this.#callbacks = options.callbacks;
     this.#clock = options.clock;
     this.#timers = options.timers;
     this.#log = options.log;
     this.#counters = options.counters;
     const ask = (context: Uint8Array): void => this.#raft.readIndex(context);
-    const flush = (): void => this.#owner.turnEnded();
-    this.#reads = new ReadRounds({ ...options, ask, flush });
-    this.#proofs = new ReadRounds({ ...options, ask, flush });
-    this.#commitNews = new CommitNews({
+    const flush = (): void => this.#callbacks.turnEnded();
+    this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex: ask, flush });
+    this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex: ask, flush });
+    this.#commitNotifier = new CommitNotifier({
       clock: options.clock,
       timers: options.timers,
       send: (message) => this.#sendHeld(message),
     });
     this.#divergence = new DivergenceCheck(options.raft, options.clock, options.stallMs);
-    this.#appends = new LogAppends(options, this.#appendsOwner());
+    this.#appends = new AppendBatcher(options, this.#appendCallbacks());
     this.#lastTickMs = options.clock.monotonicMs();
-    this.#isLoneVoter = isLoneVoter(options.raft.id, options.storage.initialState().confState);
+    this.#isSoleVoter = isSoleVoter(options.raft.id, options.storage.initialState().confState);
     this.#appliedIndex = appliedIndex;
   }
 
-  #appendsOwner(): LogAppendsOwner {
-    const owner = this.#owner;
+  #appendCallbacks(): AppendBatcherCallbacks {
+    const callbacks = this.#callbacks;
     return {
       isLeader: () => this.#role === Role.Leader,
       appliedIndex: () => this.#appliedIndex,
-      isStorageBehind: () => owner.isStorageBehind,
-      windowBytes: () => owner.windowBytes(),
-      roomBytes: () => owner.logRoomBytes(),
-      installSnapshot: (snapshot, hardState, done) => owner.installSnapshot(snapshot, hardState, done),
+      isStorageLagging: () => callbacks.isStorageLagging,
+      windowBytes: () => callbacks.windowBytes(),
+      walFreeBytes: () => callbacks.walFreeBytes(),
+      installSnapshot: (snapshot, hardState, done) => callbacks.installSnapshot(snapshot, hardState, done),
       installed: ({ metadata }) => {
-        this.#passOver();
+        this.#skipSupersededEntries();
         this.#appliedIndex = metadata.index;
-        this.#isLoneVoter = isLoneVoter(this.#raft.id, metadata.confState);
+        this.#isSoleVoter = isSoleVoter(this.#raft.id, metadata.confState);
         // Storage is not behind the new state.
         this.resume();
       },
@@ -245,12 +245,12 @@ export class Consensus {
         else this.#send(response);
       },
       saved: (tookMs) => {
-        owner.saved(tookMs);
+        callbacks.saved(tookMs);
         this.#turn();
       },
       failed: (error) => {
         this.#isStopped = true;
-        owner.logFailed(error);
+        callbacks.walFailed(error);
       },
     };
   }
@@ -281,7 +281,7 @@ export class Consensus {
    * The hard state to write with a snapshot mark: term and vote are those of the newest write, and the commit index covers
    * everything applied but nothing that is not in the log yet.
    */
-  get hardStateForMark(): HardState {
+  get hardStateForMarker(): HardState {
     const { term, vote, commit } = this.#appends.hardState;
     return { term, vote, commit: index(Math.max(commit, this.#appliedIndex)) };
   }
@@ -312,7 +312,7 @@ export class Consensus {
   get mayReadNow(): boolean {
     const raft = this.#raft;
     return (
-      this.#isLoneVoter &&
+      this.#isSoleVoter &&
       raft.role === Role.Leader &&
       this.#appliedTerm === raft.term &&
       this.#appliedIndex === raft.committed &&
@@ -321,14 +321,14 @@ export class Consensus {
   }
 
   /** How many rounds of linearizable reads have begun, and the last one that was confirmed and applied. */
-  get readRounds(): Readonly<Pick<ReadRounds, "confirmed" | "count">> {
+  get readRounds(): Readonly<Pick<ReadIndexBatcher, "confirmed" | "count">> {
     return this.#reads;
   }
 
-  /** Puts a committed configuration change in force. Called by `owner.apply`. Throws InvalidConfChange. */
+  /** Puts a committed configuration change in force. Called by `callbacks.apply`. Throws InvalidConfChange. */
   applyConfChange(change: ConfChange): ConfState {
     const confState = this.#raft.applyConfChange(change);
-    this.#isLoneVoter = isLoneVoter(this.#raft.id, confState);
+    this.#isSoleVoter = isSoleVoter(this.#raft.id, confState);
     return confState;
   }
 
@@ -354,13 +354,13 @@ export class Consensus {
    * Tells the waiter when a quorum has confirmed, after this call, that it still follows the leader known here. For a leader that
    * is not sure whether it still leads. Unlike {@link read} this waits for nothing to be applied.
    */
-  proveLeader(waiter: ReadWaiter): void {
+  confirmLeadership(waiter: ReadWaiter): void {
     if (this.#isStopped) {
       waiter.readFailed("Stopped");
-    } else if (this.#isLoneVoter && this.leadsInRaft) {
+    } else if (this.#isSoleVoter && this.leadsInRaft) {
       waiter.readReady();
     } else {
-      this.#proofs.wait(waiter);
+      this.#leadershipChecks.wait(waiter);
       this.#schedule();
     }
   }
@@ -376,18 +376,19 @@ export class Consensus {
   }
 
   /** An entry is taking many turns to apply; everything committed or proposed after it waits. */
-  get isHeldUp(): boolean {
-    return this.#isHeldUp;
+  get isApplyBlocked(): boolean {
+    return this.#isApplyBlocked;
   }
 
   /** Takes a message from another member. What raft refuses, such as an answer from an unknown member, is dropped. */
   step(message: Message): void {
     if (this.#isStopped || this.#divergence.rejects(message)) return;
-    this.#commitNews.received(message);
-    if (message.type === MessageType.Heartbeat) this.#checkMemory(message);
-    if (message.type === MessageType.HeartbeatResp && this.leadsInRaft) this.#owner.gate().heard(message);
+    this.#commitNotifier.received(message);
+    if (message.type === MessageType.Heartbeat) this.#checkLogRollback(message);
+    if (message.type === MessageType.HeartbeatResp && this.leadsInRaft)
+      this.#callbacks.guard().onHeartbeatResponse(message);
     if (message.type === MessageType.Prop && this.#exceedsWindow(message)) {
-      this.#holdInParts(message);
+      this.#holdSplit(message);
       return;
     }
     if (message.type === MessageType.Prop && this.mustWait) {
@@ -414,22 +415,22 @@ export class Consensus {
     message.entries = entries;
     // A follower adds the term when it forwards them.
     if (this.leadsInRaft) message.term = term;
-    if (this.#exceedsWindow(message)) this.#holdInParts(message);
+    if (this.#exceedsWindow(message)) this.#holdSplit(message);
     else if (this.leadsInRaft && this.mustWait) this.#hold(message);
     else this.#stepHeld(message);
     this.#schedule();
   }
 
   /** Call when somebody waits until this follower has applied the newest entries: a leader tells it of commits at once then. */
-  hurry(follower: NodeId): void {
-    this.#commitNews.awaited(follower);
+  expediteCommit(follower: NodeId): void {
+    this.#commitNotifier.awaited(follower);
   }
 
   /**
    * A heartbeat's commit index is no higher than what this member has confirmed to that leader, so raft takes it unchecked. But a disk
    * that was put back from an old copy may have other entries there. Throws EntriesForgotten if it has not even the leader's term.
    */
-  #checkMemory(heartbeat: Message): void {
+  #checkLogRollback(heartbeat: Message): void {
     const { term, commit } = heartbeat;
     if (commit <= this.#raft.committed || commit > this.#raft.lastIndex) return;
     if (term > this.#raft.term) throw new EntriesForgotten();
@@ -438,11 +439,11 @@ export class Consensus {
   }
 
   #exceedsWindow(message: Message): boolean {
-    const windowBytes = this.#owner.windowBytes();
+    const windowBytes = this.#callbacks.windowBytes();
     return Number.isFinite(windowBytes) && this.leadsInRaft && entryBytesOf(message) > windowBytes;
   }
 
-  #holdInParts({ to, from, term, entries }: Message): void {
+  #holdSplit({ to, from, term, entries }: Message): void {
     for (const entry of entries) {
       const part = new Message(MessageType.Prop, to, from);
       part.term = term;
@@ -477,9 +478,9 @@ export class Consensus {
     const raft = this.#raft;
     const isAppended =
       message.type === MessageType.Prop && this.leadsInRaft && (message.term === 0 || message.term === raft.term);
-    if (isAppended && this.#owner.gate().isActive) {
+    if (isAppended && this.#callbacks.guard().isActive) {
       const entryOf = (data: Uint8Array): Entry => new Entry(EntryType.Normal, 0 as Term, index(0), data);
-      message.entries = this.#gated(message.entries, ({ data }) => data.length, entryOf);
+      message.entries = this.#withGuardEntries(message.entries, ({ data }) => data.length, entryOf);
     }
     try {
       raft.step(message);
@@ -491,12 +492,16 @@ export class Consensus {
   }
 
   /** The entries that the leader is about to append, with those that the gate puts among them. */
-  #gated<Item>(items: readonly Item[], sizeOf: (item: Item) => number, itemOf: (data: Uint8Array) => Item): Item[] {
-    const gate = this.#owner.gate();
+  #withGuardEntries<Item>(
+    items: readonly Item[],
+    sizeOf: (item: Item) => number,
+    itemOf: (data: Uint8Array) => Item,
+  ): Item[] {
+    const guard = this.#callbacks.guard();
     const firstIndex = this.#raft.lastIndex + 1;
     const gated: Item[] = [];
     for (const item of items) {
-      const before = gate.entryBefore(firstIndex + gated.length, sizeOf(item));
+      const before = guard.entryBefore(firstIndex + gated.length, sizeOf(item));
       if (before !== null) gated.push(itemOf(before));
       gated.push(item);
     }
@@ -505,7 +510,7 @@ export class Consensus {
 
   /** Call when the leader has appended entries of this size. */
   #fillWindow(sizeBytes: number): void {
-    const windowBytes = this.#owner.windowBytes();
+    const windowBytes = this.#callbacks.windowBytes();
     if (windowBytes === Number.POSITIVE_INFINITY) return;
     this.#windowUsedBytes += sizeBytes;
     if (this.#windowUsedBytes >= windowBytes) this.#windowEnd = this.#raft.lastIndex;
@@ -525,7 +530,7 @@ export class Consensus {
   }
 
   /** Call when another member has connected: it hears from its leader at once, whose entries wait for its answer. */
-  greet(): void {
+  sendHeartbeats(): void {
     if (this.#isStopped) return;
     this.#raft.sendHeartbeats();
     this.#schedule();
@@ -586,8 +591,8 @@ export class Consensus {
       this.#raft.tick();
     }
     // Reads that wait for a long entry are answered once it is applied; they don't time out.
-    if (!this.#isHeldUp) this.#reads.tick(this.#leader !== NO_NODE);
-    this.#proofs.tick(this.#leader !== NO_NODE);
+    if (!this.#isApplyBlocked) this.#reads.tick(this.#leader !== NO_NODE);
+    this.#leadershipChecks.tick(this.#leader !== NO_NODE);
     this.#turn();
   }
 
@@ -635,7 +640,7 @@ export class Consensus {
     this.#forwarded = [];
     this.#confChanges = [];
     this.#reads.stop();
-    this.#proofs.stop();
+    this.#leadershipChecks.stop();
   }
 
   /** True while a durable write is under way. */
@@ -667,18 +672,18 @@ export class Consensus {
       if (this.#leader !== NO_NODE) {
         this.#proposeAll();
         this.#reads.begin();
-        this.#proofs.begin();
+        this.#leadershipChecks.begin();
       }
       this.#drain();
-    } while (this.#hasNews());
+    } while (this.#hasMoreWork());
     this.#haveWaited = this.#proposals.length > 0;
     this.#isInTurn = false;
-    this.#owner.turnEnded();
+    this.#callbacks.turnEnded();
   }
 
   /** New proposals must wait: entries committed before them are applied only slowly, and a long backlog has clients refused. */
   get mustWait(): boolean {
-    return this.#isHeldUp || this.#windowEnd > 0 || this.#owner.isStorageBehind;
+    return this.#isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
   }
 
   get #isWindowOver(): boolean {
@@ -686,11 +691,11 @@ export class Consensus {
   }
 
   /** The turn has more to do: an answer given while applying may have led to a new request at once. */
-  #hasNews(): boolean {
+  #hasMoreWork(): boolean {
     if (this.#isStopped) return false;
     if (this.#isWindowOver) return true;
     const mayPropose = this.#proposals.length > 0 && !this.mustWait;
-    const mayAsk = this.#reads.mayBegin || this.#proofs.mayBegin;
+    const mayAsk = this.#reads.mayBegin || this.#leadershipChecks.mayBegin;
     const isWaiting = mayPropose || this.#confChanges.length > 0 || mayAsk;
     return (isWaiting && this.#leader !== NO_NODE) || this.#raft.hasReady();
   }
@@ -698,7 +703,7 @@ export class Consensus {
   #proposeAll(): void {
     for (const { change, isWanted } of this.#confChanges.splice(0)) {
       if (!isWanted()) continue;
-      if (!isTaken(() => this.#raft.proposeConfChange(change))) this.#owner.changeDropped(change);
+      if (!isAccepted(() => this.#raft.proposeConfChange(change))) this.#callbacks.changeDropped(change);
     }
     if (this.#proposals.length === 0 || this.mustWait) return;
     const proposals = this.#takeProposals();
@@ -718,13 +723,13 @@ export class Consensus {
       return;
     }
     this.#log.warn(`raft dropped ${datas.length} proposals`);
-    this.#owner.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
+    this.#callbacks.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
   }
 
   /** Takes all waiting proposals; on a leader whose volume has little room, those that fill its window. */
   #takeProposals(): Proposal[] {
     const proposals = this.#proposals;
-    let leftBytes = this.#owner.windowBytes() - this.#windowUsedBytes;
+    let leftBytes = this.#callbacks.windowBytes() - this.#windowUsedBytes;
     if (leftBytes === Number.POSITIVE_INFINITY || !this.leadsInRaft) {
       this.#proposals = [];
       return proposals;
@@ -739,15 +744,15 @@ export class Consensus {
   #proposeBatch(datas: Uint8Array[]): boolean {
     const isLeader = this.leadsInRaft;
     const batch =
-      isLeader && this.#owner.gate().isActive
-        ? this.#gated(
+      isLeader && this.#callbacks.guard().isActive
+        ? this.#withGuardEntries(
             datas,
             (data) => data.length,
             (data) => data,
           )
         : datas;
-    if (!isTaken(() => this.#raft.proposeBatch(batch))) return false;
-    if (isLeader && Number.isFinite(this.#owner.windowBytes())) {
+    if (!isAccepted(() => this.#raft.proposeBatch(batch))) return false;
+    if (isLeader && Number.isFinite(this.#callbacks.windowBytes())) {
       this.#fillWindow(batch.reduce((sum, { length }) => sum + length, 0));
     }
     return true;
@@ -761,27 +766,27 @@ export class Consensus {
   #drain(): void {
     while (!this.#isStopped && this.#raft.hasReady()) {
       const ready = this.#raft.ready();
-      if (ready.softState !== null) this.#leadership(ready.softState.lead, ready.softState.role);
+      if (ready.softState !== null) this.#leaderChanged(ready.softState.lead, ready.softState.role);
       for (const { index: readIndex, requestContext } of ready.readStates) {
         const isAwaited =
-          this.#reads.confirm(readIndex, requestContext) || this.#proofs.confirm(readIndex, requestContext);
+          this.#reads.confirm(readIndex, requestContext) || this.#leadershipChecks.confirm(readIndex, requestContext);
         if (!isAwaited) this.#counters.readRoundsSlow++;
       }
       let applying: Message | null = null;
-      const asking: Message[] = [];
+      const voteRequests: Message[] = [];
       for (const message of ready.messages) {
         if (message.type === MessageType.Vote) {
-          asking.push(message);
+          voteRequests.push(message);
         } else if (message.to === LOCAL_APPEND_THREAD) {
-          if (asking.length > 0) message.responses = [...message.responses, ...asking.splice(0)];
+          if (voteRequests.length > 0) message.responses = [...message.responses, ...voteRequests.splice(0)];
           this.#appends.add(message);
         } else if (isLocalThread(message.to)) {
           applying = message;
-        } else if (!keepsFollowers(message) || !this.#appends.isStalled()) {
+        } else if (!resetsElectionTimer(message) || !this.#appends.isStalled()) {
           this.#send(message);
         }
       }
-      assert(asking.length === 0, "a term that votes are asked for goes to the log");
+      assert(voteRequests.length === 0, "a term that votes are asked for goes to the log");
       // Messages leave first, because the other members' answers take longest, and then the disk starts to write. Both work
       // while the entries that are already committed are applied.
       this.#flushPeers();
@@ -793,42 +798,42 @@ export class Consensus {
     this.#appends.pump();
     this.#flushPeers();
     this.#reads.release(this.#appliedIndex);
-    this.#proofs.release(Number.POSITIVE_INFINITY);
+    this.#leadershipChecks.release(Number.POSITIVE_INFINITY);
   }
 
   /** Sends to another member with the next flush, or later if the message only tells the commit index (peer-network.ts). */
   #send(message: Message): void {
-    if (this.#commitNews.holds(message)) return;
-    if (message.type === MessageType.HeartbeatResp) this.#owner.gate().tell(message);
-    this.#owner.send(message);
+    if (this.#commitNotifier.holds(message)) return;
+    if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
+    this.#callbacks.send(message);
     this.#hasSent = true;
   }
 
   #sendHeld(message: Message): void {
     if (this.#isStopped || this.#appends.isStalled()) return;
-    this.#owner.send(message);
-    this.#owner.flushPeers();
+    this.#callbacks.send(message);
+    this.#callbacks.flushPeers();
   }
 
   #flushPeers(): void {
     if (!this.#hasSent) return;
     this.#hasSent = false;
-    this.#owner.flushPeers();
+    this.#callbacks.flushPeers();
   }
 
   #apply(message: Message): void {
     this.#applying.push(message);
-    if (this.#applying.length === 1) this.#applyOn();
+    if (this.#applying.length === 1) this.#applySlice();
   }
 
   /** Applies committed entries for as long as a turn may last; the next turn goes on. */
-  #applyOn(): void {
+  #applySlice(): void {
     // Nothing is applied to a state that a snapshot is about to replace.
     while (this.#applying.length > 0 && !this.#isStopped && this.#raft.pendingSnapshotIndex === 0) {
       const { entries, responses } = this.#applying[0]!;
       const before = this.#appliedCount;
-      const count = this.#owner.apply(entries, before);
-      this.#isHeldUp = count === before;
+      const count = this.#callbacks.apply(entries, before);
+      this.#isApplyBlocked = count === before;
       if (count > before) this.#appliedTo(entries[count - 1]!);
       if (count < entries.length) {
         this.#appliedCount = count;
@@ -850,11 +855,11 @@ export class Consensus {
   readonly #applyNext = (): void => {
     this.#isApplyScheduled = false;
     if (this.#isStopped) return;
-    const wasHeldUp = this.#isHeldUp;
+    const wasApplyBlocked = this.#isApplyBlocked;
     this.#isInTurn = true;
-    this.#applyOn();
+    this.#applySlice();
     this.#isInTurn = false;
-    if (wasHeldUp && !this.#isHeldUp) this.resume();
+    if (wasApplyBlocked && !this.#isApplyBlocked) this.resume();
     this.#turn();
   };
 
@@ -866,11 +871,11 @@ export class Consensus {
   }
 
   /** Entries that waited to be applied are part of the snapshot that has replaced the state. Raft still expects to hear of them. */
-  #passOver(): void {
+  #skipSupersededEntries(): void {
     const passed = this.#applying;
     this.#applying = [];
     this.#appliedCount = 0;
-    this.#isHeldUp = false;
+    this.#isApplyBlocked = false;
     for (const { responses } of passed) for (const response of responses) this.#raft.step(response);
   }
 
@@ -883,20 +888,20 @@ export class Consensus {
     }
   }
 
-  #leadership(leader: NodeId, role: Role): void {
+  #leaderChanged(leader: NodeId, role: Role): void {
     this.#role = role;
-    this.#commitNews.clear();
+    this.#commitNotifier.clear();
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#reads.failRound("LeaderChanged");
-      this.#proofs.failRound("LeaderChanged");
+      this.#leadershipChecks.failRound("LeaderChanged");
     }
-    this.#owner.leaderChanged(leader, role);
+    this.#callbacks.leaderChanged(leader, role);
   }
 }
 
 /** False if raft refused the proposal, which then has no effect. */
-function isTaken(propose: () => void): boolean {
+function isAccepted(propose: () => void): boolean {
   try {
     propose();
     return true;
@@ -907,10 +912,10 @@ function isTaken(propose: () => void): boolean {
 }
 
 /** Followers take these messages as a sign that their leader is alive. Dropping one is safe: the next follows soon. */
-function keepsFollowers({ type }: Message): boolean {
+function resetsElectionTimer({ type }: Message): boolean {
   return type === MessageType.App || type === MessageType.Heartbeat;
 }
 
-function isLoneVoter(id: NodeId, state: ConfState): boolean {
+function isSoleVoter(id: NodeId, state: ConfState): boolean {
   return state.voters.length === 1 && state.voters[0] === id && state.votersOutgoing.length === 0;
 }

@@ -30,7 +30,7 @@ export class DivergenceCheck {
   readonly #clock: Clock;
   readonly #electionMs: number;
   /** Members whose logs contradict committed entries. */
-  readonly #refuted = new Set<NodeId>();
+  readonly #conflictingMembers = new Set<NodeId>();
   #pause: { readonly from: NodeId; readonly term: number; readonly sinceMs: number } | null = null;
 
   constructor(raft: Pick<RawNode, "committed" | "showsDivergence">, clock: Clock, electionMs: number) {
@@ -49,7 +49,7 @@ export class DivergenceCheck {
   check(message: Message): HistoryDiverged | null {
     const { type, from, term } = message;
     if (this.#raft.showsDivergence(message, isSameData)) {
-      this.#refuted.add(from);
+      this.#conflictingMembers.add(from);
       if (hasCommittedInTerm(message)) return new HistoryDiverged(from, term, this.#raft.committed);
       if (!this.isPaused) this.#pause = { from, term, sinceMs: this.#clock.monotonicMs() };
     }
@@ -60,8 +60,11 @@ export class DivergenceCheck {
 
   /** Whether raft must not get this message. */
   rejects({ type, from }: Message): boolean {
-    if (this.#refuted.size === 0) return false;
-    return this.isPaused || ((type === MessageType.Vote || type === MessageType.PreVote) && this.#refuted.has(from));
+    if (this.#conflictingMembers.size === 0) return false;
+    return (
+      this.isPaused ||
+      ((type === MessageType.Vote || type === MessageType.PreVote) && this.#conflictingMembers.has(from))
+    );
   }
 
   #hasLasted(timeoutCount: number): boolean {

@@ -38,7 +38,7 @@ export interface PeerNetwork {
   stop(): void;
 }
 
-export interface PeerNetworkOwner {
+export interface PeerNetworkCallbacks {
   /**
    * Takes a message that another member of this cluster sent to this one; never a MsgSnap. May throw raft's MalformedMessage,
    * LocalMessageFromPeer, UnknownPeer or ProposalDropped, which the network logs. Anything else ends the process.
@@ -86,9 +86,9 @@ export interface OutgoingSnapshot {
 /** Too short to be noticed, and longer than a busy client takes to write again. */
 const HOLD_MS = 2;
 /** For this long after forwarding a request, a follower counts as having a client that waits. */
-const ASKED_LATELY_MS = 100;
+const RECENT_REQUEST_MS = 100;
 
-interface CommitNewsOptions {
+interface CommitNotifierOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Sends a message that was held long enough. Called by a timer, outside a turn of consensus. */
@@ -105,13 +105,13 @@ interface CommitNewsOptions {
  * A follower that has lately forwarded a request has a client waiting for the entry to be applied there, so it hears of the
  * commit at once. Raft allows messages to be delayed or dropped; the order of messages to one member stays.
  */
-export class CommitNews {
-  readonly #options: CommitNewsOptions;
+export class CommitNotifier {
+  readonly #options: CommitNotifierOptions;
   readonly #held = new Map<NodeId, Message>();
-  readonly #askedMs = new Map<NodeId, number>();
+  readonly #requestedMs = new Map<NodeId, number>();
   #isTimerSet = false;
 
-  constructor(options: CommitNewsOptions) {
+  constructor(options: CommitNotifierOptions) {
     this.#options = options;
   }
 
@@ -122,7 +122,7 @@ export class CommitNews {
 
   /** Call when a client waits until this member has applied what is committed. */
   awaited(id: NodeId): void {
-    this.#askedMs.set(id, this.#options.clock.monotonicMs());
+    this.#requestedMs.set(id, this.#options.clock.monotonicMs());
   }
 
   /** True if the message is held. Otherwise the caller sends it, and a message held for the same member is dropped. */
@@ -152,7 +152,7 @@ export class CommitNews {
   };
 
   #isAwaited(id: NodeId): boolean {
-    const askedMs = this.#askedMs.get(id);
-    return askedMs !== undefined && this.#options.clock.monotonicMs() - askedMs < ASKED_LATELY_MS;
+    const requestedMs = this.#requestedMs.get(id);
+    return requestedMs !== undefined && this.#options.clock.monotonicMs() - requestedMs < RECENT_REQUEST_MS;
   }
 }

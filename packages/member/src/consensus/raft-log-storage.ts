@@ -16,7 +16,7 @@ import {
 } from "@quorate/raft";
 import type { Replay } from "@quorate/wal";
 
-export class StoredLog extends MemoryLogStorage {
+export class RaftLogStorage extends MemoryLogStorage {
   readonly #confState: ConfState;
   /** Up to where the database is durable. The leader sends a snapshot at or past this index (snapshots/outgoing-snapshots.ts). */
   #newest: Snapshot = EMPTY_SNAPSHOT;

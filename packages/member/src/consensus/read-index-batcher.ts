@@ -15,7 +15,7 @@ import type { Clock, Log, Timers } from "@quorate/platform";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { RequestIds } from "./request-ids.ts";
 
-interface ReadRoundsOptions {
+interface ReadIndexBatcherOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -23,7 +23,7 @@ interface ReadRoundsOptions {
   readonly requestTimeoutMs: number;
   readonly counters: Pick<MemberCounters, "readRoundsFailed" | "readRoundsSlow">;
   /** Asks raft to confirm the commit index under this context. */
-  readonly ask: (context: Uint8Array) => void;
+  readonly requestReadIndex: (context: Uint8Array) => void;
   /** Sends answers that were given outside a turn. */
   readonly flush: () => void;
 }
@@ -46,23 +46,23 @@ interface Round extends RoundStart {
   index: number | null;
 }
 
-export class ReadRounds {
+export class ReadIndexBatcher {
   /** How many rounds have begun. */
   count = 0;
   /** The last round whose index was applied: the state has every write that was confirmed before it began. */
   confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
-  readonly #options: ReadRoundsOptions;
+  readonly #options: ReadIndexBatcherOptions;
   /** One for each call under way. The connections limit these. */
   #waiting: ReadWaiter[] = [];
   /** Monotonic times at which the reads in `#waiting` came. */
   #waitingSinceMs: number[] = [];
   #round: Round | null = null;
   /** Tells the reads whose round has ended. */
-  readonly #over: ReadWaiters;
+  readonly #notifier: ReadNotifier;
 
-  constructor(options: ReadRoundsOptions) {
+  constructor(options: ReadIndexBatcherOptions) {
     this.#options = options;
-    this.#over = new ReadWaiters(options.timers, options.flush);
+    this.#notifier = new ReadNotifier(options.timers, options.flush);
   }
 
   /** A round could begin: reads wait, and no round is under way. */
@@ -91,7 +91,7 @@ export class ReadRounds {
     };
     this.#waiting = [];
     this.#waitingSinceMs = [];
-    this.#ask(this.#round);
+    this.#sendRequest(this.#round);
   }
 
   /** Takes raft's answer to a try. Returns false if it belongs to no round under way, that is, if it came too late. */
@@ -107,12 +107,12 @@ export class ReadRounds {
     if (round === null || round.index === null || appliedIndex < round.index) return;
     this.#round = null;
     this.confirmed = { number: round.number, startedMs: round.startedMs, startedWallMs: round.startedWallMs };
-    this.#over.tell(round.waiters, null);
+    this.#notifier.notify(round.waiters, null);
   }
 
   /** Call when a leader's first entry is applied. A leader does not answer before that, so the round is asked for again. */
   termBegan(): void {
-    if (this.#round !== null && this.#round.index === null) this.#ask(this.#round);
+    if (this.#round !== null && this.#round.index === null) this.#sendRequest(this.#round);
   }
 
   /** Call once a tick. Without a leader an unanswered round is not asked for again. */
@@ -126,7 +126,7 @@ export class ReadRounds {
       this.failRound("Timeout");
     } else if (hasLeader && round.index === null && nowMs - round.lastTryMs >= RETRY_MS) {
       log.warn("waiting for ReadIndex response took too long, retrying", { "sent-request-ids": round.contexts });
-      this.#ask(round);
+      this.#sendRequest(round);
     }
   }
 
@@ -137,7 +137,7 @@ export class ReadRounds {
     this.#round = null;
     if (reason === "LeaderChanged") this.#options.counters.readRoundsFailed++;
     else if (reason === "Timeout") this.#options.counters.readRoundsSlow++;
-    this.#over.tell(round.waiters, reason);
+    this.#notifier.notify(round.waiters, reason);
   }
 
   /** Fails all reads at once. */
@@ -146,12 +146,12 @@ export class ReadRounds {
     this.#waiting = [];
     this.#waitingSinceMs = [];
     this.failRound("Stopped");
-    this.#over.tell(waiting, "Stopped");
-    this.#over.stop();
+    this.#notifier.notify(waiting, "Stopped");
+    this.#notifier.stop();
   }
 
-  #ask(round: Round): void {
-    const { ids, clock, ask } = this.#options;
+  #sendRequest(round: Round): void {
+    const { ids, clock, requestReadIndex: ask } = this.#options;
     const context = Buffer.allocUnsafe(8);
     context.writeUInt16BE(ids.high, 0);
     context.writeUIntBE(ids.next(), 2, 6);
@@ -166,7 +166,7 @@ export class ReadRounds {
     while (count < this.#waiting.length && this.#waitingSinceMs[count]! <= beforeMs) count++;
     if (count === 0) return;
     this.#waitingSinceMs.splice(0, count);
-    this.#over.tell(this.#waiting.splice(0, count), "Timeout");
+    this.#notifier.notify(this.#waiting.splice(0, count), "Timeout");
   }
 }
 
@@ -179,7 +179,7 @@ export interface ReadWaiter {
 export type ReadFailure = "LeaderChanged" | "Timeout" | "Stopped";
 
 /** This many answers take some 20 ms. A hundred clients with a hundred reads each are still told together, which costs least. */
-const TOLD_AT_ONCE = 10_000;
+const NOTIFIED_PER_TURN = 10_000;
 
 interface Batch {
   readonly waiters: readonly ReadWaiter[];
@@ -192,15 +192,15 @@ interface Batch {
  * other members are slow, and then all end together. They are told over several turns, in the order they came, so that none of
  * these turns is long. A read that is told later sees newer state, which is as good.
  */
-export class ReadWaiters {
+export class ReadNotifier {
   readonly #timers: Timers;
   /** Sends answers that were given outside a turn of consensus. */
   readonly #flush: () => void;
   #batches: Batch[] = [];
   /** How many waiters of the first batch have been told. */
-  #toldCount = 0;
+  #notifiedCount = 0;
   /** Waiters are being told now, or will be in the next turn. */
-  #isTelling = false;
+  #isNotifying = false;
 
   constructor(timers: Timers, flush: () => void) {
     this.#timers = timers;
@@ -208,42 +208,42 @@ export class ReadWaiters {
   }
 
   /** Tells `waiters` that they may look, or why not: at once, unless they are very many or others still wait to be told. */
-  tell(waiters: readonly ReadWaiter[], failure: ReadFailure | null): void {
+  notify(waiters: readonly ReadWaiter[], failure: ReadFailure | null): void {
     if (waiters.length === 0) return;
     this.#batches.push({ waiters, failure });
-    if (!this.#isTelling) this.#tellSome();
+    if (!this.#isNotifying) this.#notifySome();
   }
 
   /** Tells all remaining waiters at once. Those that were about to be told that they may look fail with "Stopped". */
   stop(): void {
     const batches = this.#batches;
-    const toldCount = this.#toldCount;
+    const notifiedCount = this.#notifiedCount;
     this.#batches = [];
-    this.#toldCount = 0;
+    this.#notifiedCount = 0;
     for (const [i, { waiters, failure }] of batches.entries()) {
-      for (const waiter of waiters.slice(i === 0 ? toldCount : 0)) waiter.readFailed(failure ?? "Stopped");
+      for (const waiter of waiters.slice(i === 0 ? notifiedCount : 0)) waiter.readFailed(failure ?? "Stopped");
     }
   }
 
   /** A waiter that is told may cause more waiters to be told: they queue up behind those that are here. */
-  #tellSome(): void {
-    this.#isTelling = true;
-    for (let left = TOLD_AT_ONCE; left > 0 && this.#batches.length > 0; left--) {
+  #notifySome(): void {
+    this.#isNotifying = true;
+    for (let left = NOTIFIED_PER_TURN; left > 0 && this.#batches.length > 0; left--) {
       const { waiters, failure } = this.#batches[0]!;
-      const waiter = waiters[this.#toldCount++]!;
-      if (this.#toldCount === waiters.length) {
+      const waiter = waiters[this.#notifiedCount++]!;
+      if (this.#notifiedCount === waiters.length) {
         this.#batches.shift();
-        this.#toldCount = 0;
+        this.#notifiedCount = 0;
       }
       if (failure === null) waiter.readReady();
       else waiter.readFailed(failure);
     }
-    this.#isTelling = this.#batches.length > 0;
-    if (this.#isTelling) this.#timers.nextTurn(this.#tellMore);
+    this.#isNotifying = this.#batches.length > 0;
+    if (this.#isNotifying) this.#timers.nextTurn(this.#notifyMore);
   }
 
-  readonly #tellMore = (): void => {
-    this.#tellSome();
+  readonly #notifyMore = (): void => {
+    this.#notifySome();
     this.#flush();
   };
 }

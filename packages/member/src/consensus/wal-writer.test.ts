@@ -3,10 +3,10 @@ import { test } from "node:test";
 import { assert as claim } from "@quorate/platform";
 import { type HardState, index, term } from "@quorate/raft";
 import type { SnapshotMark } from "@quorate/wal";
-import { type LogFile, LogWriter } from "./wal-writer.ts";
+import { type WalFile, WalWriter } from "./wal-writer.ts";
 
 /** A log that writes down what it is asked and ends each write when told. */
-class FakeLog implements LogFile {
+class FakeLog implements WalFile {
   readonly calls: string[] = [];
   #done: ((error: Error | null) => void) | null = null;
   refusal: Error | null = null;
@@ -19,13 +19,13 @@ class FakeLog implements LogFile {
     this.#begin(`save ${hardState!.commit}`, done);
   }
 
-  saveSnapshotMark(mark: SnapshotMark, hardState: HardState | null, done: (error: Error | null) => void): void {
+  saveSnapshotMark(marker: SnapshotMark, hardState: HardState | null, done: (error: Error | null) => void): void {
     this.marked = hardState;
-    this.#begin(`mark ${mark.index} (${hardState!.commit})`, done);
+    this.#begin(`mark ${marker.index} (${hardState!.commit})`, done);
   }
 
-  replaceWithSnapshot(mark: SnapshotMark, hardState: HardState, done: (error: Error | null) => void): void {
-    this.#begin(`replace ${mark.index} (${hardState.commit})`, done);
+  replaceWithSnapshot(marker: SnapshotMark, hardState: HardState, done: (error: Error | null) => void): void {
+    this.#begin(`replace ${marker.index} (${hardState.commit})`, done);
   }
 
   release(upTo: number): void {
@@ -48,12 +48,12 @@ class FakeLog implements LogFile {
 }
 
 const state = (commit: number): HardState => ({ term: term(1), vote: 1n, commit: index(commit) });
-const mark = (at: number): SnapshotMark => ({ index: index(at), term: term(1), confState: new Uint8Array(0) });
+const marker = (at: number): SnapshotMark => ({ index: index(at), term: term(1), confState: new Uint8Array(0) });
 
-function make(): { log: FakeLog; writer: LogWriter; failures: string[]; heard: string[] } {
+function make(): { log: FakeLog; writer: WalWriter; failures: string[]; heard: string[] } {
   const log = new FakeLog();
   const failures: string[] = [];
-  return { log, writer: new LogWriter(log, 0, (error) => failures.push(error.message)), failures, heard: [] };
+  return { log, writer: new WalWriter(log, 0, (error) => failures.push(error.message)), failures, heard: [] };
 }
 
 // covers: WA-18
@@ -63,7 +63,7 @@ test("a mark waits for the save under way, goes before the next, and releases on
     heard.push("saved 1");
     writer.save([], state(2), () => heard.push("saved 2"));
   });
-  writer.mark(mark(1), state(1), () => heard.push("marked"));
+  writer.marker(marker(1), state(1), () => heard.push("marked"));
   assert.deepEqual(log.calls, ["save 1"]);
   log.end();
   assert.deepEqual(log.calls, ["save 1", "mark 1 (1)"]);
@@ -76,26 +76,26 @@ test("a mark waits for the save under way, goes before the next, and releases on
 test("of two marks that wait the newer is written, and one that is not newer than the last is none", () => {
   const { log, writer, heard } = make();
   writer.save([], state(9), () => {});
-  writer.mark(mark(3), state(9), () => {});
-  writer.mark(mark(5), state(9), () => heard.push("five"));
-  writer.mark(mark(4), state(9), () => heard.push("four"));
+  writer.marker(marker(3), state(9), () => {});
+  writer.marker(marker(5), state(9), () => heard.push("five"));
+  writer.marker(marker(4), state(9), () => heard.push("four"));
   log.end();
   log.end();
   assert.deepEqual(log.calls, ["save 9", "mark 5 (9)", "release 5"]);
   assert.deepEqual(heard, ["five", "four"]);
-  assert.equal(writer.markedIndex, 5);
+  assert.equal(writer.markerIndex, 5);
 });
 
 test("a mark that becomes due while another is written goes behind a save that waits, of which its hard state may speak", () => {
   const { log, writer, heard } = make();
   writer.save([], state(1), () => {});
   log.end();
-  writer.mark(mark(1), state(1), () => {});
+  writer.marker(marker(1), state(1), () => {});
   writer.save([], state(5), () => {
     heard.push("saved 5");
     writer.save([], state(6), () => {});
   });
-  writer.mark(mark(4), state(5), () => heard.push("marked 4"));
+  writer.marker(marker(4), state(5), () => heard.push("marked 4"));
   log.end();
   log.end();
   log.end();
@@ -107,8 +107,8 @@ test("a mark that a later save overtakes takes back neither that save's vote nor
   const { log, writer } = make();
   const unvoted = { term: term(2), vote: 0n, commit: index(5) };
   const voted = { term: term(2), vote: 7n, commit: index(6) };
-  writer.mark(mark(1), unvoted, () => {});
-  writer.mark(mark(5), unvoted, () => {});
+  writer.marker(marker(1), unvoted, () => {});
+  writer.marker(marker(5), unvoted, () => {});
   writer.save([], voted, () => {});
   log.end();
   log.end();
@@ -132,7 +132,7 @@ test("after a failure of whatever kind nothing more is written", () => {
   for (const kind of ["save", "mark", "release", "refused save"] as const) {
     const { log, writer, failures, heard } = make();
     if (kind === "refused save") log.refusal = new Error("ENOSPC");
-    if (kind === "mark" || kind === "release") writer.mark(mark(1), state(1), () => heard.push("marked"));
+    if (kind === "mark" || kind === "release") writer.marker(marker(1), state(1), () => heard.push("marked"));
     if (kind === "release") log.refusal = new Error("ENOSPC");
     writer.save([], state(1), (error) => {
       heard.push("saved");
@@ -142,7 +142,7 @@ test("after a failure of whatever kind nothing more is written", () => {
     assert.deepEqual(failures, ["ENOSPC"], kind);
     const written = log.calls.length;
     log.refusal = null;
-    writer.mark(mark(7), state(7), () => heard.push("marked"));
+    writer.marker(marker(7), state(7), () => heard.push("marked"));
     writer.whenIdle(() => heard.push("idle"));
     assert.equal(log.calls.length, written, kind);
     assert.deepEqual(heard, kind === "save" ? ["saved"] : [], kind);
@@ -152,14 +152,14 @@ test("after a failure of whatever kind nothing more is written", () => {
 // covers: SN-01
 test("a snapshot takes the log's place after the mark under way, and makes marks of what it replaced worthless", () => {
   const { log, writer, heard } = make();
-  writer.mark(mark(1), state(1), () => heard.push("marked"));
-  writer.replace(mark(9), state(9), () => heard.push("replaced"));
+  writer.marker(marker(1), state(1), () => heard.push("marked"));
+  writer.replace(marker(9), state(9), () => heard.push("replaced"));
   assert.deepEqual(log.calls, ["mark 1 (1)"]);
   log.end();
   assert.deepEqual(log.calls, ["mark 1 (1)", "release 1", "replace 9 (9)"]);
-  writer.mark(mark(5), state(5), () => heard.push("late"));
+  writer.marker(marker(5), state(5), () => heard.push("late"));
   log.end();
   assert.deepEqual(log.calls.slice(3), ["release 9"]);
   assert.deepEqual(heard, ["marked", "replaced", "late"]);
-  assert.equal(writer.markedIndex, 9);
+  assert.equal(writer.markerIndex, 9);
 });

@@ -24,15 +24,15 @@ export interface DurableLog {
   readonly writesDone: number;
 }
 
-export interface LogAppendsOwner {
+export interface AppendBatcherCallbacks {
   isLeader(): boolean;
   appliedIndex(): number;
   /** Storage is too far behind the applied entries to take more of them into the log. */
-  isStorageBehind(): boolean;
+  isStorageLagging(): boolean;
   /** Bytes of entries that one write should have at most; infinite unless a volume has little room. */
   windowBytes(): number;
   /** Bytes that the log's volume can still take. */
-  roomBytes(): number;
+  walFreeBytes(): number;
   /** Replaces the applied state by the snapshot's and begins the log anew behind it. Calls back when both are durable. */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
   /** The snapshot is installed, and the log in memory begins behind it as well. */
@@ -45,9 +45,9 @@ export interface LogAppendsOwner {
 }
 
 /** On the disk an entry takes more than its data: headers, stamps and padding. */
-const ROOM_PER_BYTE = 1.5;
+const DISK_BYTES_PER_BYTE = 1.5;
 
-interface LogAppendsOptions {
+interface AppendBatcherOptions {
   readonly storage: MemoryLogStorage;
   readonly wal: DurableLog;
   readonly clock: Clock;
@@ -71,9 +71,9 @@ interface LogAppendsOptions {
  *
  * Consensus owns this and calls `pump` once a turn. Everything is synchronous but the log's answers.
  */
-export class LogAppends {
-  readonly #options: LogAppendsOptions;
-  readonly #owner: LogAppendsOwner;
+export class AppendBatcher {
+  readonly #options: AppendBatcherOptions;
+  readonly #callbacks: AppendBatcherCallbacks;
   /** Gathers during one write. Raft limits the bytes of entries that are not committed, and how much is under way to a follower. */
   #waiting: Message[] = [];
   /** The messages of the write under way; null if there is none. */
@@ -82,16 +82,16 @@ export class LogAppends {
   #savingSinceMs = 0;
   /** The log's `writesDone` when it last rose, and the time of that. */
   #writesSeen = 0;
-  #gotOnMs = 0;
+  #lastProgressMs = 0;
   #hardState: HardState;
   #wasStalled = false;
-  /** The last answer by which raft learned up to where its own log is durable; see {@link #isSaid}. */
-  #saidStable: Message | null = null;
+  /** The last answer by which raft learned up to where its own log is durable; see {@link #isDuplicate}. */
+  #lastStableResponse: Message | null = null;
   readonly #onSaved: (error: Error | null) => void = (error) => this.#saved(error);
 
-  constructor(options: LogAppendsOptions, owner: LogAppendsOwner) {
+  constructor(options: AppendBatcherOptions, callbacks: AppendBatcherCallbacks) {
     this.#options = options;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
     this.#hardState = options.storage.initialState().hardState;
   }
 
@@ -119,10 +119,10 @@ export class LogAppends {
     const nowMs = clock.monotonicMs();
     if (this.#saving === null || wal.writesDone !== this.#writesSeen) {
       this.#writesSeen = wal.writesDone;
-      this.#gotOnMs = nowMs;
+      this.#lastProgressMs = nowMs;
     }
-    const silentMs = nowMs - Math.max(this.#savingSinceMs, this.#gotOnMs);
-    const isStalled = this.#owner.isLeader() && this.isSaving && silentMs >= stallMs;
+    const silentMs = nowMs - Math.max(this.#savingSinceMs, this.#lastProgressMs);
+    const isStalled = this.#callbacks.isLeader() && this.isSaving && silentMs >= stallMs;
     if (isStalled && !this.#wasStalled) log.warn("the log does not answer: this leader sends no more heartbeats");
     this.#wasStalled = isStalled;
     return isStalled;
@@ -138,7 +138,7 @@ export class LogAppends {
     while (this.#saving === null && this.#waiting.length > 0) {
       this.#splitNext();
       if (this.#mustHold()) {
-        this.#tellPreVotes();
+        this.#deliverPreVotes();
         return;
       }
       const messages = this.#take();
@@ -148,13 +148,13 @@ export class LogAppends {
       this.#hardState = hardState;
       if (snapshot === null && !changesVote && messages.every((each) => each.entries.length === 0)) {
         // Only the commit index has moved, which need not be durable. The next write takes it along.
-        this.#tell(messages);
+        this.#deliverResponses(messages);
         continue;
       }
       this.#saving = messages;
       this.#savingSinceMs = this.#options.clock.monotonicMs();
       if (snapshot === null) this.#options.wal.save(joinedEntries(messages), hardState, this.#onSaved);
-      else this.#owner.installSnapshot(snapshot, hardState, () => this.#installed(snapshot));
+      else this.#callbacks.installSnapshot(snapshot, hardState, () => this.#installed(snapshot));
     }
   }
 
@@ -163,22 +163,22 @@ export class LogAppends {
     let leftBytes = this.#batchBytes();
     if (leftBytes === Number.POSITIVE_INFINITY) return;
     const at = this.#waiting.findIndex((each) => each.entries.length > 0);
-    const whole = this.#waiting[at];
-    if (whole === undefined || whole.snapshot !== null) return;
-    const { entries } = whole;
+    const original = this.#waiting[at];
+    if (original === undefined || original.snapshot !== null) return;
+    const { entries } = original;
     const count = entries.findIndex(({ data }, i) => {
       leftBytes -= data.length;
       return i > 0 && leftBytes < 0;
     });
     if (count < 0) return;
     const last = entries[count - 1]!;
-    const first = new Message(whole.type, whole.to, whole.from);
+    const first = new Message(original.type, original.to, original.from);
     first.entries = entries.slice(0, count);
-    first.term = whole.term;
-    first.vote = whole.vote;
-    first.commit = index(Math.min(whole.commit, last.index));
+    first.term = original.term;
+    first.vote = original.vote;
+    first.commit = index(Math.min(original.commit, last.index));
     // The leader hears of these entries when all are durable. Raft hears at once, or they would not be applied and released.
-    const ofAll = whole.responses.find(({ type }) => type === MessageType.StorageAppendResp);
+    const ofAll = original.responses.find(({ type }) => type === MessageType.StorageAppendResp);
     if (ofAll !== undefined) {
       const stable = new Message(ofAll.type, ofAll.to, ofAll.from);
       stable.term = ofAll.term;
@@ -186,13 +186,13 @@ export class LogAppends {
       stable.logTerm = last.term;
       first.responses = [stable];
     }
-    whole.entries = entries.slice(count);
+    original.entries = entries.slice(count);
     this.#waiting.splice(at, 0, first);
   }
 
   /** Bytes of entries that the next write should have at most. */
   #batchBytes(): number {
-    return Math.min(this.#owner.windowBytes(), this.#owner.roomBytes() / ROOM_PER_BYTE);
+    return Math.min(this.#callbacks.windowBytes(), this.#callbacks.walFreeBytes() / DISK_BYTES_PER_BYTE);
   }
 
   /**
@@ -200,7 +200,7 @@ export class LogAppends {
    * acknowledged, so the leader soon stops sending more. A leader holds its own entries back before they are proposed. A new term or vote is never held.
    */
   #mustHold(): boolean {
-    if (this.#owner.isLeader() || !(this.#owner.isStorageBehind() || this.#lacksRoom())) return false;
+    if (this.#callbacks.isLeader() || !(this.#callbacks.isStorageLagging() || this.#lacksSpace())) return false;
     if (this.#waiting.every((each) => each.entries.length === 0)) return false;
     const changesVote = this.#changesVote(lastHardState(this.#waiting) ?? this.#hardState);
     return !changesVote && this.#waiting[0]!.snapshot === null;
@@ -212,26 +212,26 @@ export class LogAppends {
    */
   #hardStateOf(messages: readonly Message[]): HardState {
     const hardState = lastHardState(messages) ?? this.#hardState;
-    const appliedIndex = this.#owner.appliedIndex();
+    const appliedIndex = this.#callbacks.appliedIndex();
     return hardState.commit < appliedIndex ? { ...hardState, commit: index(appliedIndex) } : hardState;
   }
 
-  #lacksRoom(): boolean {
-    const roomBytes = this.#owner.roomBytes();
-    if (roomBytes === Number.POSITIVE_INFINITY) return false;
+  #lacksSpace(): boolean {
+    const freeBytes = this.#callbacks.walFreeBytes();
+    if (freeBytes === Number.POSITIVE_INFINITY) return false;
     const next = this.#waiting.find((each) => each.entries.length > 0);
-    return next !== undefined && ROOM_PER_BYTE * entryBytesOf(next) > roomBytes;
+    return next !== undefined && DISK_BYTES_PER_BYTE * entryBytesOf(next) > freeBytes;
   }
 
   /** Pre-votes promise nothing that must be durable, and without them no leader could be elected while storage is behind. */
-  #tellPreVotes(): void {
-    const told: Message[] = [];
+  #deliverPreVotes(): void {
+    const preVotes: Message[] = [];
     for (const message of this.#waiting) {
       if (!message.responses.some(isPreVote)) continue;
-      told.push(...message.responses.filter(isPreVote));
+      preVotes.push(...message.responses.filter(isPreVote));
       message.responses = message.responses.filter((each) => !isPreVote(each));
     }
-    for (const response of told) this.#owner.stored(response);
+    for (const response of preVotes) this.#callbacks.stored(response);
   }
 
   #changesVote({ term, vote }: HardState): boolean {
@@ -257,30 +257,31 @@ export class LogAppends {
     const { storage, wal } = this.#options;
     const { entries } = this.#saving![0]!;
     storage.applySnapshot(snapshot);
-    this.#owner.installed(snapshot);
+    this.#callbacks.installed(snapshot);
     // Entries in the snapshot's own message continue the log behind it.
     if (entries.length === 0) this.#saved(null);
     else wal.save(entries, this.#hardState, this.#onSaved);
   }
 
   #saved(error: Error | null): void {
-    if (error !== null) return this.#owner.failed(error);
+    if (error !== null) return this.#callbacks.failed(error);
     const { storage, clock } = this.#options;
     const tookMs = clock.monotonicMs() - this.#savingSinceMs;
     const messages = this.#saving!;
     this.#saving = null;
     for (const message of messages) storage.append(message.entries);
-    this.#tell(messages);
-    this.#owner.saved(tookMs);
+    this.#deliverResponses(messages);
+    this.#callbacks.saved(tookMs);
   }
 
-  #tell(messages: readonly Message[]): void {
+  #deliverResponses(messages: readonly Message[]): void {
     this.#options.storage.setHardState(this.#hardState);
     for (const message of messages) {
       for (const response of message.responses) {
-        if (this.#isSaid(message, response)) continue;
-        if (response.type === MessageType.StorageAppendResp && response.index !== 0) this.#saidStable = response;
-        this.#owner.stored(response);
+        if (this.#isDuplicate(message, response)) continue;
+        if (response.type === MessageType.StorageAppendResp && response.index !== 0)
+          this.#lastStableResponse = response;
+        this.#callbacks.stored(response);
       }
     }
   }
@@ -290,12 +291,12 @@ export class LogAppends {
    * of their durability to whatever else it has for the log. It would log the repetition as unexpected, at every write of a
    * cluster whose followers are faster than the leader's disk.
    */
-  #isSaid({ entries, snapshot }: Message, response: Message): boolean {
-    const said = this.#saidStable;
-    if (said === null || entries.length > 0 || snapshot !== null) return false;
+  #isDuplicate({ entries, snapshot }: Message, response: Message): boolean {
+    const last = this.#lastStableResponse;
+    if (last === null || entries.length > 0 || snapshot !== null) return false;
     const { type, term, index, logTerm } = response;
     if (type !== MessageType.StorageAppendResp || response.snapshot !== null) return false;
-    return term === said.term && index === said.index && logTerm === said.logTerm;
+    return term === last.term && index === last.index && logTerm === last.logTerm;
   }
 }
 
@@ -333,19 +334,19 @@ function joinedEntries(messages: readonly Message[]): readonly Entry[] {
 type Done = (error: Error | null) => void;
 
 /** The functions of the log that are used here. */
-export type LogFile = Pick<
+export type WalFile = Pick<
   Wal,
   "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "writesDone" | "writtenBytes"
 >;
 
-interface WaitingSave {
+interface PendingSave {
   readonly entries: readonly Entry[];
   readonly hardState: HardState | null;
   readonly done: Done;
 }
 
-interface WaitingMark {
-  readonly mark: SnapshotMark;
+interface PendingMarker {
+  readonly marker: SnapshotMark;
   readonly hardState: HardState;
   readonly done: () => void;
 }
@@ -360,31 +361,31 @@ interface WaitingMark {
  * A mark says that storage holds everything up to an index durably. The log's segments before that index are released only
  * once the mark itself is durable: a crash in between must find either the segments or the mark.
  */
-export class LogWriter implements DurableLog {
-  readonly #wal: LogFile;
+export class WalWriter implements DurableLog {
+  readonly #wal: WalFile;
   readonly #failed: (error: Error) => void;
   #isBusy = false;
-  #save: WaitingSave | null = null;
-  #mark: WaitingMark | null = null;
+  #save: PendingSave | null = null;
+  #marker: PendingMarker | null = null;
   /** A few at most: a mark, a snapshot to install, and a stop. */
   readonly #idleWaiters: (() => void)[] = [];
-  #markedIndex: number;
+  #markerIndex: number;
   readonly #onSaved: Done = (error) => this.#saved(error);
   #saveDone: Done | null = null;
 
   /**
-   * `markedIndex` is the index of the newest mark in the log, 0 if there is none. `failed` is called when a mark could not be
+   * `markerIndex` is the index of the newest mark in the log, 0 if there is none. `failed` is called when a mark could not be
    * written or the log has become unusable; nothing is written afterwards.
    */
-  constructor(wal: LogFile, markedIndex: number, failed: (error: Error) => void) {
+  constructor(wal: WalFile, markerIndex: number, failed: (error: Error) => void) {
     this.#wal = wal;
-    this.#markedIndex = markedIndex;
+    this.#markerIndex = markerIndex;
     this.#failed = failed;
   }
 
   /** Index of the newest mark, durable or on its way. */
-  get markedIndex(): number {
-    return this.#markedIndex;
+  get markerIndex(): number {
+    return this.#markerIndex;
   }
 
   get writesDone(): number {
@@ -397,11 +398,11 @@ export class LogWriter implements DurableLog {
 
   save(entries: readonly Entry[], hardState: HardState | null, done: Done): void {
     assert(this.#save === null && this.#saveDone === null, "one save at a time");
-    const waiting = this.#mark;
+    const waiting = this.#marker;
     if (waiting !== null && hardState !== null) {
       // The mark may be written after this save, and must not take the term, the vote or the commit index back.
       const commit = index(Math.max(waiting.hardState.commit, hardState.commit));
-      this.#mark = { ...waiting, hardState: { ...hardState, commit } };
+      this.#marker = { ...waiting, hardState: { ...hardState, commit } };
     }
     if (this.#isBusy) this.#save = { entries, hardState, done };
     else this.#begin(entries, hardState, done);
@@ -411,23 +412,25 @@ export class LogWriter implements DurableLog {
    * Writes a mark and releases the segments before it, then calls `done`. `hardState` must say that the mark's index is
    * committed. A newer mark replaces one that still waits.
    */
-  mark(mark: SnapshotMark, hardState: HardState, done: () => void): void {
-    if (mark.index <= this.#markedIndex) {
+  marker(marker: SnapshotMark, hardState: HardState, done: () => void): void {
+    if (marker.index <= this.#markerIndex) {
       this.whenIdle(done);
       return;
     }
-    this.#markedIndex = mark.index;
-    this.#mark = { mark, hardState, done };
+    this.#markerIndex = marker.index;
+    this.#marker = { marker, hardState, done };
     if (!this.#isBusy) this.#next();
   }
 
   /** Begins the log anew behind a snapshot. Calls `done` when that is durable and the old segments are released. */
-  replace(mark: SnapshotMark, hardState: HardState, done: () => void): void {
+  replace(marker: SnapshotMark, hardState: HardState, done: () => void): void {
     assert(this.#save === null && this.#saveDone === null, "no save is under way when the log is replaced");
     this.whenIdle(() => {
-      this.#markedIndex = mark.index;
+      this.#markerIndex = marker.index;
       this.#isBusy = true;
-      this.#attempt(() => this.#wal.replaceWithSnapshot(mark, hardState, (error) => this.#marked(mark, done, error)));
+      this.#attempt(() =>
+        this.#wal.replaceWithSnapshot(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
+      );
     });
   }
 
@@ -463,18 +466,18 @@ export class LogWriter implements DurableLog {
     }
     // A waiting mark goes before the next save, which `done` begins: under load there is always a next save.
     this.#isBusy = false;
-    if (this.#mark !== null) this.#next();
+    if (this.#marker !== null) this.#next();
     done(null);
     if (!this.#isBusy) this.#next();
   }
 
-  #marked(mark: SnapshotMark, done: () => void, error: Error | null): void {
+  #markerWritten(marker: SnapshotMark, done: () => void, error: Error | null): void {
     if (error !== null) {
       this.#failed(error);
       return;
     }
     this.#isBusy = false;
-    this.#attempt(() => this.#wal.release(mark.index));
+    this.#attempt(() => this.#wal.release(marker.index));
     if (this.#isBusy) return;
     done();
     if (!this.#isBusy) this.#next();
@@ -489,11 +492,13 @@ export class LogWriter implements DurableLog {
       const { entries, hardState, done } = this.#save;
       this.#save = null;
       this.#begin(entries, hardState, done);
-    } else if (this.#mark !== null) {
-      const { mark, hardState, done } = this.#mark;
-      this.#mark = null;
+    } else if (this.#marker !== null) {
+      const { marker, hardState, done } = this.#marker;
+      this.#marker = null;
       this.#isBusy = true;
-      this.#attempt(() => this.#wal.saveSnapshotMark(mark, hardState, (error) => this.#marked(mark, done, error)));
+      this.#attempt(() =>
+        this.#wal.saveSnapshotMark(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
+      );
     } else {
       // A waiter may begin a write, for which the remaining ones then wait too.
       while (!this.#isBusy && this.#idleWaiters.length > 0) this.#idleWaiters.shift()!();

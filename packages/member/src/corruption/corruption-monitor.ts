@@ -9,10 +9,10 @@ import { Intervals, type Log } from "@quorate/platform";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv } from "../peers/peer-requests.ts";
 import {
-  type AskHash,
-  askPeers,
   compactHashVerdict,
   differsFromPeers,
+  type FetchHash,
+  fetchPeerHashes,
   hashKv,
   type PeerHash,
   periodicFindings,
@@ -28,7 +28,7 @@ export interface CorruptionMonitorOptions {
   readonly corruptCheckMs: number;
   /** The interval of the checks of compaction hashes; 0 turns them off. */
   readonly compactHashCheckMs: number;
-  readonly askHash: AskHash;
+  readonly fetchHash: FetchHash;
   readonly log: Log;
 }
 
@@ -82,7 +82,7 @@ export class CorruptionMonitor {
     if (this.#isCheckingAll || !this.#member.consensus.isLeader) return;
     this.#isCheckingAll = true;
     this.#hash((first) => {
-      this.#askPeers(first.hashRevision, (peers) => {
+      this.#fetchPeerHashes(first.hashRevision, (peers) => {
         this.#member.consensus.read({
           readReady: () => this.#hash((second) => this.#findAll(first, second, peers), this.#allChecked),
           readFailed: (error) => {
@@ -105,7 +105,7 @@ export class CorruptionMonitor {
         "leader-revision": first.hashRevision,
         "leader-compact-revision": first.compactRevision,
         "leader-hash": first.hash,
-        peers: checked.map(shown),
+        peers: checked.map(describePeer),
       });
     }
     this.#alarm(corrupt);
@@ -134,9 +134,9 @@ export class CorruptionMonitor {
       log.info("finished compaction hash check", { "number-of-hashes-checked": at });
       return;
     }
-    this.#askPeers(hash.revision, (peers) => {
+    this.#fetchPeerHashes(hash.revision, (peers) => {
       // A single member has no others to compare with.
-      if (peers.length > 0 && this.#judge(hash, peers)) this.#checkCompaction([], at + 1);
+      if (peers.length > 0 && this.#evaluate(hash, peers)) this.#checkCompaction([], at + 1);
       else this.#checkCompaction(hashes, at + 1);
     });
   }
@@ -145,7 +145,7 @@ export class CorruptionMonitor {
    * Acts on the answers for one compaction hash. Returns whether the check is over, so
    * that older hashes can be left out.
    */
-  #judge(hash: KvHash, peers: readonly PeerHash[]): boolean {
+  #evaluate(hash: KvHash, peers: readonly PeerHash[]): boolean {
     const { log } = this.#options;
     const verdict = compactHashVerdict(this.#member.id, hash, peers);
     const fields = { revision: hash.revision, compactRevision: hash.compactRevision };
@@ -167,7 +167,7 @@ export class CorruptionMonitor {
         log.error("Detected compaction hash mismatch", {
           "leader-id": idText(this.#member.id),
           "leader-hash": hash.hash,
-          peers: peers.map(shown),
+          peers: peers.map(describePeer),
           "corrupt-ids": verdict.corrupt.map(idText),
           ...fields,
         });
@@ -191,8 +191,8 @@ export class CorruptionMonitor {
     );
   }
 
-  #askPeers(revision: number, done: (peers: readonly PeerHash[]) => void): void {
-    askPeers(this.#member, this.#options.askHash, revision, (peers) => {
+  #fetchPeerHashes(revision: number, done: (peers: readonly PeerHash[]) => void): void {
+    fetchPeerHashes(this.#member, this.#options.fetchHash, revision, (peers) => {
       if (!this.#isStopped) done(peers);
     });
   }
@@ -209,7 +209,7 @@ export class CorruptionMonitor {
   }
 }
 
-function shown({ memberId, answer }: PeerHash): string {
+function describePeer({ memberId, answer }: PeerHash): string {
   if (answer.kind !== "hashed") return `${idText(memberId)} ${answer.kind}`;
   const { hash, compactRevision, revision } = answer.hashed;
   return `${idText(memberId)} hash ${hash} compact revision ${compactRevision} revision ${revision}`;
@@ -230,7 +230,7 @@ export class InconsistentWithPeers extends Error {
  */
 export function checkBeforeServing(
   member: Pick<MemberView, "counters" | "id" | "longReads" | "options" | "state">,
-  askHash: AskHash,
+  fetchHash: FetchHash,
   log: Log,
   done: (problem: InconsistentWithPeers | null) => void,
 ): void {
@@ -243,7 +243,7 @@ export function checkBeforeServing(
     (own) => {
       // Before the start no snapshot can replace the keys, so null means that the member is being stopped.
       if (own === null) return done(null);
-      askPeers(member, askHash, own.hashRevision, (peers) => {
+      fetchPeerHashes(member, fetchHash, own.hashRevision, (peers) => {
         for (const peer of peers) logPeer(own, peer, log);
         if (differsFromPeers(own, peers)) {
           return done(new InconsistentWithPeers(`${id} found data inconsistency with peers`));

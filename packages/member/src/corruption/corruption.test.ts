@@ -70,7 +70,7 @@ function corrupt({ storage }: ClusterMachine): void {
 function alarmed(cluster: SimulatedCluster): bigint[] {
   const of = (machine: ClusterMachine): bigint[] =>
     machine.member.state.alarms.list(AlarmType.CORRUPT).map((each) => each.memberId);
-  const [first, ...others] = cluster.machines.filter((each) => !each.isCutOff).map(of);
+  const [first, ...others] = cluster.machines.filter((each) => !each.isPartitioned).map(of);
   for (const other of others) assert.deepEqual(other, first);
   return first!;
 }
@@ -172,7 +172,7 @@ test("a compaction that not all could be asked about is looked at again, and fou
   const [away] = cluster.followers as [ClusterMachine];
   corrupt(away);
   compact(cluster);
-  cluster.cutOff(away);
+  cluster.partition(away);
   cluster.advance(2 * MINUTE_MS);
   assert.deepEqual(alarmed(cluster), []);
   cluster.reconnect(away);
@@ -193,7 +193,7 @@ test("before it serves, a member finds out whether its keys are those of the oth
   const [machine, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   const check = (): string => {
     const outcome: (InconsistentWithPeers | null)[] = [];
-    checkBeforeServing(machine.member, cluster.askHashOf(machine), silentLog, (problem) => outcome.push(problem));
+    checkBeforeServing(machine.member, cluster.hashFetcherOf(machine), silentLog, (problem) => outcome.push(problem));
     cluster.settle();
     assert.equal(outcome.length, 1);
     return outcome[0]?.message ?? "";
@@ -201,8 +201,8 @@ test("before it serves, a member finds out whether its keys are those of the oth
   assert.equal(check(), "");
   corrupt(other);
   assert.match(check(), /^[0-9a-f]+ found data inconsistency with peers$/);
-  cluster.cutOff(other);
+  cluster.partition(other);
   assert.equal(check(), "", "who does not answer says nothing");
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   assert.equal(check(), "");
 });

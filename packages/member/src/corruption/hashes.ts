@@ -96,7 +96,7 @@ function hashInSlices(
 }
 
 /** Asks one member. `done` is called once, never before the call has returned. */
-export type AskHash = (
+export type FetchHash = (
   member: ClusterMember,
   clusterId: bigint,
   revision: number,
@@ -104,9 +104,9 @@ export type AskHash = (
 ) => void;
 
 /** `done` is called once, when all members have answered or failed to; at once if there are no others. */
-export function askPeers(
+export function fetchPeerHashes(
   member: Pick<MemberView, "id" | "state">,
-  askHash: AskHash,
+  fetchHash: FetchHash,
   revision: number,
   done: (peers: readonly PeerHash[]) => void,
 ): void {
@@ -115,7 +115,7 @@ export function askPeers(
   const peers: PeerHash[] = [];
   if (others.length === 0) return done(peers);
   for (const other of others) {
-    askHash(other, membership.clusterId, revision, (answer) => {
+    fetchHash(other, membership.clusterId, revision, (answer) => {
       peers.push({ memberId: other.id, answer });
       if (peers.length === others.length) done(peers);
     });
@@ -182,11 +182,11 @@ export function compactHashVerdict(
   peers: readonly PeerHash[],
 ): CompactHashVerdict {
   const groups = groupsOf(leaderId, leader, peers);
-  if (groups.size > 1) return { kind: "different", corrupt: outvoted(groups, peers.length + 1) ?? [NOBODY_KNOWS] };
+  if (groups.size > 1) return { kind: "different", corrupt: outvoted(groups, peers.length + 1) ?? [UNKNOWN_MEMBER] };
   return { kind: groups.get(leader.hash)!.length === peers.length + 1 ? "same" : "unknown" };
 }
 
-const NOBODY_KNOWS = 0n;
+const UNKNOWN_MEMBER = 0n;
 
 /** The members by their hash, without those whose compacted revision differs from the leader's. */
 function groupsOf(

@@ -104,7 +104,7 @@ test("at a member that is cut off, calls that ask for a leader are refused at on
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(follower.send(RANGE, RangeRequest, { ...a, serializable: true }, asking(RANGE)).status!.code, 0);
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(4000);
   const local = { ...a, serializable: true };
   assert.deepEqual(follower.send(RANGE, RangeRequest, local, asking(RANGE)).status, NO_LEADER);
@@ -136,7 +136,7 @@ test("streams that ask for a leader end when there has been none for three elect
   const keepAlive = follower.openStream(KEEP_ALIVE, asking(KEEP_ALIVE));
   const plain = follower.openStream(WATCH);
   plain.send(WatchRequest, { createRequest: a });
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   keepAlive.send(LeaseKeepAliveRequest, { ID: 7n });
   while (follower.member.consensus.leader !== 0n) cluster.advance(10);
   cluster.advance(1990);
@@ -153,7 +153,7 @@ test("a stream outlives a shorter time without a leader, however often", async (
   const [follower] = cluster.followers as [ClusterMachine];
   const watch = follower.openStream(WATCH, asking(WATCH));
   for (let i = 0; i < 4; i++) {
-    cluster.cutOff(follower);
+    cluster.partition(follower);
     while (follower.member.consensus.leader !== 0n) cluster.advance(10);
     cluster.advance(1900);
     cluster.reconnect(follower);
@@ -166,14 +166,14 @@ test("a stream outlives a shorter time without a leader, however often", async (
 test("the leader monitor rests while no stream requires a leader", async () => {
   const cluster = await SimulatedCluster.serving(1);
   cluster.advance(1000);
-  const before = cluster.world.timerCount;
+  const before = cluster.platform.timerCount;
   const call = asking(WATCH);
   const stream = cluster.leader.openStream(WATCH, call);
   assert.ok(stream instanceof FakeStream);
-  assert.equal(cluster.world.timerCount, before + 1);
+  assert.equal(cluster.platform.timerCount, before + 1);
   call.cancel();
   cluster.advance(1000);
-  assert.equal(cluster.world.timerCount, before);
+  assert.equal(cluster.platform.timerCount, before);
 });
 
 test("locks and elections are refused by a learner and without a leader as every call is", async () => {
@@ -187,7 +187,7 @@ test("locks and elections are refused by a learner and without a leader as every
   cluster.advance(200);
   const waiting = follower.send("/v3lockpb.Lock/Lock", LockRequest, { name: Buffer.from("l") }, asking("/lock"));
   cluster.advance(1000);
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(10_000);
   assert.equal(waiting.status, null, "it was let in while there was a leader");
   const late = follower.send("/v3lockpb.Lock/Lock", LockRequest, { name: a.key }, asking("/lock"));

@@ -8,7 +8,7 @@ import * as messages from "@quorate/api/messages";
 import { type Init, LeaseKeepAliveRequest, PutRequest, WatchRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import fc from "fast-check";
-import { callWith, Users } from "../testing/auth-client.ts";
+import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { AuthInterceptor } from "./auth-interceptor.ts";
@@ -123,7 +123,7 @@ const CASES: readonly [string, string, object, Expected][] = [
 
 interface Bench {
   readonly simulated: SimulatedMember;
-  readonly users: Users;
+  readonly users: AuthClient;
   /** By user. */
   readonly tokens: Readonly<Record<"none" | "u" | "root", string>>;
 }
@@ -138,7 +138,7 @@ async function guarded(): Promise<Bench> {
   for (const ID of [1n, 2n]) send("Lease/LeaseGrant", messages.LeaseGrantRequest as never, { ID, TTL: 60 });
   send("KV/Put", messages.PutRequest as never, { key: key("b"), lease: 1n });
   send("KV/Put", messages.PutRequest as never, { key: key("x"), lease: 2n });
-  const users = new Users(simulated);
+  const users = new AuthClient(simulated);
   users.addRole("r", [{ key: "a", rangeEnd: "c", permType: PermissionType.READWRITE }]);
   users.add("u");
   users.add("none");
@@ -283,7 +283,7 @@ const TOO_MANY = ERRORS.TooManyRequests.message;
 
 async function withAuth(): Promise<{ simulated: SimulatedMember; token: string }> {
   const simulated = await SimulatedMember.serving();
-  const users = new Users(simulated);
+  const users = new AuthClient(simulated);
   users.enable();
   return { simulated, token: users.token! };
 }

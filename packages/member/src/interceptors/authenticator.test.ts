@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, PermissionType } from "@quorate/api";
 import * as messages from "@quorate/api/messages";
-import { callWith, Users } from "../testing/auth-client.ts";
+import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type FakeStream, SimulatedMember } from "../testing/simulated-member.ts";
 import { REQUIRE_PERMISSIONS } from "./authenticator.ts";
@@ -16,7 +16,7 @@ const INVALID = ERRORS.InvalidAuthToken.message;
 const A = { key: Buffer.from("a"), rangeEnd: Buffer.from("b") };
 
 /** Each change, and the error with which it ends ann's streams of the range A; undefined if they go on. */
-const CHANGES: Readonly<Record<string, readonly [(root: Users) => unknown, string | undefined]>> = {
+const CHANGES: Readonly<Record<string, readonly [(root: AuthClient) => unknown, string | undefined]>> = {
   "another user is added": [(root) => root.add("bob"), undefined],
   "authentication is switched off": [
     (root) => root.call("AuthDisable", messages.AuthDisableRequest, {}, messages.AuthDisableResponse),
@@ -35,21 +35,21 @@ const CHANGES: Readonly<Record<string, readonly [(root: Users) => unknown, strin
   ],
 };
 
-function revoke(root: Users): void {
+function revoke(root: AuthClient): void {
   const { AuthRoleRevokePermissionRequest: request, AuthRoleRevokePermissionResponse: response } = messages;
   root.call("RoleRevokePermission", request, { role: "reader", ...A }, response);
 }
 
-function changePassword(root: Users): void {
+function changePassword(root: AuthClient): void {
   const { AuthUserChangePasswordRequest: request, AuthUserChangePasswordResponse: response } = messages;
   root.call("UserChangePassword", request, { name: "ann", password: "new" }, response);
 }
 
 /** Authentication is still off. Ann may read the range A and the key z. */
-async function withAnn(options: Parameters<SimulatedMember["boot"]>[0] = {}): Promise<[SimulatedMember, Users]> {
+async function withAnn(options: Parameters<SimulatedMember["boot"]>[0] = {}): Promise<[SimulatedMember, AuthClient]> {
   const member = new SimulatedMember();
   await member.boot(options);
-  const root = new Users(member);
+  const root = new AuthClient(member);
   root.add("ann");
   root.addRole("reader", [
     { key: "a", rangeEnd: "b", permType: PermissionType.READ },
@@ -59,7 +59,7 @@ async function withAnn(options: Parameters<SimulatedMember["boot"]>[0] = {}): Pr
   return [member, root];
 }
 
-function put(member: SimulatedMember, root: Users, key: string, value = ""): void {
+function put(member: SimulatedMember, root: AuthClient, key: string, value = ""): void {
   member.send(
     PUT,
     messages.PutRequest,
@@ -81,7 +81,7 @@ function watch(member: SimulatedMember, call: FakeCall): FakeStream {
 }
 
 /** Writes a key of each watcher, and returns the keys and cancellations that the stream has been sent. */
-function shown(member: SimulatedMember, root: Users, stream: FakeStream): string[] {
+function shown(member: SimulatedMember, root: AuthClient, stream: FakeStream): string[] {
   put(member, root, "a1");
   put(member, root, "z");
   member.settle();
@@ -100,9 +100,9 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
     const stream = watch(member, new FakeCall(WATCH, { token: root.logIn("ann"), [REQUIRE_PERMISSIONS]: "true" }));
     change(root);
     assert.deepEqual([shown(member, root, stream), stream.call.status?.message], [error ? [] : ["a1", "z"], error]);
-    assert.equal(member.member.rightsReview.count, error ? 0 : 1);
+    assert.equal(member.member.permissionRecheck.count, error ? 0 : 1);
     stream.call.cancel();
-    assert.equal(member.member.rightsReview.count, 0);
+    assert.equal(member.member.permissionRecheck.count, 0);
   });
 
   test(`a slow RangeStream that requires its rights ${fate} when ${name}`, async () => {
@@ -123,7 +123,7 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
     call.take();
     member.settle();
     assert.deepEqual([received(), call.status?.message], error ? [before, error] : [keyCount, ""]);
-    assert.equal(member.member.rightsReview.count, 0);
+    assert.equal(member.member.permissionRecheck.count, 0);
   });
 }
 

@@ -15,7 +15,7 @@ import type { ErrorKind } from "@quorate/api";
 import { Access, type Identity, type Resolved } from "@quorate/auth";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { refusalOfRange } from "../state-machine/key-permissions.ts";
+import { checkRange } from "../state-machine/key-permissions.ts";
 import { type Caller, callerOf, hasInvalidToken, rememberCaller } from "./caller-identity.ts";
 
 const TOKEN = "token";
@@ -135,7 +135,7 @@ export class StreamCaller {
 
   /** Why the caller may not read these keys; null if it may. Ask {@link refusal} before. */
   refusalOf(key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
-    return refusalOfRange(this.#member.state.auth, this.#identity, Access.Read, key, rangeEnd);
+    return checkRange(this.#member.state.auth, this.#identity, Access.Read, key, rangeEnd);
   }
 
   #remember(): void {

@@ -12,7 +12,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { parseDurationMs } from "@quorate/platform";
-import { Users } from "../testing/auth-client.ts";
+import { AuthClient } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 
@@ -66,7 +66,7 @@ for (const kind of ["follower", "observer"] as const) {
     assert.equal(valueIn(first), "1");
     assert.equal(first.headers[AGE], "0s");
 
-    cluster.cutOff(machine);
+    cluster.partition(machine);
     put("2");
     cluster.advance(1000);
     const old = read(machine, TWO_SECONDS);
@@ -97,7 +97,7 @@ for (const kind of ["follower", "observer"] as const) {
     const [tight, loose, free] = [TWO_SECONDS, { [MAX_AGE]: "1m" }, {}].map((each) => watch(machine, each).call);
     cluster.advance(10_000);
     assert.ok(tight!.isOpen);
-    cluster.cutOff(machine);
+    cluster.partition(machine);
     cluster.advance(1300);
     assert.ok(tight!.isOpen);
     cluster.advance(900);
@@ -120,7 +120,7 @@ test("a steady flow of reads costs about one round per bound, and only the first
 
 test("a revision is waited for, and one that the cluster does not have is refused after one round", async () => {
   const { cluster, machine, put } = await served();
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   const revision = put("1");
   const awaited = read(machine, { [MIN_REVISION]: `${revision}` });
   const future = read(machine, { [MIN_REVISION]: `${revision + 1}` });
@@ -143,8 +143,8 @@ test("a machine that was suspended does not trust its monotonic clock", async (t
   const { cluster, machine } = await served();
   read(machine, TWO_SECONDS);
   cluster.settle();
-  const wallMs = cluster.world.wallMs();
-  t.mock.method(cluster.world, "wallMs", () => wallMs + 60_000);
+  const wallMs = cluster.platform.wallMs();
+  t.mock.method(cluster.platform, "wallMs", () => wallMs + 60_000);
   const call = read(machine, TWO_SECONDS);
   assert.equal(call.status, null);
   cluster.settle();
@@ -153,7 +153,7 @@ test("a machine that was suspended does not trust its monotonic clock", async (t
 
 test("streams of ranges and transactions that read are bounded, and writes are not", async () => {
   const { cluster, machine } = await served();
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   const stream = "/etcdserverpb.KV/RangeStream";
   const txn = (op: object) => machine.send(TXN, TxnRequest, { success: [op] }, new FakeCall(TXN, TWO_SECONDS));
   const reads = [
@@ -185,7 +185,8 @@ test("what is no bound is refused with what to write", async () => {
 
 test("who may not read a key does not get to wait, and a token that ends during the wait does not count", async () => {
   const { cluster, machine } = await served();
-  const on = (each: ClusterMachine) => new Users({ send: each.send.bind(each), settle: () => cluster.advance(100) });
+  const on = (each: ClusterMachine) =>
+    new AuthClient({ send: each.send.bind(each), settle: () => cluster.advance(100) });
   const root = on(cluster.leader);
   root.enable();
   for (const name of ["ann", "bob"]) root.add(name);
@@ -205,7 +206,7 @@ test("who may not read a key does not get to wait, and a token that ends during 
 
 test("a watch from now on begins behind its revision, and later messages keep their order", async () => {
   const { cluster, machine, put } = await served();
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   const revision = put("1");
   const stream = watch(machine, { [MIN_REVISION]: `${revision}` });
   stream.send(WatchRequest, { cancelRequest: { watchId: 0n } });
@@ -229,7 +230,7 @@ test("a thousand watches share their rounds, and outlast an election and clients
   put("1");
   cluster.advance(10_000);
   assert.equal(machine.member.consensus.readRounds.count, 10);
-  cluster.cutOff(cluster.leader);
+  cluster.partition(cluster.leader);
   cluster.advance(10_000);
   assert.ok(calls.every(({ isOpen }) => isOpen));
   for (const call of calls) call.cancel();
@@ -241,7 +242,7 @@ test("a thousand watches share their rounds, and outlast an election and clients
 
 test("the copies of waiting requests have a limit, and a member that stops ends the waits", async () => {
   const { cluster, machine } = await served();
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   const large = { key: Buffer.alloc(1_000_000, "k"), serializable: true };
   const calls = Array.from({ length: 17 }, () =>
     machine.send(RANGE, RangeRequest, large, new FakeCall(RANGE, TWO_SECONDS)),

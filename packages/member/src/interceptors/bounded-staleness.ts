@@ -31,7 +31,7 @@ import { MalformedMessage, TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { failWith } from "../responses/respond.ts";
-import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state-machine/key-permissions.ts";
+import { checkRead, checkReadTxn, checkWatch } from "../state-machine/key-permissions.ts";
 import { type AuthInterceptor, REJECTED_STREAM, rejectTooMany } from "./auth-interceptor.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 
@@ -132,7 +132,7 @@ export class BoundedReads {
   readonly #inspectRange: Inspect = (call, buffer, start, end) => {
     const view = this.#range;
     view.decode(buffer, start, end);
-    return { isSerializable: view.serializable, refusal: refusalOfRead(this.#member.state.auth, call, view) };
+    return { isSerializable: view.serializable, refusal: checkRead(this.#member.state.auth, call, view) };
   };
 
   readonly #inspectTxn: Inspect = (call, buffer, start, end) => {
@@ -140,13 +140,13 @@ export class BoundedReads {
     const { txn } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, txnPartsMax(maxTxnOps));
     if (!isReadOnlyTxn(txn)) return null;
     checkTxn(txn, maxTxnOps);
-    return { isSerializable: isSerializableTxn(txn), refusal: refusalOfReadTxn(this.#member.state, call, txn) };
+    return { isSerializable: isSerializableTxn(txn), refusal: checkReadTxn(this.#member.state, call, txn) };
   };
 
   readonly #inspectWatch: Inspect = (call, buffer, start, end) => {
     const create = WatchRequest.decodeRequest(buffer, start, end).createRequest;
     if (create === undefined) return null;
-    const refusal = refusalOfWatch(this.#member.state.auth, call, watchedKeyOf(create.key), create.rangeEnd);
+    const refusal = checkWatch(this.#member.state.auth, call, watchedKeyOf(create.key), create.rangeEnd);
     return { isSerializable: true, refusal };
   };
 }

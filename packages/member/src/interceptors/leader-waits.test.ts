@@ -36,7 +36,7 @@ function read(machine: ClusterMachine, call: FakeCall = asking(RANGE)): FakeCall
 async function cutOff(): Promise<{ cluster: SimulatedCluster; follower: ClusterMachine }> {
   const cluster = await SimulatedCluster.serving(3);
   const follower = cluster.followers[0]!;
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   while (follower.member.consensus.leader !== NO_NODE) cluster.advance(10);
   return { cluster, follower };
 }
@@ -44,8 +44,8 @@ async function cutOff(): Promise<{ cluster: SimulatedCluster; follower: ClusterM
 /** Lets the followers see that the leader's process has exited. */
 function killLeader(cluster: SimulatedCluster): void {
   const { leader, followers } = cluster;
-  cluster.cutOff(leader);
-  for (const follower of followers) follower.owner!.peerGone(leader.id);
+  cluster.partition(leader);
+  for (const follower of followers) follower.networkCallbacks!.peerGone(leader.id);
   cluster.settle();
 }
 
@@ -84,7 +84,7 @@ test("an observer lets calls wait out a failover, too", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const observer = await cluster.observe("o1");
   cluster.advance(300);
-  cluster.leader.member.feeds.stop();
+  cluster.leader.member.observerStreams.stop();
   cluster.settle();
   killLeader(cluster);
   assert.equal(observer.member.consensus.leader, NO_NODE);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Pace } from "@quorate/platform";
+import type { WorkBudget } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { PermissionRecheck, type RecheckedStream } from "./permission-recheck.ts";
 
@@ -20,7 +20,7 @@ class Stream implements RecheckedStream {
     this.#left = this.#ranges;
   }
 
-  recheck(pace: Pace): boolean {
+  recheck(pace: WorkBudget): boolean {
     const judged = Math.min(this.#left, pace.left);
     this.#left -= judged;
     pace.left -= judged;

@@ -8,7 +8,7 @@
  * Everything is held within the entry that changes the rights, so nothing of a later entry is shown to those who have lost theirs.
  * What is open is reviewed in turn, also when rights change all the time: each change goes on where the last review has come to.
  */
-import { Pace, Slices, type Timers } from "@quorate/platform";
+import { SlicedTask, type Timers, WorkBudget } from "@quorate/platform";
 
 /** Something that stays open and shows data for as long as its caller may see them. */
 export interface RecheckedStream {
@@ -18,7 +18,7 @@ export interface RecheckedStream {
    * Goes on if the caller may still see what it asked for; otherwise ends what it may not see. Returns false if the pace was used
    * up before everything was judged: it is called again then.
    */
-  recheck(pace: Pace): boolean;
+  recheck(pace: WorkBudget): boolean;
 }
 
 /** Ranges that are judged in one turn, which takes about a millisecond. */
@@ -34,11 +34,11 @@ export class PermissionRecheck {
   #current: RecheckedStream | null = null;
   /** How many are still to be reviewed, at most. */
   #left = 0;
-  readonly #pace = new Pace(0);
-  readonly #slices: Slices;
+  readonly #pace = new WorkBudget(0);
+  readonly #slices: SlicedTask;
 
   constructor(timers: Timers, flush: () => void) {
-    this.#slices = new Slices(timers, () => this.#recheckSome());
+    this.#slices = new SlicedTask(timers, () => this.#recheckSome());
     this.#flush = flush;
     this.#round = this.#open.values();
   }

@@ -22,7 +22,7 @@ const SMALL = Buffer.from("small");
 /** A member where every read takes a millisecond. */
 async function withSlowReads(): Promise<SimulatedMember> {
   const simulated = await SimulatedMember.serving();
-  const { world, member } = simulated;
+  const { platform: world, member } = simulated;
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: LARGE, value: Buffer.alloc(100_000) });
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: SMALL, value: SMALL });
   simulated.settle();
@@ -52,7 +52,7 @@ test("a client that gives up its reads early keeps no other client waiting for t
   const other = simulated.send(RANGE, RangeRequest, ALL);
   assert.equal(other.status, null);
   for (const call of [...calls, old]) call.cancel();
-  while (other.status === null) assert.ok(simulated.world.runTurn());
+  while (other.status === null) assert.ok(simulated.platform.runTurn());
   assert.equal(RangeResponse.decode(other.messages[0]!, 0, other.messages[0]!.length).count, 2);
   assert.equal(counts.ranges - before, 3, "nothing is read for calls that have ended");
 });
@@ -83,7 +83,7 @@ test("every read that takes time waits when a turn has none left, and is answere
   ];
   for (const [what, read] of reads) {
     simulated.runTurns();
-    simulated.world.nowMs += 10;
+    simulated.platform.nowMs += 10;
     const first = simulated.send(RANGE, RangeRequest, ALL);
     assert.equal(first.status?.code, 0);
     const call = read();

@@ -7,7 +7,7 @@
  *                                        └─▶ the call ends or is refused: the messages are dropped, and its owner is told
  */
 import type { ErrorKind } from "@quorate/api";
-import { Tally } from "@quorate/platform";
+import { UsageTally } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
 import { failWith } from "../responses/respond.ts";
 
@@ -22,7 +22,7 @@ export class RequestBuffer {
   #usedBytes = 0;
   /** Those that have messages here, in the order they came. */
   readonly #calls = new Set<BufferedCall>();
-  readonly #connections = new Tally();
+  readonly #connections = new UsageTally();
 
   constructor(refusal: ErrorKind = "TooManyRequests") {
     this.refusal = refusal;

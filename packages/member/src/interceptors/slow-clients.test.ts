@@ -30,7 +30,7 @@ class Reader implements ClientStreamHandler {
 
 async function connected(): Promise<{ simulated: SimulatedMember } & Joined> {
   const simulated = await SimulatedMember.serving();
-  return { simulated, ...joined(simulated.world, simulated.methods) };
+  return { simulated, ...joined(simulated.platform, simulated.methods) };
 }
 
 /** Lets the client's machine take nothing for a long time, and runs `meanwhile` during it. */
@@ -82,7 +82,7 @@ test("a snapshot whose client sleeps in the middle arrives whole", async () => {
   const call = client.stream("/etcdserverpb.Maintenance/Snapshot", {}, reader);
   call.send(request, 0, request.length);
   call.halfClose();
-  for (let i = 0; i < 10_000 && reader.messages.length < 10; i++) simulated.happen(i % 3);
+  for (let i = 0; i < 10_000 && reader.messages.length < 10; i++) simulated.runOneEvent(i % 3);
   assert.ok(reader.messages.length >= 10 && reader.error === undefined, "it is under way");
   sleeping(scene, () => {});
   assert.equal(reader.error, null);

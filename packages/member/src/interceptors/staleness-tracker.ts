@@ -17,7 +17,7 @@ import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
-import { type ReadWaiter, ReadWaiters, type RoundStart } from "../consensus/read-index-batcher.ts";
+import { ReadNotifier, type ReadWaiter, type RoundStart } from "../consensus/read-index-batcher.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { failWith } from "../responses/respond.ts";
@@ -54,7 +54,7 @@ export class StalenessTracker {
   readonly #deps: StalenessTrackerDeps;
   readonly #options: StalenessTrackerOptions;
   /** Tells very many calls over several turns. */
-  readonly #readyWaiters: ReadWaiters;
+  readonly #readyWaiters: ReadNotifier;
   /** The waiting room of bounded-staleness.ts limits their number. Calls that have ended are dropped at the next tick. */
   #waits: Wait[] = [];
   /** The lowest revision that a call waits for. */
@@ -78,7 +78,7 @@ export class StalenessTracker {
   constructor(deps: StalenessTrackerDeps, options: StalenessTrackerOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#readyWaiters = new ReadWaiters(options.timers, deps.flush);
+    this.#readyWaiters = new ReadNotifier(options.timers, deps.flush);
   }
 
   /** The member has every write that was confirmed more than this many milliseconds ago. Infinity before its first round. */
@@ -192,7 +192,7 @@ export class StalenessTracker {
         this.#await(bound);
       }
     }
-    this.#readyWaiters.tell(ready, null);
+    this.#readyWaiters.notify(ready, null);
   }
 
   #enforceStreamBounds(): void {

@@ -7,7 +7,7 @@ import type { Init, MessageType } from "@quorate/api/messages";
 import type { Method, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../responses/respond.ts";
-import type { Outcome } from "../state-machine/apply-result.ts";
+import type { ApplyResult } from "../state-machine/apply-result.ts";
 
 /** Makes a unary method. `handle` gets the decoded request and may throw errors of the API. */
 export function unary<Request extends object>(
@@ -62,7 +62,7 @@ export function proposeFor<Request extends object>(
   op: RaftOp,
   type: Pick<MessageType<Request>, "encode">,
   request: Init<Request>,
-  applied: (outcome: Outcome) => void,
+  applied: (outcome: ApplyResult) => void,
 ): void {
   const bytes = type.encode(request);
   member.proposals.propose(
@@ -84,7 +84,7 @@ export function proposeFor<Request extends object>(
 
 /** Calls `ready` when the applied state may answer a linearizable read and the turn has time for it. */
 export function afterRead(
-  member: Pick<MemberView, "consensus" | "requestTurns">,
+  member: Pick<MemberView, "consensus" | "requestScheduler">,
   call: ServerCall,
   ready: () => void,
 ): void {
@@ -98,20 +98,20 @@ export function afterRead(
   };
   member.consensus.read({
     readReady: () => {
-      if (member.requestTurns.mayBegin()) run();
-      else member.requestTurns.wait({ call, sizeBytes: 0, run });
+      if (member.requestScheduler.mayBegin()) run();
+      else member.requestScheduler.wait({ call, sizeBytes: 0, run });
     },
     readFailed: (reason) => failWith(call, reason),
   });
 }
 
 /** Makes a unary method wait, with a copy of its request, until a turn has time for it. Streams are returned as they are. */
-export function scheduled(member: Pick<MemberView, "requestTurns">, method: Method): Method {
+export function scheduled(member: Pick<MemberView, "requestScheduler">, method: Method): Method {
   if (method.kind !== "unary") return method;
   return {
     kind: "unary",
     handle(call, buffer, start, end) {
-      const { requestTurns } = member;
+      const { requestScheduler: requestTurns } = member;
       if (requestTurns.mayBegin()) return method.handle(call, buffer, start, end);
       const request = Buffer.from(buffer.subarray(start, end));
       const run = (): void => method.handle(call, request, 0, request.length);

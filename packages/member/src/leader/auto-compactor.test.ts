@@ -6,15 +6,15 @@ import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { parseAutoCompaction } from "../../../server/src/config/config.ts";
 import type { EtcdCompaction } from "../member-options.ts";
-import type { Pending } from "../proposals/pending-proposals.ts";
-import { Outcome } from "../state-machine/apply-result.ts";
+import type { PendingProposal } from "../proposals/pending-proposals.ts";
+import { ApplyResult } from "../state-machine/apply-result.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
 
 const MINUTE_MS = 60_000;
 
 /** A compactor in a world where one revision is made every minute, from 1 at the start. */
-class Bench {
+class Fixture {
   readonly world = new ManualPlatform();
   /** "minute: revision". */
   readonly compacted: string[] = [];
@@ -34,9 +34,9 @@ class Bench {
         propose: (_op, bytes, handler) => {
           this.compacted.push(`${this.minute}: ${CompactionRequest.decode(bytes).revision}`);
           if (this.outcome === "silence") return;
-          const outcome = new Outcome();
+          const outcome = new ApplyResult();
           outcome.error = this.outcome;
-          handler.applied(null as unknown as Pending, outcome);
+          handler.applied(null as unknown as PendingProposal, outcome);
         },
       },
       { clock: this.world, timers: this.world, log: silentLog },
@@ -65,16 +65,16 @@ test("periodic: after one retention, and then every hour at most, the past beyon
     ["5h", 430, ["300: 1", "360: 55", "420: 115"]],
   ];
   for (const [retention, minutes, compacted] of table) {
-    const bench = new Bench("periodic", retention);
-    bench.advance(minutes);
-    assert.deepEqual(bench.compacted, compacted, retention);
+    const fixture = new Fixture("periodic", retention);
+    fixture.advance(minutes);
+    assert.deepEqual(fixture.compacted, compacted, retention);
   }
 });
 
 test("revision: every five minutes all but the last so many go", () => {
-  const bench = new Bench("revision", "10");
-  bench.advance(31);
-  assert.deepEqual(bench.compacted, ["10: 1", "15: 6", "20: 11", "25: 16", "30: 21"]);
+  const fixture = new Fixture("revision", "10");
+  fixture.advance(31);
+  assert.deepEqual(fixture.compacted, ["10: 1", "15: 6", "20: 11", "25: 16", "30: 21"]);
 });
 
 // covers: QU-09
@@ -83,39 +83,39 @@ test("only the leader compacts, by what it has seen as a follower", () => {
     ["periodic", "1h", "126: 61"],
     ["revision", "10", "125: 116"],
   ] as const) {
-    const bench = new Bench(mode, retention);
-    bench.isLeader = false;
-    bench.advance(121);
-    assert.deepEqual(bench.compacted, [], mode);
-    bench.isLeader = true;
-    bench.advance(6);
-    assert.deepEqual(bench.compacted, [first], mode);
+    const fixture = new Fixture(mode, retention);
+    fixture.isLeader = false;
+    fixture.advance(121);
+    assert.deepEqual(fixture.compacted, [], mode);
+    fixture.isLeader = true;
+    fixture.advance(6);
+    assert.deepEqual(fixture.compacted, [first], mode);
   }
 });
 
 test("what was refused or lost is tried again at the next look, what was compacted already is done", () => {
-  const bench = new Bench("periodic", "1h");
-  bench.outcome = "Timeout";
-  bench.advance(60);
-  bench.outcome = "Compacted";
-  bench.advance(6);
-  bench.advance(12);
-  assert.deepEqual(bench.compacted, ["60: 1", "66: 1"]);
+  const fixture = new Fixture("periodic", "1h");
+  fixture.outcome = "Timeout";
+  fixture.advance(60);
+  fixture.outcome = "Compacted";
+  fixture.advance(6);
+  fixture.advance(12);
+  assert.deepEqual(fixture.compacted, ["60: 1", "66: 1"]);
 });
 
 test("one that nothing is heard of yet is not proposed twice, and a stop ends it all", () => {
-  const bench = new Bench("revision", "10");
-  bench.outcome = "silence";
-  bench.advance(60);
-  assert.deepEqual(bench.compacted, ["10: 1"]);
-  bench.compactor.stop();
-  assert.equal(bench.world.timerCount, 0);
+  const fixture = new Fixture("revision", "10");
+  fixture.outcome = "silence";
+  fixture.advance(60);
+  assert.deepEqual(fixture.compacted, ["10: 1"]);
+  fixture.compactor.stop();
+  assert.equal(fixture.world.timerCount, 0);
 });
 
 test("nothing is compacted where nothing was written since", () => {
-  const bench = new Bench("revision", "1000");
-  bench.advance(60);
-  assert.deepEqual(bench.compacted, []);
+  const fixture = new Fixture("revision", "1000");
+  fixture.advance(60);
+  assert.deepEqual(fixture.compacted, []);
 });
 
 test("a cluster compacts itself, and goes on when another member leads", async () => {
@@ -131,7 +131,7 @@ test("a cluster compacts itself, and goes on when another member leads", async (
   cluster.advance(5 * MINUTE_MS + 1000);
   assert.deepEqual(compacted(), [6, 6, 6]);
   const old: ClusterMachine = cluster.leader;
-  cluster.cutOff(old);
+  cluster.partition(old);
   cluster.advance(5000);
   assert.notEqual(cluster.leader, old);
   put();

@@ -15,7 +15,7 @@ import type { Timer } from "@quorate/platform";
 import type { EtcdCompaction, MemberOptions } from "../member-options.ts";
 import type { ProposalHandler } from "../proposals/pending-proposals.ts";
 
-export interface AutoCompactorOwner {
+export interface AutoCompactorCallbacks {
   /** The store's current revision. */
   revision(): number;
   isLeader(): boolean;
@@ -25,18 +25,18 @@ export interface AutoCompactorOwner {
 export type AutoCompactorOptions = Pick<MemberOptions, "clock" | "log" | "timers">;
 
 const HOUR_MS = 3_600_000;
-const LOOKS_PER_PERIOD = 10;
+const CHECKS_PER_PERIOD = 10;
 const REVISION_MODE_MS = 5 * 60 * 1000;
 
 export class AutoCompactor {
   readonly #settings: EtcdCompaction;
-  readonly #owner: AutoCompactorOwner;
+  readonly #callbacks: AutoCompactorCallbacks;
   readonly #options: AutoCompactorOptions;
   /** Time between two looks at the revision. */
-  readonly #lookMs: number;
+  readonly #checkIntervalMs: number;
   /** How many notes of the revision are kept, in periodic mode. */
-  readonly #noteCount: number;
-  readonly #notes: number[] = [];
+  readonly #sampleCount: number;
+  readonly #samples: number[] = [];
   #timer: Timer | null = null;
   #lastRevision = 0;
   #lastSuccessMs = 0;
@@ -44,23 +44,23 @@ export class AutoCompactor {
   #hasBegun = false;
   #isCompacting = false;
 
-  constructor(settings: EtcdCompaction, owner: AutoCompactorOwner, options: AutoCompactorOptions) {
+  constructor(settings: EtcdCompaction, callbacks: AutoCompactorCallbacks, options: AutoCompactorOptions) {
     this.#settings = settings;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
     this.#options = options;
     if (settings.mode === "periodic") {
-      this.#lookMs = Math.min(settings.retentionMs, HOUR_MS) / LOOKS_PER_PERIOD;
-      this.#noteCount = Math.floor(settings.retentionMs / this.#lookMs) + 1;
+      this.#checkIntervalMs = Math.min(settings.retentionMs, HOUR_MS) / CHECKS_PER_PERIOD;
+      this.#sampleCount = Math.floor(settings.retentionMs / this.#checkIntervalMs) + 1;
     } else {
-      this.#lookMs = REVISION_MODE_MS;
-      this.#noteCount = 0;
+      this.#checkIntervalMs = REVISION_MODE_MS;
+      this.#sampleCount = 0;
     }
   }
 
   start(): void {
     this.#lastSuccessMs = this.#options.clock.monotonicMs();
-    this.#note();
-    this.#lookLater();
+    this.#sample();
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -68,36 +68,40 @@ export class AutoCompactor {
     this.#timer = null;
   }
 
-  #lookLater(): void {
-    this.#timer = this.#options.timers.after(this.#lookMs, () => {
-      if (this.#settings.mode === "periodic") this.#lookPeriodically(this.#settings.retentionMs);
-      else this.#lookAtCount(this.#settings.retention);
-      this.#lookLater();
+  #scheduleCheck(): void {
+    this.#timer = this.#options.timers.after(this.#checkIntervalMs, () => {
+      if (this.#settings.mode === "periodic") this.#checkPeriodic(this.#settings.retentionMs);
+      else this.#checkRevisionCount(this.#settings.retention);
+      this.#scheduleCheck();
     });
   }
 
-  #lookPeriodically(retentionMs: number): void {
-    const oldest = this.#notes[0]!;
+  #checkPeriodic(retentionMs: number): void {
+    const oldest = this.#samples[0]!;
     const waitedMs = this.#options.clock.monotonicMs() - this.#lastSuccessMs;
     const pauseMs = this.#hasBegun ? Math.min(retentionMs, HOUR_MS) : retentionMs;
     // Half a look of tolerance: a timer that fires a moment early must not put the compaction off to the next look.
-    if (this.#owner.isLeader() && waitedMs >= pauseMs - this.#lookMs / 2 && oldest !== this.#lastRevision) {
+    if (
+      this.#callbacks.isLeader() &&
+      waitedMs >= pauseMs - this.#checkIntervalMs / 2 &&
+      oldest !== this.#lastRevision
+    ) {
       this.#hasBegun = true;
       this.#compact(oldest, { "compact-period-ms": retentionMs });
     }
-    this.#note();
+    this.#sample();
   }
 
-  #lookAtCount(retention: number): void {
-    const revision = this.#owner.revision() - retention;
-    if (!this.#owner.isLeader() || revision <= 0 || revision === this.#lastRevision) return;
+  #checkRevisionCount(retention: number): void {
+    const revision = this.#callbacks.revision() - retention;
+    if (!this.#callbacks.isLeader() || revision <= 0 || revision === this.#lastRevision) return;
     this.#compact(revision, { "revision-compaction-retention": retention });
   }
 
-  #note(): void {
-    if (this.#noteCount === 0) return;
-    this.#notes.push(this.#owner.revision());
-    if (this.#notes.length > this.#noteCount) this.#notes.shift();
+  #sample(): void {
+    if (this.#sampleCount === 0) return;
+    this.#samples.push(this.#callbacks.revision());
+    if (this.#samples.length > this.#sampleCount) this.#samples.shift();
   }
 
   #compact(revision: number, details: Record<string, number>): void {
@@ -110,7 +114,12 @@ export class AutoCompactor {
     const ended = (error: ErrorKind | null): void => {
       this.#isCompacting = false;
       if (error !== null && error !== "Compacted") {
-        log.warn(`failed auto ${mode} compaction`, { revision, ...details, "retry-interval-ms": this.#lookMs, error });
+        log.warn(`failed auto ${mode} compaction`, {
+          revision,
+          ...details,
+          "retry-interval-ms": this.#checkIntervalMs,
+          error,
+        });
         return;
       }
       this.#lastRevision = revision;
@@ -118,7 +127,7 @@ export class AutoCompactor {
       const tookMs = clock.monotonicMs() - startedMs;
       log.info(`completed auto ${mode} compaction`, { revision, ...details, "took-ms": tookMs });
     };
-    this.#owner.propose(RaftOp.Compaction, CompactionRequest.encode({ revision }), {
+    this.#callbacks.propose(RaftOp.Compaction, CompactionRequest.encode({ revision }), {
       applied: (_pending, { error }) => ended(error),
       failed: (_pending, error) => ended(error),
     });

@@ -18,19 +18,19 @@ import { idText } from "@quorate/membership";
 import { type Message, index as toIndex } from "@quorate/raft";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { LOW_ROOM_BYTES, type Volumes } from "../volumes/volume-monitor.ts";
+import { LOW_HEADROOM_BYTES, type VolumeMonitor } from "../volumes/volume-monitor.ts";
 
-export interface SpaceGateParts {
+export interface DiskSpaceGuardDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "alarms" | "backend" | "membership">;
-  readonly volumes: Pick<Volumes, "measuredIndex" | "roomBytes">;
+  readonly volumes: Pick<VolumeMonitor, "measuredIndex" | "headroomBytes">;
   /** Makes the entry that raises this member's alarm. */
   readonly alarmOf: (memberId: bigint) => Uint8Array;
 }
 
-export type SpaceGateOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
+export type DiskSpaceGuardOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
-interface Room {
+interface Headroom {
   /** The entries after this one may have so many bytes. */
   readonly index: number;
   readonly bytes: number;
@@ -52,12 +52,12 @@ const STUCK_MS = 5000;
 const SUM_EVERY_BYTES = 16 * 1024;
 const SUMS_MAX = 65_536;
 
-export class SpaceGate {
+export class DiskSpaceGuard {
   /** Some voter has little room, so {@link entryBefore} has to see each entry. */
   isActive = false;
-  readonly #parts: SpaceGateParts;
-  readonly #options: SpaceGateOptions;
-  readonly #rooms = new Map<bigint, Room>();
+  readonly #deps: DiskSpaceGuardDeps;
+  readonly #options: DiskSpaceGuardOptions;
+  readonly #headrooms = new Map<bigint, Headroom>();
   /** Ascending. */
   #sums: Sum[] = [];
   #seenBytes = 0;
@@ -67,41 +67,42 @@ export class SpaceGate {
   /** The index of the last alarm that was put into the log here. */
   #alarmIndex = 0;
 
-  constructor(parts: SpaceGateParts, options: SpaceGateOptions) {
-    this.#parts = parts;
+  constructor(deps: DiskSpaceGuardDeps, options: DiskSpaceGuardOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
   /** The least room that a voter has left after the entries in the log; infinite while all have much. */
-  get leastRoomBytes(): number {
+  get leastHeadroomBytes(): number {
     return this.#limitBytes - this.#seenBytes;
   }
 
   /** On a follower: adds its room to an answer to a heartbeat, if that is little. */
-  tell(answer: Message): void {
-    const { roomBytes, measuredIndex } = this.#parts.volumes;
-    if (roomBytes >= LOW_ROOM_BYTES) return;
-    answer.index = toIndex(measuredIndex);
-    answer.rejectHint = toIndex(1 + Math.floor(Math.max(0, roomBytes) / KIB));
+  tell(response: Message): void {
+    const { headroomBytes: roomBytes, measuredIndex } = this.#deps.volumes;
+    if (roomBytes >= LOW_HEADROOM_BYTES) return;
+    response.index = toIndex(measuredIndex);
+    response.rejectHint = toIndex(1 + Math.floor(Math.max(0, roomBytes) / KIB));
   }
 
   /** On the leader: call with each answer to a heartbeat. */
   heard({ from, index, rejectHint }: Message): void {
     if (rejectHint > 0) this.#note(from, index, (rejectHint - 1) * KIB);
-    else if (this.#rooms.delete(from)) this.#update();
+    else if (this.#headrooms.delete(from)) this.#update();
   }
 
   /** Call when this member has measured its own volumes. */
   measured(): void {
-    const { memberId, volumes } = this.#parts;
-    if (volumes.roomBytes < LOW_ROOM_BYTES) return this.#note(memberId, volumes.measuredIndex, volumes.roomBytes);
-    this.#rooms.delete(memberId);
+    const { memberId, volumes } = this.#deps;
+    if (volumes.headroomBytes < LOW_HEADROOM_BYTES)
+      return this.#note(memberId, volumes.measuredIndex, volumes.headroomBytes);
+    this.#headrooms.delete(memberId);
     if (this.isActive) this.#update();
   }
 
   /** Call when another member leads, or this one. Indexes may stand for other entries from now on. */
   leaderChanged(): void {
-    this.#rooms.clear();
+    this.#headrooms.clear();
     this.#sums = [];
     this.#alarmIndex = 0;
     this.measured();
@@ -117,7 +118,7 @@ export class SpaceGate {
       sums.push({ index, bytes: this.#seenBytes });
     this.#seenBytes += sizeBytes;
     if (this.#seenBytes <= this.#limitBytes) return null;
-    const { state, alarmOf } = this.#parts;
+    const { state, alarmOf } = this.#deps;
     if (state.backend.appliedIndex < this.#alarmIndex || state.alarms.isRaised(AlarmType.NOSPACE)) return null;
     this.#alarmIndex = index;
     this.#options.log.warn("a member's volume has no room for more writes; raising alarm", {
@@ -127,23 +128,23 @@ export class SpaceGate {
   }
 
   #note(id: bigint, index: number, bytes: number): void {
-    const before = this.#rooms.get(id);
-    const hasMoved = before?.index !== index || index >= this.#parts.state.backend.appliedIndex;
+    const before = this.#headrooms.get(id);
+    const hasMoved = before?.index !== index || index >= this.#deps.state.backend.appliedIndex;
     const heardMs = this.#options.clock.monotonicMs();
-    this.#rooms.set(id, { index, bytes, heardMs, movedMs: hasMoved ? heardMs : before.movedMs });
+    this.#headrooms.set(id, { index, bytes, heardMs, movedMs: hasMoved ? heardMs : before.movedMs });
     this.#update();
   }
 
   #update(): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     const { membership } = state;
     const { clock, electionTicks, heartbeatMs } = this.#options;
     const nowMs = clock.monotonicMs();
     let oldest = this.#sums.length - 1;
     this.#limitBytes = Number.POSITIVE_INFINITY;
-    for (const [id, { index, bytes, movedMs, heardMs }] of this.#rooms) {
+    for (const [id, { index, bytes, movedMs, heardMs }] of this.#headrooms) {
       const member = membership.member(id);
-      if (member === undefined) this.#rooms.delete(id);
+      if (member === undefined) this.#headrooms.delete(id);
       const isAway = id !== memberId && (nowMs - movedMs > STUCK_MS || nowMs - heardMs > electionTicks * heartbeatMs);
       if (member?.isLearner !== false || isAway) continue;
       const at = Math.max(

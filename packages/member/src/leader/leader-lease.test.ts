@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Role } from "@quorate/raft";
 import type { ReadWaiter } from "../consensus/read-index-batcher.ts";
-import { LeaderCertainty } from "./leader-lease.ts";
+import { LeaderLease } from "./leader-lease.ts";
 
 const HEARTBEAT_MS = 100;
 
@@ -14,11 +14,11 @@ class Leader {
   role: Role = Role.Leader;
   /** Under way. */
   readonly rounds: ReadWaiter[] = [];
-  readonly certainty: LeaderCertainty;
+  readonly leaderLease: LeaderLease;
 
   constructor() {
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs + this.wallAheadMs };
-    this.certainty = new LeaderCertainty(this, { clock, electionTicks: 10, heartbeatMs: HEARTBEAT_MS });
+    this.leaderLease = new LeaderLease(this, { clock, electionTicks: 10, heartbeatMs: HEARTBEAT_MS });
   }
 
   proveLeader(waiter: ReadWaiter): void {
@@ -28,14 +28,14 @@ class Leader {
   /** As the member does: doubt first, then raft's clock goes on. */
   tickAfter(ms: number): void {
     this.nowMs += ms;
-    this.certainty.tick();
+    this.leaderLease.tick();
     this.lastTickMs = this.nowMs;
   }
 
   /** What `confirm` said by now. */
   asked(): boolean[] {
     const heard: boolean[] = [];
-    this.certainty.confirm((isLeader) => heard.push(isLeader));
+    this.leaderLease.confirm((isLeader) => heard.push(isLeader));
     return heard;
   }
 }
@@ -53,15 +53,15 @@ test("a leader whose clock ticks is believed at once, one that leads no more is 
 test("after a pause ticks alone restore nothing, a round among the members does", () => {
   const leader = new Leader();
   leader.nowMs += 3 * HEARTBEAT_MS + 1;
-  assert.equal(leader.certainty.leadsBeyondDoubt, false);
+  assert.equal(leader.leaderLease.isTrustedLeader, false);
   leader.tickAfter(0);
   leader.tickAfter(HEARTBEAT_MS);
-  assert.equal(leader.certainty.leadsBeyondDoubt, false);
+  assert.equal(leader.leaderLease.isTrustedLeader, false);
   assert.equal(leader.rounds.length, 1, "one round at a time");
   const heard = leader.asked();
   assert.deepEqual(heard, [], "who asks meanwhile waits for a round that began later");
   leader.rounds.shift()!.readReady();
-  assert.equal(leader.certainty.leadsBeyondDoubt, true);
+  assert.equal(leader.leaderLease.isTrustedLeader, true);
   leader.rounds.shift()!.readReady();
   assert.deepEqual(heard, [true]);
 });
@@ -70,7 +70,7 @@ test("a round that fails leaves the doubt, and the next tick begins another", ()
   const leader = new Leader();
   leader.tickAfter(10 * HEARTBEAT_MS);
   leader.rounds.shift()!.readFailed("Timeout");
-  assert.equal(leader.certainty.leadsBeyondDoubt, false);
+  assert.equal(leader.leaderLease.isTrustedLeader, false);
   leader.tickAfter(HEARTBEAT_MS);
   assert.equal(leader.rounds.length, 1);
 });
@@ -79,24 +79,24 @@ test("the doubt ends with the leadership, and a pause in the next one raises it 
   const leader = new Leader();
   leader.tickAfter(10 * HEARTBEAT_MS);
   leader.role = Role.Follower;
-  leader.certainty.deposed();
+  leader.leaderLease.deposed();
   leader.role = Role.Leader;
-  assert.equal(leader.certainty.leadsBeyondDoubt, true);
+  assert.equal(leader.leaderLease.isTrustedLeader, true);
   leader.tickAfter(10 * HEARTBEAT_MS);
-  assert.equal(leader.certainty.leadsBeyondDoubt, false);
+  assert.equal(leader.leaderLease.isTrustedLeader, false);
   leader.rounds.shift()!.readFailed("LeaderChanged");
-  assert.equal(leader.certainty.leadsBeyondDoubt, false);
+  assert.equal(leader.leaderLease.isTrustedLeader, false);
 });
 
 test("a leader that ticks in time renews only for half an election timeout from the start of a round that confirmed it", () => {
   const leader = new Leader();
-  assert.equal(leader.certainty.mayRenew(), false);
-  leader.certainty.prove(() => {});
+  assert.equal(leader.leaderLease.mayRenew(), false);
+  leader.leaderLease.confirmWithQuorum(() => {});
   leader.tickAfter(HEARTBEAT_MS);
   leader.rounds.shift()!.readReady();
   const answers = Array.from({ length: 5 }, () => {
     leader.tickAfter(HEARTBEAT_MS);
-    return leader.certainty.mayRenew();
+    return leader.leaderLease.mayRenew();
   });
   assert.deepEqual(answers, [true, true, true, true, false]);
   assert.equal(leader.rounds.length, 1, "the next round was begun in time, and nobody has answered it");
@@ -105,10 +105,10 @@ test("a leader that ticks in time renews only for half an election timeout from 
 test("a pause that only the wall clock shows ends the renewals, as does a wall clock that is set back", () => {
   for (const wallAheadMs of [501, -501]) {
     const leader = new Leader();
-    leader.certainty.prove(() => {});
+    leader.leaderLease.confirmWithQuorum(() => {});
     leader.rounds.shift()!.readReady();
-    assert.equal(leader.certainty.mayRenew(), true);
+    assert.equal(leader.leaderLease.mayRenew(), true);
     leader.wallAheadMs = wallAheadMs;
-    assert.equal(leader.certainty.mayRenew(), false);
+    assert.equal(leader.leaderLease.mayRenew(), false);
   }
 });

@@ -24,37 +24,37 @@ import { Role } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
 
-export type LeaderCertaintyOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
+export type LeaderLeaseOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
 /** A leader is trusted if its last tick is at most this many ticks ago, as in etcd. */
 const TRUSTED_TICKS = 3;
 
-export class LeaderCertainty {
-  readonly #consensus: Pick<Consensus, "role" | "lastTickMs" | "proveLeader">;
-  readonly #options: LeaderCertaintyOptions;
-  #isInDoubt = false;
-  #isAsking = false;
+export class LeaderLease {
+  readonly #consensus: Pick<Consensus, "role" | "lastTickMs" | "confirmLeadership">;
+  readonly #options: LeaderLeaseOptions;
+  #isUnconfirmed = false;
+  #isRequestPending = false;
   /** When the latest round that confirmed this member began, by both clocks. */
-  #provenMs: number = Number.NEGATIVE_INFINITY;
-  #provenWallMs: number = Number.NEGATIVE_INFINITY;
-  #provingCount = 0;
+  #confirmedMs: number = Number.NEGATIVE_INFINITY;
+  #confirmedWallMs: number = Number.NEGATIVE_INFINITY;
+  #confirmingCount = 0;
 
-  constructor(consensus: Pick<Consensus, "role" | "lastTickMs" | "proveLeader">, options: LeaderCertaintyOptions) {
+  constructor(consensus: Pick<Consensus, "role" | "lastTickMs" | "confirmLeadership">, options: LeaderLeaseOptions) {
     this.#consensus = consensus;
     this.#options = options;
   }
 
   /** This member leads, and its ticks have come in time. */
-  get leadsBeyondDoubt(): boolean {
-    if (!this.#isLeader || this.#isInDoubt) return false;
+  get isTrustedLeader(): boolean {
+    if (!this.#isLeader || this.#isUnconfirmed) return false;
     const { clock, heartbeatMs } = this.#options;
     return clock.monotonicMs() - this.#consensus.lastTickMs <= TRUSTED_TICKS * heartbeatMs;
   }
 
   /** Calls back with whether this member leads: at once if there is no doubt, otherwise after a round among the members. */
   confirm(done: (isLeader: boolean) => void): void {
-    if (!this.#isLeader || this.leadsBeyondDoubt) done(this.#isLeader);
-    else this.prove(done);
+    if (!this.#isLeader || this.isTrustedLeader) done(this.#isLeader);
+    else this.confirmWithQuorum(done);
   }
 
   /**
@@ -62,33 +62,33 @@ export class LeaderCertainty {
    * steady flow of renewals never waits. Hot: every keep-alive asks.
    */
   mayRenew(): boolean {
-    if (!this.#isLeader || this.#isInDoubt) return false;
+    if (!this.#isLeader || this.#isUnconfirmed) return false;
     const { clock, electionTicks, heartbeatMs } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#consensus.lastTickMs > TRUSTED_TICKS * heartbeatMs) return false;
     const trustedMs = (electionTicks * heartbeatMs) / 2;
-    const ageMs = Math.max(nowMs - this.#provenMs, Math.abs(clock.wallMs() - this.#provenWallMs));
+    const ageMs = Math.max(nowMs - this.#confirmedMs, Math.abs(clock.wallMs() - this.#confirmedWallMs));
     if (ageMs > trustedMs) return false;
-    if (ageMs > trustedMs / 2 && this.#provingCount === 0) this.prove(() => {});
+    if (ageMs > trustedMs / 2 && this.#confirmingCount === 0) this.confirmWithQuorum(() => {});
     return true;
   }
 
   /** Calls back with whether this member leads, after a round among the members that began after this call. */
-  prove(done: (isLeader: boolean) => void): void {
+  confirmWithQuorum(done: (isLeader: boolean) => void): void {
     if (!this.#isLeader) return done(false);
     const { clock } = this.#options;
     const beganMs = clock.monotonicMs();
     const beganWallMs = clock.wallMs();
     const ended = (isLeader: boolean): void => {
-      this.#provingCount--;
+      this.#confirmingCount--;
       if (isLeader) {
-        this.#provenMs = beganMs;
-        this.#provenWallMs = beganWallMs;
+        this.#confirmedMs = beganMs;
+        this.#confirmedWallMs = beganWallMs;
       }
       done(isLeader);
     };
-    this.#provingCount++;
-    this.#consensus.proveLeader({ readReady: () => ended(this.#isLeader), readFailed: () => ended(false) });
+    this.#confirmingCount++;
+    this.#consensus.confirmLeadership({ readReady: () => ended(this.#isLeader), readFailed: () => ended(false) });
   }
 
   /**
@@ -96,27 +96,27 @@ export class LeaderCertainty {
    * from before the pause as recent, for up to an election timeout. So this member stays in doubt until a round has confirmed it.
    */
   tick(): void {
-    if (!this.#isLeader || this.leadsBeyondDoubt) return;
-    this.#isInDoubt = true;
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    this.#consensus.proveLeader({
-      readReady: () => this.#heard(false),
-      readFailed: () => this.#heard(this.#isInDoubt),
+    if (!this.#isLeader || this.isTrustedLeader) return;
+    this.#isUnconfirmed = true;
+    if (this.#isRequestPending) return;
+    this.#isRequestPending = true;
+    this.#consensus.confirmLeadership({
+      readReady: () => this.#confirmationEnded(false),
+      readFailed: () => this.#confirmationEnded(this.#isUnconfirmed),
     });
   }
 
   /** Call when this member has stopped leading. */
   deposed(): void {
-    this.#isInDoubt = false;
+    this.#isUnconfirmed = false;
   }
 
   get #isLeader(): boolean {
     return this.#consensus.role === Role.Leader;
   }
 
-  #heard(isInDoubt: boolean): void {
-    this.#isInDoubt = isInDoubt;
-    this.#isAsking = false;
+  #confirmationEnded(isUnconfirmed: boolean): void {
+    this.#isUnconfirmed = isUnconfirmed;
+    this.#isRequestPending = false;
   }
 }

@@ -26,7 +26,7 @@ const TURN_MS = 300;
 async function boot(leaseCheckpointMs: number | null = null): Promise<SimulatedMember> {
   const settings = { maxTxnOps: 1000, leaseCheckpointMs };
   const simulated = new SimulatedMember({ seed: 1, settings });
-  await simulated.boot({ applyPace: 8 });
+  await simulated.boot({ applyBudget: 8 });
   return simulated;
 }
 
@@ -45,7 +45,7 @@ function fill(simulated: SimulatedMember, lease: bigint): void {
 
 /** Turns, each of which takes long, while an entry is applied in parts; `act` hears how long that has taken. */
 function applySlowly(simulated: SimulatedMember, act: (passedMs: number) => void): void {
-  const { world, member } = simulated;
+  const { platform: world, member } = simulated;
   for (let event = 0; !member.state.store.isWriting; event++) turn(simulated, event);
   const beganMs = world.nowMs;
   for (let event = 0; member.state.store.isWriting; event++) {
@@ -56,10 +56,10 @@ function applySlowly(simulated: SimulatedMember, act: (passedMs: number) => void
 }
 
 function turn(simulated: SimulatedMember, event: number): void {
-  simulated.happen(event % 3);
+  simulated.runOneEvent(event % 3);
   if (event % 3 !== 0) return;
-  const untilMs = simulated.world.nowMs + TURN_MS;
-  while (simulated.world.fireNext(untilMs));
+  const untilMs = simulated.platform.nowMs + TURN_MS;
+  while (simulated.platform.fireNext(untilMs));
 }
 
 test("a lease that is granted anew while the old one of its id is revoked keeps its keys", async () => {
@@ -136,7 +136,7 @@ function monitorOf(
     {
       memberId: 1n,
       serverVersion,
-      askVersions: (_members, done) => {
+      fetchVersions: (_members, done) => {
         meanwhile(membership);
         done([other]);
       },

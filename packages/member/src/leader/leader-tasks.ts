@@ -26,18 +26,18 @@ import type { Proposals } from "../proposals/proposals.ts";
 import type { LongReads } from "../responses/long-reads.ts";
 import { persistsCheckpoints } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import type { LeaderCertainty } from "./leader-lease.ts";
+import type { LeaderLease } from "./leader-lease.ts";
 
-interface LeaderDutiesParts {
+interface LeaderTasksDeps {
   readonly state: Pick<StateMachine, "alarms" | "lessor" | "membership">;
   readonly consensus: Pick<Consensus, "leadsInRaft" | "mustWait" | "role" | "term">;
-  readonly certainty: Pick<LeaderCertainty, "confirm">;
+  readonly leaderLease: Pick<LeaderLease, "confirm">;
   readonly proposals: Pick<Proposals, "proposeOwn">;
   readonly counters: MemberCounters;
   readonly longReads: Pick<LongReads, "resume">;
 }
 
-interface LeaderDutiesOptions extends VersionMonitorOptions {
+interface LeaderTasksOptions extends VersionMonitorOptions {
   readonly heartbeatMs: number;
   readonly electionTicks: number;
 }
@@ -52,38 +52,38 @@ interface LeaderDutiesOptions extends VersionMonitorOptions {
  *  - no lease is revoked while proposals wait for a slow entry or for storage: by the time the revocation was applied, a client
  *    could have renewed the lease, or have taken a new one under its id.
  */
-export class LeaderDuties {
-  readonly #parts: LeaderDutiesParts;
+export class LeaderTasks {
+  readonly #deps: LeaderTasksDeps;
   readonly #electionMs: number;
   readonly #versions: VersionMonitor;
 
-  constructor(parts: LeaderDutiesParts, options: LeaderDutiesOptions) {
-    this.#parts = parts;
+  constructor(deps: LeaderTasksDeps, options: LeaderTasksOptions) {
+    this.#deps = deps;
     this.#electionMs = options.electionTicks * options.heartbeatMs;
     this.#versions = new VersionMonitor(options, {
       propose: (op, bytes, handler) => this.#propose(op, bytes, handler),
-      isLeader: () => parts.consensus.role === Role.Leader,
-      membership: () => parts.state.membership,
+      isLeader: () => deps.consensus.role === Role.Leader,
+      membership: () => deps.state.membership,
     });
   }
 
   /** Call when the first entry of a term is applied. All earlier entries are too, so a new leader may start the leases' clock. */
   termBegan(term: number): void {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     // A new leader may still be applying the first entries of earlier terms.
     if (!consensus.leadsInRaft || term !== consensus.term || state.lessor.isPrimary) return;
     const { lessor } = state;
     lessor.promote(this.#electionMs);
     if (lessor.startClocks()) {
       const step = (): boolean => lessor.startClocks();
-      this.#parts.longReads.resume({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
+      this.#deps.longReads.resume({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
     }
     this.#versions.check();
   }
 
   /** Call when this member has stopped leading. */
   deposed(): void {
-    this.#parts.state.lessor.demote();
+    this.#deps.state.lessor.demote();
   }
 
   /** Asks all members for their versions and, if those allow or demand it, changes the version the cluster runs at. */
@@ -93,7 +93,7 @@ export class LeaderDuties {
 
   /** Ends the alarms of removed members: no operator could end them any more, and they would block writes for ever. */
   disarmRemoved(): void {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     if (consensus.role !== Role.Leader) return;
     for (const { memberId, alarm } of state.alarms.list(AlarmType.NONE)) {
       if (!state.membership.isRemoved(memberId)) continue;
@@ -109,12 +109,12 @@ export class LeaderDuties {
 
   /** Revokes expired leases, except those that were renewed while it was being confirmed that this member leads. */
   expireLeases(): void {
-    const { state, certainty, consensus, counters } = this.#parts;
+    const { state, leaderLease, consensus, counters } = this.#deps;
     if (consensus.mustWait) return;
     this.#checkpointLeases();
     const expired = state.lessor.expired();
     if (expired.length === 0) return;
-    certainty.confirm((isLeader) => {
+    leaderLease.confirm((isLeader) => {
       if (!isLeader || consensus.mustWait) return;
       for (const id of expired) {
         if (!state.lessor.isOverdue(id)) continue;
@@ -126,7 +126,7 @@ export class LeaderDuties {
 
   /** Waits for no round, so that the entry by which a later renewal clears a checkpoint comes after it in the log. */
   #checkpointLeases(): void {
-    const { lessor, membership } = this.#parts.state;
+    const { lessor, membership } = this.#deps.state;
     // A leader that had forgotten a checkpoint in a start would renew without clearing it, and the others would still go by it.
     if (!persistsCheckpoints(membership.clusterVersion)) return;
     const checkpoints = lessor.dueCheckpoints();
@@ -136,7 +136,7 @@ export class LeaderDuties {
   }
 
   #propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void {
-    const { proposals, consensus } = this.#parts;
+    const { proposals, consensus } = this.#deps;
     proposals.proposeOwn(op, bytes, handler, consensus.term);
   }
 }
@@ -145,7 +145,7 @@ export class LeaderDuties {
 const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
 
 /** Asks members for their server versions. Calls back later, never at once, with the answers in order; null where none came. */
-export type AskVersions = (
+export type FetchVersions = (
   members: readonly ClusterMember[],
   done: (versions: readonly (string | null)[]) => void,
 ) => void;
@@ -153,11 +153,11 @@ export type AskVersions = (
 interface VersionMonitorOptions {
   readonly memberId: bigint;
   readonly serverVersion: string;
-  readonly askVersions: AskVersions;
+  readonly fetchVersions: FetchVersions;
   readonly log: Log;
 }
 
-interface VersionMonitorOwner {
+interface VersionMonitorCallbacks {
   membership(): Membership;
   isLeader(): boolean;
   propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void;
@@ -170,12 +170,12 @@ interface VersionMonitorOwner {
  */
 export class VersionMonitor {
   readonly #options: VersionMonitorOptions;
-  readonly #owner: VersionMonitorOwner;
-  #isAsking = false;
+  readonly #callbacks: VersionMonitorCallbacks;
+  #isRequestPending = false;
 
-  constructor(options: VersionMonitorOptions, owner: VersionMonitorOwner) {
+  constructor(options: VersionMonitorOptions, callbacks: VersionMonitorCallbacks) {
     this.#options = options;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
   }
 
   /** Asks all members and proposes another cluster version if one is due. */
@@ -185,15 +185,15 @@ export class VersionMonitor {
 
   /** Asks all members and ends the downgrade under way if it is done. */
   checkDowngrade(): void {
-    const target = this.#owner.membership().downgradeTarget;
+    const target = this.#callbacks.membership().downgradeTarget;
     if (target !== null) this.#ask((servers) => this.#endDowngrade(target, servers));
   }
 
   /** Asks all members, unless a round is under way. */
   #ask(use: (servers: readonly (string | null)[]) => void): void {
-    if (this.#isAsking || !this.#owner.isLeader()) return;
-    const { memberId, serverVersion, askVersions } = this.#options;
-    const others = this.#owner
+    if (this.#isRequestPending || !this.#callbacks.isLeader()) return;
+    const { memberId, serverVersion, fetchVersions } = this.#options;
+    const others = this.#callbacks
       .membership()
       .members()
       .filter((each) => each.id !== memberId);
@@ -201,23 +201,23 @@ export class VersionMonitor {
       use([serverVersion]);
       return;
     }
-    this.#isAsking = true;
-    askVersions(others, (versions) => {
-      this.#isAsking = false;
+    this.#isRequestPending = true;
+    fetchVersions(others, (versions) => {
+      this.#isRequestPending = false;
       // A member that joined meanwhile has not been asked. The next round asks it.
-      const isComplete = this.#owner
+      const isComplete = this.#callbacks
         .membership()
         .members()
         .every(({ id }) => id === memberId || others.some((each) => each.id === id));
-      if (isComplete && this.#owner.isLeader()) use([serverVersion, ...versions]);
+      if (isComplete && this.#callbacks.isLeader()) use([serverVersion, ...versions]);
     });
   }
 
   #decide(servers: readonly (string | null)[]): void {
-    const { clusterVersion: from, downgradeTarget } = this.#owner.membership();
+    const { clusterVersion: from, downgradeTarget } = this.#callbacks.membership();
     const to = decideClusterVersion(from, servers, downgradeTarget);
     if (to === null) return;
-    this.#owner.propose(RaftOp.ClusterVersionSet, ClusterVersionSetRequest.encode({ ver: to }), {
+    this.#callbacks.propose(RaftOp.ClusterVersionSet, ClusterVersionSetRequest.encode({ ver: to }), {
       applied: () => {
         const { log } = this.#options;
         if (from === null) log.info("set initial cluster version", { "cluster-version": to });
@@ -230,10 +230,10 @@ export class VersionMonitor {
 
   #endDowngrade(target: string, servers: readonly (string | null)[]): void {
     // An operator may have asked for another downgrade meanwhile.
-    if (target !== this.#owner.membership().downgradeTarget || !isDowngradeDone(target, servers)) return;
+    if (target !== this.#callbacks.membership().downgradeTarget || !isDowngradeDone(target, servers)) return;
     this.#options.log.info("the cluster has been downgraded", { "cluster-version": target });
     const bytes = DowngradeInfoSetRequest.encode({ enabled: false });
     // The next round proposes it again if it is lost.
-    this.#owner.propose(RaftOp.DowngradeInfoSet, bytes, { applied: () => {}, failed: () => {} });
+    this.#callbacks.propose(RaftOp.DowngradeInfoSet, bytes, { applied: () => {}, failed: () => {} });
   }
 }

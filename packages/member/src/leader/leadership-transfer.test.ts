@@ -6,7 +6,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { put } from "../snapshots/testing/lagging-follower.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { Leadership, Succession } from "./leadership-transfer.ts";
+import { FastFailover, Leadership } from "./leadership-transfer.ts";
 
 function make(): { world: ManualPlatform; leadership: Leadership; asked: bigint[]; heard: string[] } {
   const world = new ManualPlatform();
@@ -83,17 +83,17 @@ test("a proposal that ran out of time is told the likeliest reason", () => {
       leadership.changed(1n, true);
     }
     leadership.changed(leader, leader === 1n);
-    const reach = {
+    const connectivity = {
       memberId: 1n,
       memberIds: [1n, 2n, 3n],
       activeSinceMs: (id: bigint) => connected[String(id)] ?? null,
     };
-    assert.equal(leadership.timeoutOf(5000, reach), reason, name);
+    assert.equal(leadership.timeoutOf(5000, connectivity), reason, name);
   }
 });
 
 /** One of five members, the last of which leads. */
-class Scene {
+class Fixture {
   readonly consensus = {
     role: Role.Follower as Role,
     leader: 5n as NodeId,
@@ -107,12 +107,12 @@ class Scene {
     },
   };
   readonly timers: { readonly delayMs: number; readonly fire: () => void }[] = [];
-  readonly succession: Succession;
+  readonly succession: FastFailover;
 
   constructor(memberId: bigint, chance = 0) {
     const members = [1n, 2n, 3n, 4n, 5n].map((id) => ({ id, isLearner: false }));
     const membership = { voters: () => members, member: (id: bigint) => members.find((each) => each.id === id) };
-    this.succession = new Succession(
+    this.succession = new FastFailover(
       { memberId, state: { membership }, consensus: this.consensus, leadership: {}, network: {} } as never,
       {
         preVote: true,
@@ -124,7 +124,7 @@ class Scene {
   }
 
   /** The leader ends; `meanwhile` happens before our turn comes. Whether we stand for election then. */
-  standsAfter(meanwhile: (consensus: Scene["consensus"]) => void): boolean {
+  standsAfter(meanwhile: (consensus: Fixture["consensus"]) => void): boolean {
     this.succession.memberGone(5n, "has ended");
     meanwhile(this.consensus);
     this.timers[0]!.fire();
@@ -135,7 +135,7 @@ class Scene {
 test("a leader that has handed over follows for a moment before it stops; one that could not stops at once", () => {
   for (const error of [null, new Error("not in time")]) {
     const timers: (() => void)[] = [];
-    const succession = new Succession(
+    const succession = new FastFailover(
       {
         memberId: 1n,
         state: { membership: { voters: () => [{ id: 1n }, { id: 2n }] } },
@@ -155,15 +155,15 @@ test("a leader that has handed over follows for a moment before it stops; one th
 
 test("a follower stands for election when the leader has ended, unless there has been an election or a leader since", () => {
   assert.equal(
-    new Scene(1n).standsAfter(() => {}),
+    new Fixture(1n).standsAfter(() => {}),
     true,
   );
   assert.equal(
-    new Scene(1n).standsAfter((consensus) => consensus.electionsSeen++),
+    new Fixture(1n).standsAfter((consensus) => consensus.electionsSeen++),
     false,
   );
   assert.equal(
-    new Scene(1n).standsAfter((consensus) => {
+    new Fixture(1n).standsAfter((consensus) => {
       consensus.leader = 2n;
     }),
     false,
@@ -172,8 +172,8 @@ test("a follower stands for election when the leader has ended, unless there has
 
 test("no two followers stand for election at the same moment, however chance has it", () => {
   const span = (id: bigint): [number, number] => {
-    const [least, most] = [new Scene(id, 0), new Scene(id, 0.999)];
-    for (const scene of [least, most]) scene.succession.memberGone(5n, "has ended");
+    const [least, most] = [new Fixture(id, 0), new Fixture(id, 0.999)];
+    for (const fixture of [least, most]) fixture.succession.memberGone(5n, "has ended");
     return [least.timers[0]!.delayMs, most.timers[0]!.delayMs];
   };
   const spans = [1n, 2n, 3n, 4n].map(span);
@@ -182,30 +182,30 @@ test("no two followers stand for election at the same moment, however chance has
 });
 
 test("a leader's end is one reason to stand for election, however often it is told", () => {
-  const scene = new Scene(1n);
-  scene.succession.memberGone(5n, "has ended");
-  scene.consensus.leader = 5n;
-  scene.succession.memberGone(5n, "has ended");
-  assert.equal(scene.timers.length, 1);
+  const fixture = new Fixture(1n);
+  fixture.succession.memberGone(5n, "has ended");
+  fixture.consensus.leader = 5n;
+  fixture.succession.memberGone(5n, "has ended");
+  assert.equal(fixture.timers.length, 1);
   // The next leader ends before our turn has come.
-  scene.consensus.electionsSeen++;
-  scene.consensus.leader = 4n;
-  scene.succession.memberGone(4n, "has ended");
-  assert.equal(scene.timers.length, 2);
-  for (const { fire } of scene.timers) fire();
-  assert.equal(scene.consensus.campaigns, 1);
+  fixture.consensus.electionsSeen++;
+  fixture.consensus.leader = 4n;
+  fixture.succession.memberGone(4n, "has ended");
+  assert.equal(fixture.timers.length, 2);
+  for (const { fire } of fixture.timers) fire();
+  assert.equal(fixture.consensus.campaigns, 1);
 });
 
 test("who is no voter has no turn", () => {
-  const scene = new Scene(7n);
-  scene.succession.memberGone(5n, "has ended");
-  assert.equal(scene.timers.length, 0);
+  const fixture = new Fixture(7n);
+  fixture.succession.memberGone(5n, "has ended");
+  assert.equal(fixture.timers.length, 0);
 });
 
 test("who is not the leader may end without an election", () => {
-  const scene = new Scene(1n);
-  scene.succession.memberGone(2n, "has ended");
-  assert.equal(scene.timers.length, 0);
+  const fixture = new Fixture(1n);
+  fixture.succession.memberGone(2n, "has ended");
+  assert.equal(fixture.timers.length, 0);
 });
 
 test("five members that lose their leader again and again elect the next one at once, and leave it in peace", async () => {
@@ -216,10 +216,10 @@ test("five members that lose their leader again and again elect the next one at 
     const old = cluster.leader;
     const others = cluster.followers;
     const { term } = old.member.consensus;
-    cluster.cutOff(old);
+    cluster.partition(old);
     // Both streams from it say so, and not to all at the same time.
-    for (const [i, { owner }] of others.entries()) {
-      for (const delayMs of [i, 2 * i]) cluster.world.after(delayMs, () => owner!.peerGone(old.id));
+    for (const [i, { networkCallbacks: callbacks }] of others.entries()) {
+      for (const delayMs of [i, 2 * i]) cluster.platform.after(delayMs, () => callbacks!.peerGone(old.id));
     }
     cluster.advance(400);
     const { leader } = cluster;
@@ -251,14 +251,14 @@ test("a follower that connects again catches up without waiting for the next hea
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   const [away, other] = cluster.followers;
-  cluster.cutOff(away!);
+  cluster.partition(away!);
   put(cluster, "missed");
   cluster.advance(300);
   cluster.reconnect(away!);
-  other!.owner!.peerConnected(away!.id);
+  other!.networkCallbacks!.peerConnected(away!.id);
   cluster.settle();
   assert.ok(away!.member.state.store.revision < leader.member.state.store.revision, "only the leader greets");
-  leader.owner!.peerConnected(away!.id);
+  leader.networkCallbacks!.peerConnected(away!.id);
   cluster.settle();
   assert.equal(away!.member.state.store.revision, leader.member.state.store.revision);
 });

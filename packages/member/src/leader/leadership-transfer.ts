@@ -21,7 +21,7 @@ class TransferFailed extends Error {
 type LeadershipOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
 /** Which members this one is connected with. Tells whether a lost connection explains a timeout. */
-export interface Reach {
+export interface Connectivity {
   readonly memberId: NodeId;
   /** All members, learners included. */
   readonly memberIds: readonly NodeId[];
@@ -71,7 +71,7 @@ export class Leadership {
   }
 
   /** Why a proposal that raft got at `startedMs` has not been applied in time; the reasons are those of etcd. */
-  timeoutOf(startedMs: number, reach: Reach): TimeoutReason {
+  timeoutOf(startedMs: number, connectivity: Connectivity): TimeoutReason {
     const { electionTicks, heartbeatMs } = this.#options;
     const electedMs = this.#lastElectedMs;
     // Only the member that won the election knows when it was, so followers never give this reason.
@@ -80,12 +80,12 @@ export class Leadership {
     }
     if (this.#leader === NO_NODE) return "Timeout";
     const isReached = (id: NodeId): boolean => {
-      const sinceMs = reach.activeSinceMs(id);
+      const sinceMs = connectivity.activeSinceMs(id);
       return sinceMs !== null && sinceMs < startedMs;
     };
-    if (this.#leader !== reach.memberId) return isReached(this.#leader) ? "Timeout" : "TimeoutConnectionLost";
-    const reached = reach.memberIds.filter((id) => id === reach.memberId || isReached(id)).length;
-    return reached > reach.memberIds.length / 2 ? "Timeout" : "TimeoutConnectionLost";
+    if (this.#leader !== connectivity.memberId) return isReached(this.#leader) ? "Timeout" : "TimeoutConnectionLost";
+    const reached = connectivity.memberIds.filter((id) => id === connectivity.memberId || isReached(id)).length;
+    return reached > connectivity.memberIds.length / 2 ? "Timeout" : "TimeoutConnectionLost";
   }
 
   changed(leader: NodeId, isLeader: boolean): void {
@@ -125,7 +125,7 @@ export class Leadership {
   }
 }
 
-interface SuccessionParts {
+interface FastFailoverDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership">;
   readonly consensus: Pick<
@@ -136,10 +136,10 @@ interface SuccessionParts {
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
 
-type SuccessionOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "timers">;
+type FastFailoverOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "timers">;
 
 /** The followers' slots together: within this time each of them has had its turn to stand for election. */
-const SUCCESSION_MS = 200;
+const CAMPAIGN_WINDOW_MS = 200;
 /**
  * A leader that has handed over follows for this long before it stops. The writes that waited for the new leader are committed
  * meanwhile, with its help, and before the others have broken connections to deal with.
@@ -154,27 +154,27 @@ const LINGER_MS = 100;
  *   it is damaged       ─▶ a voter that has all that is committed ─▶ Leadership.transfer
  *   the leader is gone  ─▶ forgotten ─▶ each follower in its slot ─▶ no election since? ─▶ campaign
  */
-export class Succession {
-  readonly #parts: SuccessionParts;
-  readonly #options: SuccessionOptions;
+export class FastFailover {
+  readonly #deps: FastFailoverDeps;
+  readonly #options: FastFailoverOptions;
   #isStopped = false;
-  #isMakingWay = false;
+  #isTransferring = false;
   /** `electionsSeen` when this member began to wait for its slot; null while it does not wait. */
   #seen: number | null = null;
 
-  constructor(parts: SuccessionParts, options: SuccessionOptions) {
-    this.#parts = parts;
+  constructor(deps: FastFailoverDeps, options: FastFailoverOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
   /** Lets a leader hand over, if that takes no longer than `limitMs`. Calls back in any case, when the member may stop. */
   handOver(limitMs: number, done: () => void): void {
-    const target = this.#successor();
+    const target = this.#transferee();
     if (target === null) {
       done();
       return;
     }
-    const { memberId, leadership } = this.#parts;
+    const { memberId, leadership } = this.#deps;
     const { log, timers } = this.#options;
     log.info("leadership transfer starting", {
       "local-member-id": idText(memberId),
@@ -195,10 +195,10 @@ export class Succession {
    * Lets a leader whose damaged database yields no snapshot hand over to a voter that is up to date, if there is one. Chance picks it,
    * so that two damaged members do not pass the leadership back and forth for ever.
    */
-  makeWay(limitMs: number): void {
-    const { memberId, state, consensus, leadership, network } = this.#parts;
+  transferAfterCorruption(limitMs: number): void {
+    const { memberId, state, consensus, leadership, network } = this.#deps;
     const { log, random } = this.#options;
-    if (consensus.role !== Role.Leader || this.#isStopped || this.#isMakingWay) return;
+    if (consensus.role !== Role.Leader || this.#isStopped || this.#isTransferring) return;
     const fit = consensus.progress.filter(
       ({ id, match }) =>
         id !== memberId &&
@@ -211,9 +211,9 @@ export class Succession {
     log.warn("handing over the leadership, because a follower needs a snapshot that this member cannot write", {
       "transferee-member-id": idText(id),
     });
-    this.#isMakingWay = true;
+    this.#isTransferring = true;
     leadership.transfer(id, limitMs, (error) => {
-      this.#isMakingWay = false;
+      this.#isTransferring = false;
       if (error !== null) log.warn("leadership transfer failed", { error });
     });
   }
@@ -227,7 +227,7 @@ export class Succession {
    * follow again. Without pre-vote the attempt would depose a healthy leader, so nothing is done then.
    */
   memberGone(id: NodeId, why: "has ended" | "was removed"): void {
-    const { memberId, state, consensus } = this.#parts;
+    const { memberId, state, consensus } = this.#deps;
     const { preVote, timers, random, log } = this.#options;
     if (id !== consensus.leader || consensus.role === Role.Leader || !preVote || this.#isStopped) return;
     // Learners and removed members don't stand for election.
@@ -238,7 +238,7 @@ export class Succession {
     consensus.forgetLeader();
     const seen = consensus.electionsSeen;
     this.#seen = seen;
-    timers.after(this.#turnMs(id, random), () => {
+    timers.after(this.#campaignDelayMs(id, random), () => {
       if (this.#seen === seen) this.#seen = null;
       const isWanted = consensus.leader === NO_NODE && consensus.role === Role.Follower;
       if (isWanted && consensus.electionsSeen === seen && !this.#isStopped) consensus.campaign();
@@ -249,10 +249,10 @@ export class Succession {
    * How long to wait before standing for election. Two candidates at once may split the votes, which costs an election timeout,
    * so every voter has a slot of its own. It uses only the first half, because not all notice the end at the same moment.
    */
-  #turnMs(gone: NodeId, random: Random): number {
-    const { memberId, state } = this.#parts;
+  #campaignDelayMs(gone: NodeId, random: Random): number {
+    const { memberId, state } = this.#deps;
     const others = state.membership.voters().filter(({ id }) => id !== gone);
-    const slotMs = SUCCESSION_MS / others.length;
+    const slotMs = CAMPAIGN_WINDOW_MS / others.length;
     const turn = others.filter(({ id }) => id < memberId).length;
     return turn * slotMs + random.below(Math.ceil(slotMs / 2));
   }
@@ -262,17 +262,17 @@ export class Succession {
   }
 
   /** The voter that this leader has been connected with for longest; null if there is none or this member does not lead. */
-  #successor(): NodeId | null {
-    const { memberId, state, consensus, network } = this.#parts;
+  #transferee(): NodeId | null {
+    const { memberId, state, consensus, network } = this.#deps;
     if (consensus.role !== Role.Leader) return null;
-    let successor: NodeId | null = null;
+    let transferee: NodeId | null = null;
     let longestMs = Number.POSITIVE_INFINITY;
     for (const { id } of state.membership.voters()) {
       const sinceMs = id === memberId ? null : network.activeSinceMs(id);
       if (sinceMs === null || sinceMs >= longestMs) continue;
-      successor = id;
+      transferee = id;
       longestMs = sinceMs;
     }
-    return successor;
+    return transferee;
   }
 }

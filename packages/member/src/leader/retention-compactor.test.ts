@@ -42,7 +42,7 @@ test("a new leader goes on where the old one has stopped", async () => {
     }
   };
   write(40);
-  cluster.cutOff(cluster.leader);
+  cluster.partition(cluster.leader);
   cluster.advance(5000);
   write(15);
   const { compactRevision } = cluster.leader.member.state.store;
@@ -55,7 +55,7 @@ test("a history that nears its limit loses its oldest part, and no write is refu
   for (let i = 0; i < 200; i++) {
     put(simulated, "k");
     simulated.advance(10);
-    sizes.push(simulated.member.space.usage.historyBytes);
+    sizes.push(simulated.member.spaceQuota.usage.historyBytes);
   }
   assert.ok(Math.max(...sizes) < 20_000 && Math.min(...sizes.slice(20)) > 9000, String(sizes));
 });
@@ -65,15 +65,15 @@ test("writes go on after a delete that is larger than the history's limit", asyn
   for (let i = 0; i < 70; i++) put(simulated, `k${i}`);
   const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
   simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, all, DeleteRangeResponse);
-  assert.ok(simulated.member.space.usage.historyBytes > 60_000);
+  assert.ok(simulated.member.spaceQuota.usage.historyBytes > 60_000);
   put(simulated, "at once");
   simulated.advance(1000);
-  assert.equal(simulated.member.space.usage.historyBytes, 0);
+  assert.equal(simulated.member.spaceQuota.usage.historyBytes, 0);
 });
 
 test("while a reader holds compactions back, writes end at the sum of the limits, and go on by themselves afterwards", async () => {
   const simulated = await SimulatedMember.serving({ settings: SHORT });
-  const { state, space } = simulated.member;
+  const { state, spaceQuota: space } = simulated.member;
   state.store.pin(1);
   assert.throws(() => {
     for (let i = 0; i < 200; i++) put(simulated, "k");

@@ -15,40 +15,40 @@ import { Intervals } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Proposals } from "../proposals/proposals.ts";
-import type { Space } from "../proposals/space-quota.ts";
+import type { SpaceQuota } from "../proposals/space-quota.ts";
 import { runSpaceScan } from "../responses/space-usage-scan.ts";
 import { RevisionAges } from "./revision-ages.ts";
 
-export interface RecentHistoryParts extends Pick<MemberView, "consensus" | "longReads" | "state"> {
+export interface RetentionCompactorDeps extends Pick<MemberView, "consensus" | "longReads" | "state"> {
   readonly proposals: Pick<Proposals, "proposeOwn">;
-  readonly space: Pick<Space, "historyLimitBytes">;
+  readonly space: Pick<SpaceQuota, "historyLimitBytes">;
 }
 
-export interface RecentHistoryOptions extends Pick<MemberOptions, "clock" | "log" | "timers"> {
+export interface RetentionCompactorOptions extends Pick<MemberOptions, "clock" | "log" | "timers"> {
   readonly retentionMs: number;
 }
 
 /** Every six minutes, for a retention of a day. */
-const LOOKS_PER_RETENTION = 240;
+const CHECKS_PER_RETENTION = 240;
 /** A compaction reads all live records, so those by age come at no more than every tenth look. */
-const LOOKS_PER_COMPACTION = 10;
+const CHECKS_PER_COMPACTION = 10;
 const SHORT_SHARE = 0.8;
 const LEFT_SHARE = 0.5;
 /** The pause before a compaction for space is tried again. */
 const RETRY_MS = 1000;
 
-export class RecentHistory {
-  readonly #parts: RecentHistoryParts;
-  readonly #options: RecentHistoryOptions;
+export class RetentionCompactor {
+  readonly #deps: RetentionCompactorDeps;
+  readonly #options: RetentionCompactorOptions;
   readonly #ages: RevisionAges;
   readonly #intervals: Intervals;
-  #looksToSkip = 0;
+  #checksToSkip = 0;
   /** The history is being weighed, or a compaction is on its way into the log. */
   #isBusy = false;
   #retryAtMs = 0;
 
-  constructor(parts: RecentHistoryParts, options: RecentHistoryOptions) {
-    this.#parts = parts;
+  constructor(deps: RetentionCompactorDeps, options: RetentionCompactorOptions) {
+    this.#deps = deps;
     this.#options = options;
     this.#ages = new RevisionAges(options.clock, options.retentionMs);
     this.#intervals = new Intervals(options.timers);
@@ -59,8 +59,8 @@ export class RecentHistory {
     log.info("old history is compacted, and sooner if space is short; --auto-compaction-retention=0 keeps all", {
       "compact-period-ms": retentionMs,
     });
-    this.#note();
-    this.#intervals.every(retentionMs / LOOKS_PER_RETENTION, () => this.#look());
+    this.#sample();
+    this.#intervals.every(retentionMs / CHECKS_PER_RETENTION, () => this.#check());
   }
 
   stop(): void {
@@ -70,50 +70,50 @@ export class RecentHistory {
 
   /** Begins to make room if the history nears its limit. Hot: call after each turn, and now and then without one. */
   checkSpace(): void {
-    const { state, space, consensus } = this.#parts;
+    const { state, space, consensus } = this.#deps;
     const { store } = state;
     if (store.index.historyBytes < SHORT_SHARE * space.historyLimitBytes || this.#isBusy || !consensus.isLeader) return;
     if (store.pendingCompactions > 0 || store.isWriting || this.#options.clock.monotonicMs() < this.#retryAtMs) return;
     this.#isBusy = true;
     const walk = new CompactionEstimator(store);
-    runSpaceScan(this.#parts, walk, null, (obstacle) => {
+    runSpaceScan(this.#deps, walk, null, (error) => {
       const { historyBytes } = store.index;
       // The figures are of no use if somebody else has compacted meanwhile.
-      if (obstacle !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
+      if (error !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
       const revision = walk.revisionThatFrees(historyBytes - LEFT_SHARE * space.historyLimitBytes);
-      const figures = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };
-      this.#compact(revision, "compacting history that nears its limit", figures);
+      const fields = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };
+      this.#compact(revision, "compacting history that nears its limit", fields);
     });
   }
 
-  #look(): void {
-    const { state, consensus } = this.#parts;
-    this.#note();
-    if (--this.#looksToSkip > 0 || this.#isBusy || !consensus.isLeader) return;
+  #check(): void {
+    const { state, consensus } = this.#deps;
+    this.#sample();
+    if (--this.#checksToSkip > 0 || this.#isBusy || !consensus.isLeader) return;
     const revision = this.#ages.expiredRevision(state.backend.revisionMetadata);
     if (revision <= Math.max(1, state.store.compactRevision)) return;
     this.#compact(revision, "compacting old history", { "compact-period-ms": this.#options.retentionMs });
   }
 
-  #note(): void {
-    const { store, backend } = this.#parts.state;
-    this.#ages.note(store.revision, backend.revisionMetadata);
+  #sample(): void {
+    const { store, backend } = this.#deps.state;
+    this.#ages.sample(store.revision, backend.revisionMetadata);
   }
 
-  #compact(revision: number, message: string, figures: Record<string, number>): void {
-    const { proposals, consensus } = this.#parts;
+  #compact(revision: number, message: string, fields: Record<string, number>): void {
+    const { proposals, consensus } = this.#deps;
     const { log } = this.#options;
     const ended = (error: ErrorKind | null): void => {
       if (error === null) {
         this.#isBusy = false;
-        this.#looksToSkip = LOOKS_PER_COMPACTION;
+        this.#checksToSkip = CHECKS_PER_COMPACTION;
         return;
       }
       if (error !== "Compacted") log.warn("failed auto compaction", { revision, error });
       this.#pause();
     };
     this.#isBusy = true;
-    log.info(message, { revision, ...figures });
+    log.info(message, { revision, ...fields });
     proposals.proposeOwn(
       RaftOp.Compaction,
       CompactionRequest.encode({ revision }),

@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 const YEAR = 365 * 24;
 
 /** A member that notes every hour, in a store that gets a revision every hour: the revision is the hour in which it was made. */
-class Bench {
+class Fixture {
   hour = 1;
   /** How many hours this member's clock is ahead. */
   ahead = 0;
@@ -25,7 +25,7 @@ class Bench {
     const startHour = this.hour;
     const clock = { monotonicMs: () => (this.hour - startHour) * HOUR_MS, wallMs: () => this.#timeMs(this.ahead) };
     this.#ages = new RevisionAges(clock, 24 * HOUR_MS);
-    this.#ages.note(this.#revision, this.#stamps);
+    this.#ages.sample(this.#revision, this.#stamps);
   }
 
   pass(hours: number, { isIdle = false, restartsEvery = Number.POSITIVE_INFINITY } = {}): this {
@@ -35,7 +35,7 @@ class Bench {
         this.#revision = this.hour;
         this.#stamps.add(this.hour, this.writerAhead === null ? 0 : this.#timeMs(this.writerAhead), "", "", "put");
       }
-      this.#ages.note(this.#revision, this.#stamps);
+      this.#ages.sample(this.#revision, this.#stamps);
       if (i % restartsEvery === 0) this.restart();
     }
     return this;
@@ -52,14 +52,14 @@ class Bench {
 }
 
 test("a day is kept, however often the member restarts", () => {
-  assert.equal(new Bench().pass(100).keptHours, 24);
-  assert.equal(new Bench().pass(100, { restartsEvery: 6 }).keptHours, 25);
-  const idle = new Bench().pass(10).pass(30, { isIdle: true, restartsEvery: 6 });
+  assert.equal(new Fixture().pass(100).keptHours, 24);
+  assert.equal(new Fixture().pass(100, { restartsEvery: 6 }).keptHours, 25);
+  const idle = new Fixture().pass(10).pass(30, { isIdle: true, restartsEvery: 6 });
   assert.equal(idle.keptHours, 30, "all that was written goes, also if nothing follows it");
 });
 
 test("revisions without a time go after a day of running, or when a later one is a day old", () => {
-  const unknown = Object.assign(new Bench(), { writerAhead: null as number | null });
+  const unknown = Object.assign(new Fixture(), { writerAhead: null as number | null });
   assert.equal(unknown.pass(60).keptHours, 24);
   unknown.restart();
   unknown.writerAhead = 0;
@@ -73,23 +73,23 @@ test("a clock that jumps ahead takes nothing early: while the member runs, while
     [YEAR, YEAR, true],
     [20, 0, true],
   ] as const) {
-    const bench = new Bench().pass(50, { restartsEvery: 10 });
-    Object.assign(bench, { ahead, writerAhead });
-    if (isRestarted) bench.restart();
+    const fixture = new Fixture().pass(50, { restartsEvery: 10 });
+    Object.assign(fixture, { ahead, writerAhead });
+    if (isRestarted) fixture.restart();
     for (let i = 0; i < 40; i++) {
-      const { keptHours } = bench.pass(1);
-      assert.ok(keptHours >= 24 && keptHours <= 25, `${keptHours} hours at hour ${bench.hour}, ${ahead} ahead`);
+      const { keptHours } = fixture.pass(1);
+      assert.ok(keptHours >= 24 && keptHours <= 25, `${keptHours} hours at hour ${fixture.hour}, ${ahead} ahead`);
     }
   }
 });
 
 test("a write by a clock far behind takes no newer ones with it, and one by a clock far ahead holds nothing for ever", () => {
   for (const writerAhead of [-YEAR, YEAR]) {
-    const bench = new Bench().pass(50);
-    Object.assign(bench, { writerAhead }).pass(1);
-    bench.writerAhead = 0;
-    bench.pass(1).restart();
-    assert.ok(bench.pass(1).keptHours >= 24);
-    assert.equal(bench.pass(60, { restartsEvery: 6 }).keptHours, 25);
+    const fixture = new Fixture().pass(50);
+    Object.assign(fixture, { writerAhead }).pass(1);
+    fixture.writerAhead = 0;
+    fixture.pass(1).restart();
+    assert.ok(fixture.pass(1).keptHours >= 24);
+    assert.equal(fixture.pass(60, { restartsEvery: 6 }).keptHours, 25);
   }
 });

@@ -12,7 +12,7 @@
 import type { RevisionMetadataTable } from "@quorate/mvcc";
 import type { Clock } from "@quorate/platform";
 
-interface Note {
+interface Sample {
   /** Monotonic. */
   readonly atMs: number;
   readonly revision: number;
@@ -27,7 +27,7 @@ export class RevisionAges {
   readonly #clock: Clock;
   readonly #retentionMs: number;
   /** Ascending. Only the first may be older than the retention. */
-  readonly #notes: Note[] = [];
+  readonly #samples: Sample[] = [];
   /** Added to a monotonic time, this gives what the slowest clock shows. */
   #offsetMs = Number.POSITIVE_INFINITY;
 
@@ -37,11 +37,11 @@ export class RevisionAges {
   }
 
   /** Call at the start and at regular intervals, with the store's revision. */
-  note(revision: number, stamps: KnownStamps): void {
-    const notes = this.#notes;
+  sample(revision: number, stamps: KnownStamps): void {
+    const samples = this.#samples;
     const atMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();
-    const before = notes.at(-1);
+    const before = samples.at(-1);
     const writtenMs = revision === before?.revision ? 0 : (stamps.of([revision])[0]?.timeMs ?? 0);
     const isCredible = wallMs - writtenMs <= CREDIBLE_PAUSE_RETENTIONS * this.#retentionMs;
     this.#offsetMs = Math.min(this.#offsetMs, wallMs - atMs);
@@ -49,14 +49,14 @@ export class RevisionAges {
     if (writtenMs > 0 && (before !== undefined || !isCredible)) {
       this.#offsetMs = Math.min(this.#offsetMs, writtenMs - (before?.atMs ?? atMs));
     }
-    notes.push({ atMs, revision });
-    while (notes.length > 1 && atMs - notes[1]!.atMs >= this.#retentionMs) notes.shift();
+    samples.push({ atMs, revision });
+    while (samples.length > 1 && atMs - samples[1]!.atMs >= this.#retentionMs) samples.shift();
   }
 
   /** As of the last note: a compaction at this revision leaves everything that has happened within the retention. 0 if none is known. */
   expiredRevision(stamps: KnownStamps): number {
-    const oldest = this.#notes[0]!;
-    const { atMs } = this.#notes.at(-1)!;
+    const oldest = this.#samples[0]!;
+    const { atMs } = this.#samples.at(-1)!;
     if (atMs - oldest.atMs >= this.#retentionMs) return oldest.revision;
     const nowMs = atMs + this.#offsetMs;
     // One stamp from the far future must not keep everything behind it for ever.

@@ -12,7 +12,7 @@ import { idText } from "@quorate/membership";
 import { Backoff, NO_BYTES } from "@quorate/platform";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
-import type { PeerNetworkOwner } from "../consensus/peer-network.ts";
+import type { PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberConnection } from "./member-connection.ts";
 import type { FetchedDatabase, UpstreamLink } from "./replication-stream.ts";
@@ -21,7 +21,7 @@ export interface DatabaseFetchDeps {
   readonly observerId: bigint;
   readonly consensus: Pick<Consensus, "lastEntry" | "term">;
   readonly link: Pick<UpstreamLink, "fetchDatabase">;
-  readonly snapshots: Pick<PeerNetworkOwner, "receiveSnapshot">;
+  readonly snapshots: Pick<PeerNetworkCallbacks, "receiveSnapshot">;
 }
 
 export interface DatabaseFetchListener {

@@ -30,7 +30,7 @@ test("a member reports whom an observer follows, and which members it does not r
 
 test("an observer that is cut off knows for how long, and members remember it until it is back", async () => {
   const { cluster, observer } = await observed();
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   cluster.advance(15_000);
   const { source, behindMs, lines } = observerReportOf(observer.member).upstream!;
   assert.equal(source, null);

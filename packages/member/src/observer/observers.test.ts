@@ -79,7 +79,7 @@ test("an observer takes writes, leases and linearizable reads, and no member cou
   assert.equal(cluster.call(observer, list, MemberListRequest, {}, MemberListResponse).members.length, 3);
   assert.equal(cluster.leader.member.consensus.progress.length, 3);
   assert.deepEqual(
-    cluster.leader.member.feeds.observers.map(({ name }) => name),
+    cluster.leader.member.observerStreams.observers.map(({ name }) => name),
     ["o1"],
   );
 });
@@ -105,7 +105,7 @@ test("a member never names its old leader for a term that it has only just enter
   refusal.term = (term + 1) as typeof refusal.term;
   cluster.isLost = () => true;
   follower.member.consensus.step(refusal);
-  follower.member.feeds.broadcastStatus();
+  follower.member.observerStreams.broadcastStatus();
   cluster.settle();
   assert.equal(observer.member.consensus.term, term);
 });
@@ -137,7 +137,7 @@ test("an observer that cannot reach the leader writes and reads through a follow
 
 test("a write that is lost with its leader takes effect once under the next", async () => {
   const { cluster, observer } = await observed();
-  cluster.cutOff(cluster.leader);
+  cluster.partition(cluster.leader);
   const call = observer.send(PUT, PutRequest, { key: KEY, value: KEY });
   cluster.advance(4000);
   assert.equal(call.status?.code, 0);
@@ -149,7 +149,7 @@ test("an observer that is cut off serves what it has, refuses the rest, and catc
   const events = watch(cluster, observer);
   put(cluster, observer, "0");
   const fetchCount = observer.fetchCount;
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   const read = observer.send(RANGE, RangeRequest, { key: KEY });
   cluster.advance(11_000);
   assert.equal(read.status?.code, 14);
@@ -201,15 +201,15 @@ for (const [name, snapshotHoldMs, observerCount] of [
     write(8000);
     for (const { fetchCount, isReady } of observers)
       assert.deepEqual({ fetchCount, isReady }, { fetchCount: 1, isReady: true });
-    assert.equal(cluster.leader.member.feeds.neededIndex, cluster.leader.member.consensus.appliedIndex);
+    assert.equal(cluster.leader.member.observerStreams.neededIndex, cluster.leader.member.consensus.appliedIndex);
   });
 }
 
 test("an observer stays with a source whose entries take seconds to arrive", async () => {
   const { cluster, observer } = await observed();
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   cluster.advance(11_000);
-  observer.lineBytesPerSecond = 100_000;
+  observer.streamBytesPerSecond = 100_000;
   cluster.reconnect(observer);
   cluster.advance(4000);
   const sources = new Set([observer.member.upstream!.sourceId]);
@@ -225,9 +225,9 @@ test("an observer stays with a source whose entries take seconds to arrive", asy
 
 test("an observer knows that it is behind while its only member's standing waits behind entries", async () => {
   const { cluster, observer } = await observed({}, 1);
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   cluster.advance(11_000);
-  observer.lineBytesPerSecond = 100_000;
+  observer.streamBytesPerSecond = 100_000;
   cluster.reconnect(observer);
   cluster.advance(4000);
   const upstream = observer.member.upstream!;
@@ -269,12 +269,12 @@ test("a member sends an observer that stores nothing no more than a window, and 
   const { cluster, observer } = await observed({}, 1);
   const { member } = cluster.leader;
   const before = member.consensus.appliedIndex;
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   for (let i = 0; i < 20; i++) put(cluster, cluster.leader, "v".repeat(500_000));
-  assert.ok(member.feeds.neededIndex - before <= 9);
+  assert.ok(member.observerStreams.neededIndex - before <= 9);
   cluster.advance(11_000);
-  assert.deepEqual(member.feeds.observers, []);
-  assert.equal(member.feeds.neededIndex, Number.POSITIVE_INFINITY);
+  assert.deepEqual(member.observerStreams.observers, []);
+  assert.equal(member.observerStreams.neededIndex, Number.POSITIVE_INFINITY);
 });
 
 test("an observer follows the cluster through the replacement of every member", async () => {
@@ -335,7 +335,7 @@ for (const [name, putCount] of [
     const again = await SimulatedCluster.serving(1);
     again.advance(5);
     for (let i = 0; i < putCount; i++) put(again, again.leader, "new");
-    cluster.cutOff(observer);
+    cluster.partition(observer);
     cluster.advance(11_000);
     cluster.machines[0] = again.leader;
     cluster.reconnect(observer);
@@ -356,7 +356,7 @@ test("an observer that is ahead of a cluster that was begun again finds that out
   cluster.advance(300);
   for (let i = 0; i < 5; i++) put(cluster, cluster.leader, "old");
   const again = await SimulatedCluster.serving(3);
-  cluster.cutOff(observer);
+  cluster.partition(observer);
   cluster.advance(11_000);
   cluster.isLost = () => true;
   cluster.machines.splice(0, 3, ...again.machines);
@@ -372,7 +372,10 @@ test("an observer that is ahead of a cluster that was begun again finds that out
 test("a history with more new revisions than new entries does not lead through an observer's position", async () => {
   const { cluster, observer } = await observed({}, 1);
   put(cluster, observer, "1");
-  const historyOf = ({ parts: deps, member }: ClusterMachine) => ({ logStorage: deps.logStorage, state: member.state });
+  const historyOf = ({ opened: deps, member }: ClusterMachine) => ({
+    logStorage: deps.logStorage,
+    state: member.state,
+  });
   const position = positionOf(historyOf(observer), observer.member.consensus.lastEntry);
   for (let i = 0; i < 3; i++) put(cluster, cluster.leader, "2");
   const history = historyOf(cluster.leader);

@@ -33,9 +33,9 @@ import {
 } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
-import type { LineLimits, MemberOptions } from "../member-options.ts";
+import type { MemberOptions, ReplicationStreamLimits } from "../member-options.ts";
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
-import type { Space } from "../proposals/space-quota.ts";
+import type { SpaceQuota } from "../proposals/space-quota.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { DisconnectedObservers, type LastObserverStatus } from "./disconnected-observers.ts";
 import { containsPosition, type History } from "./divergence-check.ts";
@@ -55,14 +55,14 @@ import {
 export interface ReplicationSenderDeps extends History {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "backend" | "membership" | "store">;
-  readonly consensus: Pick<Consensus, "appliedIndex" | "hurry" | "leaderInRaft" | "read" | "relay" | "term">;
-  readonly space: Pick<Space, "admitsRelayed">;
+  readonly consensus: Pick<Consensus, "appliedIndex" | "expediteCommit" | "leaderInRaft" | "read" | "relay" | "term">;
+  readonly space: Pick<SpaceQuota, "admitsRelayed">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
 
 export type ReplicationSenderOptions = Pick<
   MemberOptions,
-  "electionTicks" | "heartbeatMs" | "identity" | "lineLimits" | "log" | "maxLearners" | "timers"
+  "electionTicks" | "heartbeatMs" | "identity" | "streamLimits" | "log" | "maxLearners" | "timers"
 >;
 
 /** An observer that has a line to this member. All but the last field are what it has said of itself. */
@@ -81,7 +81,7 @@ export class ReplicationSender {
   readonly #deps: ReplicationSenderDeps;
   readonly #options: ReplicationSenderOptions;
   readonly #disconnected = new DisconnectedObservers(OBSERVERS_MAX);
-  readonly #limits: LineLimits;
+  readonly #limits: ReplicationStreamLimits;
   #sessions: readonly ObserverSession[] = [];
   /** The frame that was made last in this turn. Observers that keep up all get the same one. */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
@@ -91,7 +91,7 @@ export class ReplicationSender {
   constructor(deps: ReplicationSenderDeps, options: ReplicationSenderOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#limits = options.lineLimits ?? STREAM_LIMITS;
+    this.#limits = options.streamLimits ?? STREAM_LIMITS;
   }
 
   /** False if {@link accept} may not be called: the member stops, or has as many observers as it can have. */
@@ -322,7 +322,7 @@ export class ReplicationSender {
   /** An observer's client waits for entries that reach it through this source. */
   #hurry(source: NodeId): void {
     const { consensus, state } = this.#deps;
-    if (state.membership.member(source) !== undefined) consensus.hurry(source);
+    if (state.membership.member(source) !== undefined) consensus.expediteCommit(source);
   }
 
   #sendStatus(session: ObserverSession): void {

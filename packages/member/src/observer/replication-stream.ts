@@ -21,7 +21,7 @@
 import type { Init, MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage as MalformedWire } from "@quorate/protobuf";
 import { MalformedMessage, type Message, messageSizeBytes, type SnapshotMetadata, writeMessage } from "@quorate/raft";
-import type { LineLimits } from "../member-options.ts";
+import type { ReplicationStreamLimits } from "../member-options.ts";
 
 export interface ReplicationStream {
   /** Sends the frame with the next {@link flush} at the latest. The frame must not change any more. */
@@ -80,7 +80,7 @@ export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 /** A line on which nothing has come for so many election timeouts is closed. */
 export const SILENT_ELECTIONS_MAX = 10;
 /** The window is enough for 80 MB/s at a round trip of 50 ms. */
-export const STREAM_LIMITS: LineLimits = {
+export const STREAM_LIMITS: ReplicationStreamLimits = {
   windowBytes: 4 * 1024 * 1024,
   confirmedBytes: 128 * 1024,
   frameBytes: 1024 * 1024,

@@ -65,7 +65,7 @@ export type UpstreamOptions = Pick<
   | "electionTicks"
   | "heartbeatMs"
   | "identity"
-  | "lineLimits"
+  | "streamLimits"
   | "log"
   | "maxLearners"
   | "name"
@@ -132,7 +132,7 @@ export class Upstream implements PeerNetwork {
     this.#options = options;
     this.#failed = failed;
     this.#keepaliveTicks = keepaliveTicksOf(options.electionTicks);
-    this.#confirmedBytes = (options.lineLimits ?? STREAM_LIMITS).confirmedBytes;
+    this.#confirmedBytes = (options.streamLimits ?? STREAM_LIMITS).confirmedBytes;
     this.#storedIndex = deps.logStorage.lastIndex();
     this.#connectionListener = {
       hello: () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { askAll } from "./fan-out.ts";
+import { fanOut } from "./fan-out.ts";
 
 test("all members are asked before one answers, and the answers keep the members' order", async () => {
   const waiting = new Map<string, (outcome: unknown) => void>();
-  const asked = askAll(["a", "b", "c", "d"], (name) => new Promise((resolve) => waiting.set(name, resolve)));
+  const asked = fanOut(["a", "b", "c", "d"], (name) => new Promise((resolve) => waiting.set(name, resolve)));
   waiting.get("d")!(false);
   waiting.get("c")!(null);
   waiting.get("b")!({ kind: "unreachable", message: "b: connection refused" });

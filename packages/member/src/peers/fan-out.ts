@@ -2,7 +2,7 @@
 import type { Unreachable } from "./peer-requests.ts";
 
 /** Both are in the order in which the members were given. */
-export interface Answers<Asked, Answer> {
+export interface FanOutResult<Asked, Answer> {
   /** By member; only those that have answered. */
   readonly answers: ReadonlyMap<Asked, Answer>;
   /** Why members were unreachable, for people. */
@@ -13,10 +13,10 @@ export interface Answers<Asked, Answer> {
  * Resolves when each of `members`, which may also be URLs, has answered or failed to. `ask` limits its own time, and resolves with null
  * for a member that has no answer and no problem to tell. If `ask` rejects, so does this.
  */
-export async function askAll<Asked, Outcome>(
+export async function fanOut<Asked, Outcome>(
   members: Iterable<Asked>,
   ask: (member: Asked) => Promise<Outcome>,
-): Promise<Answers<Asked, Exclude<Outcome, Unreachable | null>>> {
+): Promise<FanOutResult<Asked, Exclude<Outcome, Unreachable | null>>> {
   const asked = [...members];
   const outcomes = await Promise.all(asked.map((member) => ask(member)));
   const answers = new Map<Asked, Exclude<Outcome, Unreachable | null>>();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { LeaderInquiry } from "./peer-requests.ts";
+import { LeaderRequest } from "./peer-requests.ts";
 
 /** A follower's inquiry, which the test answers by hand. */
 async function inquiry() {
@@ -9,7 +9,7 @@ async function inquiry() {
   const { member } = cluster.followers[0]!;
   const asked: ((outcome: string) => void)[] = [];
   const told: string[] = [];
-  const inquirer = {
+  const handler = {
     isWaiting: true,
     ask: (_urls: readonly string[], done: (outcome: string) => void) => asked.push(done),
     isAnswer: (outcome: string) => outcome !== "failed",
@@ -17,8 +17,8 @@ async function inquiry() {
     leads: () => told.push("leads"),
     gaveUp: (reason: string) => told.push(reason),
   };
-  new LeaderInquiry(member, inquirer).begin();
-  return { cluster, asked, told, inquirer, timeoutMs: member.requestTimeoutMs };
+  new LeaderRequest(member, handler).begin();
+  return { cluster, asked, told, inquirer: handler, timeoutMs: member.requestTimeoutMs };
 }
 
 test("the leader is asked again after a failure, and its answer is told once", async () => {
@@ -40,9 +40,9 @@ test("a leader that is silent is given up at the request timeout", async () => {
 
 test("when nobody waits any more, nothing is asked or told, whether a question is open or has failed", async () => {
   for (const hasFailed of [false, true]) {
-    const { cluster, asked, told, inquirer, timeoutMs } = await inquiry();
+    const { cluster, asked, told, inquirer: handler, timeoutMs } = await inquiry();
     if (hasFailed) asked[0]!("failed");
-    inquirer.isWaiting = false;
+    handler.isWaiting = false;
     cluster.advance(2 * timeoutMs);
     assert.deepEqual([asked.length, told], [1, []]);
   }

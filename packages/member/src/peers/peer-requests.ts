@@ -36,12 +36,12 @@ export interface PeerRequests {
   /** Whether a downgrade is under way, by a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
   /** Gives the whole database to an observer, or to a member whose own is damaged. Needs no leader. */
-  database(wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void;
+  database(request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void;
   /** Takes the lines of observers. */
-  readonly feeds: Pick<ReplicationSender, "accept" | "hasRoom">;
+  readonly observerStreams: Pick<ReplicationSender, "accept" | "hasRoom">;
 }
 
-export interface DatabaseWish {
+export interface DatabaseRequest {
   /** The member that asks; 0n for an observer. */
   readonly memberId: bigint;
   /** The database must have applied this entry: the log of the member that asks has no earlier ones. */
@@ -95,13 +95,13 @@ export type KeepAliveOutcome =
   | Failed;
 
 /** The most leases that one request to the leader names. */
-export const RENEWALS_AT_ONCE_MAX = 512;
+export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
  * Renews the first lease, and then those behind it until one has to wait. The answer never waits for a later lease: it would promise
  * the earlier ones more time than they have left.
  */
-export function renewInTurn(
+export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,
   ids: readonly bigint[],
   done: (outcome: KeepAliveOutcome) => void,
@@ -138,7 +138,7 @@ export interface Unreachable {
   /** What went wrong with the last URL tried. */
   readonly message: string;
   /** Something answered there by HTTP, but not this question. */
-  readonly isStranger?: boolean;
+  readonly isOtherService?: boolean;
 }
 
 /** Error texts that members recognise in each other's answers, and which are therefore etcd's, word for word. */
@@ -184,7 +184,7 @@ export const NO_LEADER_LINK: LeaderLink = {
 const UNREACHABLE = { kind: "failed", message: "there is no way to other members" } as const;
 
 /** The question, and what to do with the answer. One of `answered`, `leads` and `gaveUp` is called, once. */
-interface Inquirer<Outcome> {
+interface LeaderRequestHandler<Outcome> {
   /** False when nobody waits for the answer any more. */
   readonly isWaiting: boolean;
   ask(peerUrls: readonly string[], done: (outcome: Outcome) => void): void;
@@ -209,23 +209,23 @@ const RETRY_MS = 50;
  *
  * If this member becomes the leader meanwhile, the inquiry ends and the service answers from its own state.
  */
-export class LeaderInquiry<Outcome> {
+export class LeaderRequest<Outcome> {
   readonly #member: Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">;
-  readonly #inquirer: Inquirer<Outcome>;
+  readonly #handler: LeaderRequestHandler<Outcome>;
   readonly #limit: Timer;
   #retry: Timer | null = null;
-  #askedCount = 0;
+  #attemptCount = 0;
   #isOver = false;
 
   constructor(
     member: Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">,
-    inquirer: Inquirer<Outcome>,
+    handler: LeaderRequestHandler<Outcome>,
   ) {
     this.#member = member;
-    this.#inquirer = inquirer;
+    this.#handler = handler;
     this.#limit = member.options.timers.after(member.requestTimeoutMs, () => {
       const reason = this.#leaderUrls() === null ? "NoLeader" : "Timeout";
-      this.#end(() => inquirer.gaveUp(reason));
+      this.#end(() => handler.gaveUp(reason));
     });
   }
 
@@ -241,20 +241,19 @@ export class LeaderInquiry<Outcome> {
   }
 
   #try(): void {
-    const inquirer = this.#inquirer;
-    if (!inquirer.isWaiting) return this.abandon();
-    if (this.#member.consensus.isLeader && this.#member.state.lessor.isPrimary)
-      return this.#end(() => inquirer.leads());
+    const handler = this.#handler;
+    if (!handler.isWaiting) return this.abandon();
+    if (this.#member.consensus.isLeader && this.#member.state.lessor.isPrimary) return this.#end(() => handler.leads());
     const urls = this.#leaderUrls();
     // This member is elected, but has not applied the first entry of its term. It can answer itself in a moment.
     if (urls === null || this.#member.consensus.isLeader) return this.#tryLater();
-    if (urls.length === 0) return this.#end(() => inquirer.gaveUp("NoLeader"));
-    const asked = ++this.#askedCount;
-    this.#lookForAnother(this.#member.consensus.leader);
-    inquirer.ask(urls, (outcome) => {
+    if (urls.length === 0) return this.#end(() => handler.gaveUp("NoLeader"));
+    const asked = ++this.#attemptCount;
+    this.#watchForNewLeader(this.#member.consensus.leader);
+    handler.ask(urls, (outcome) => {
       if (this.#isOver) return;
-      if (inquirer.isAnswer(outcome)) this.#end(() => inquirer.answered(outcome));
-      else if (asked === this.#askedCount) this.#tryLater();
+      if (handler.isAnswer(outcome)) this.#end(() => handler.answered(outcome));
+      else if (asked === this.#attemptCount) this.#tryLater();
     });
   }
 
@@ -264,11 +263,11 @@ export class LeaderInquiry<Outcome> {
   }
 
   /** Asks the next leader as soon as there is one, without waiting for `asked`: a machine that is gone does not even refuse. */
-  #lookForAnother(asked: NodeId): void {
+  #watchForNewLeader(asked: NodeId): void {
     this.#retry = this.#member.options.timers.after(RETRY_MS, () => {
       const { leader } = this.#member.consensus;
-      if (!this.#inquirer.isWaiting) this.abandon();
-      else if (leader === asked || leader === NO_NODE) this.#lookForAnother(asked);
+      if (!this.#handler.isWaiting) this.abandon();
+      else if (leader === asked || leader === NO_NODE) this.#watchForNewLeader(asked);
       else this.#try();
     });
   }

@@ -19,8 +19,8 @@ interface Wait {
   readonly done: AppliedDone;
 }
 
-export class AppliedWaits {
-  readonly #consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isHeldUp">;
+export class AppliedIndexWaiters {
+  readonly #consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isApplyBlocked">;
   readonly #clock: Clock;
   /** One for each request under way, in order of arrival, which is also the order of their indexes and of their time limits. */
   readonly #waits: Wait[] = [];
@@ -28,7 +28,7 @@ export class AppliedWaits {
   readonly #briefWaits: Wait[] = [];
   #isStopped = false;
 
-  constructor(consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isHeldUp">, clock: Clock) {
+  constructor(consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isApplyBlocked">, clock: Clock) {
     this.#consensus = consensus;
     this.#clock = clock;
   }
@@ -38,15 +38,15 @@ export class AppliedWaits {
     this.#wait(this.#waits, done);
   }
 
-  /** As {@link whenApplied}, but an entry that takes many turns to apply ends the wait, too: ask `isHeldUp` then. */
-  whenAppliedOrHeldUp(done: AppliedDone): void {
-    if (this.#consensus.isHeldUp && !this.#isStopped) done(null);
+  /** As {@link whenApplied}, but an entry that takes many turns to apply ends the wait, too: ask `isApplyBlocked` then. */
+  whenAppliedOrBlocked(done: AppliedDone): void {
+    if (this.#consensus.isApplyBlocked && !this.#isStopped) done(null);
     else this.#wait(this.#briefWaits, done);
   }
 
   /** Call once a turn: ends the waits whose entries are applied. */
   release(): void {
-    const { appliedIndex, isHeldUp } = this.#consensus;
+    const { appliedIndex, isApplyBlocked: isHeldUp } = this.#consensus;
     release(this.#waits, appliedIndex);
     release(this.#briefWaits, isHeldUp ? Number.POSITIVE_INFINITY : appliedIndex);
   }

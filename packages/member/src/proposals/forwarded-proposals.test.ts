@@ -23,7 +23,7 @@ function passOn(cluster: SimulatedCluster, type: EntryType, data: Uint8Array): v
   const [follower] = cluster.followers as [ClusterMachine];
   const message = new Message(MessageType.Prop, leader.id, follower.id);
   message.entries = [new Entry(type, term(0), index(0), data)];
-  leader.owner!.step(message);
+  leader.networkCallbacks!.step(message);
   cluster.settle();
 }
 

@@ -3,20 +3,20 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { RequestIds } from "../consensus/request-ids.ts";
 import { rememberCaller } from "../interceptors/caller-identity.ts";
-import { Outcome } from "../state-machine/apply-result.ts";
+import { ApplyResult } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
-import { LastPlaces, Pending, PendingProposals, type ProposalHandler } from "./pending-proposals.ts";
+import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
 
 class Heard implements ProposalHandler {
   readonly failures: string[] = [];
   applied(): void {}
-  failed(pending: Pending, error: string): void {
+  failed(pending: PendingProposal, error: string): void {
     this.failures.push(`${pending.idLow} ${error}`);
   }
 }
 
-function pendingOf(id: number, startedMs: number, sizeBytes: number, handler: ProposalHandler): Pending {
-  const pending = new Pending(id, handler, null, startedMs, null);
+function pendingOf(id: number, startedMs: number, sizeBytes: number, handler: ProposalHandler): PendingProposal {
+  const pending = new PendingProposal(id, handler, null, startedMs, null);
   pending.data = new Uint8Array(sizeBytes);
   return pending;
 }
@@ -39,7 +39,7 @@ test("whatever comes and goes in whatever order, a Map says the same", () => {
     const random = new SeededRandom(seed);
     const handler = new Heard();
     const pendings = new PendingProposals();
-    const twin = new Map<number, Pending>();
+    const twin = new Map<number, PendingProposal>();
     let id = random.below(2 ** 31) * 1000;
     let nowMs = 0;
     for (let step = 0; step < 6000; step++) {
@@ -120,8 +120,8 @@ test("a lease id that the server chooses is a positive int64", () => {
 });
 
 test("an outcome keeps nothing of the entry before", () => {
-  const outcome = new Outcome();
-  const fresh = JSON.stringify({ ...new Outcome(), leaseId: "0" });
+  const outcome = new ApplyResult();
+  const fresh = JSON.stringify({ ...new ApplyResult(), leaseId: "0" });
   outcome.error = "Compacted";
   outcome.revision = 5;
   outcome.leaseId = 3n;
@@ -133,9 +133,9 @@ test("an outcome keeps nothing of the entry before", () => {
 
 const MIB = 1024 * 1024;
 
-class Scene {
+class Fixture {
   readonly pending = new PendingProposals();
-  readonly places = new LastPlaces(this.pending);
+  readonly places = new ProposalLimiter(this.pending);
   readonly #failed = { applied: () => {}, failed: () => {} };
   #id = 0;
 
@@ -145,7 +145,7 @@ class Scene {
     for (let admitted = 0; ; admitted++) {
       const call = client();
       if (!this.places.admits(call, sizeBytes)) return admitted;
-      const pending = new Pending(++this.#id, this.#failed, call, 0, null);
+      const pending = new PendingProposal(++this.#id, this.#failed, call, 0, null);
       pending.data = data;
       this.pending.add(pending);
     }
@@ -164,17 +164,17 @@ for (const [what, sizeBytes, most] of [
   ["large", MIB, 192],
 ] as const) {
   test(`a user who fills the room with ${what} writes, by any number of connections, is refused, and others go on`, () => {
-    const scene = new Scene();
+    const fixture = new Fixture();
     assert.equal(
-      scene.fill(() => callOf("alice"), sizeBytes),
+      fixture.fill(() => callOf("alice"), sizeBytes),
       (most / 8) * 7,
     );
-    const bobs = scene.fill(() => callOf("bob"), sizeBytes);
-    const carols = scene.fill(() => callOf("carol"), sizeBytes);
+    const bobs = fixture.fill(() => callOf("bob"), sizeBytes);
+    const carols = fixture.fill(() => callOf("carol"), sizeBytes);
     assert.ok(bobs >= 1 && carols >= 1 && bobs + carols < most / 32, `${bobs} and ${carols}`);
-    scene.places.forget();
+    fixture.places.forget();
     assert.deepEqual(
-      ["alice", "bob"].map((user) => scene.fill(() => callOf(user), sizeBytes)),
+      ["alice", "bob"].map((user) => fixture.fill(() => callOf(user), sizeBytes)),
       [0, 0],
       "what they hold counts, whenever it is counted",
     );
@@ -182,13 +182,13 @@ for (const [what, sizeBytes, most] of [
 }
 
 test("without users, whoever fills the room is known by the connection", () => {
-  const scene = new Scene();
+  const fixture = new Fixture();
   const flood = new FakeCall("/put");
-  scene.fill(() => flood, MIB);
-  assert.equal(scene.places.admits(flood, 100), false);
-  assert.equal(scene.places.admits(new FakeCall("/put"), MIB), true);
+  fixture.fill(() => flood, MIB);
+  assert.equal(fixture.places.admits(flood, 100), false);
+  assert.equal(fixture.places.admits(new FakeCall("/put"), MIB), true);
 });
 
 test("a write that waits alone may have any size", () => {
-  assert.equal(new Scene().places.admits(callOf("alice"), 300 * MIB), true);
+  assert.equal(new Fixture().places.admits(callOf("alice"), 300 * MIB), true);
 });

@@ -1,20 +1,20 @@
 /** The proposals whose callers wait for the outcome, and how many may wait. */
 import type { ErrorKind } from "@quorate/api";
-import { assert, NO_BYTES, Tally } from "@quorate/platform";
+import { assert, NO_BYTES, UsageTally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import type { Proposal } from "../consensus/consensus.ts";
 import { clientOf } from "../interceptors/caller-identity.ts";
-import type { Outcome } from "../state-machine/apply-result.ts";
+import type { ApplyResult } from "../state-machine/apply-result.ts";
 
 /** Answers the caller of a proposal. One handler per method serves all its proposals. */
 export interface ProposalHandler {
   /** The entry was applied. `outcome` is reused: borrowed until return. */
-  applied(pending: Pending, outcome: Outcome): void;
+  applied(pending: PendingProposal, outcome: ApplyResult): void;
   /** The proposal was refused, or its wait has ended without its entry being applied. */
-  failed(pending: Pending, error: ErrorKind): void;
+  failed(pending: PendingProposal, error: ErrorKind): void;
 }
 
-export class Pending implements Proposal {
+export class PendingProposal implements Proposal {
   readonly idLow: number;
   readonly handler: ProposalHandler;
   /** The client's call; null for a proposal of the member itself. */
@@ -51,7 +51,7 @@ export class Pending implements Proposal {
  * finished proposals alive until a full garbage collection.
  */
 export class PendingProposals {
-  #slots: (Pending | null)[] = new Array<Pending | null>(FIRST_SLOTS).fill(null);
+  #slots: (PendingProposal | null)[] = new Array<PendingProposal | null>(FIRST_SLOTS).fill(null);
   #count = 0;
   /** No proposal in the ring is older than this id; the sweep begins here. */
   #oldest = 0;
@@ -68,7 +68,7 @@ export class PendingProposals {
   }
 
   /** Adds a proposal whose entry is encoded. Its id must be larger than all before. */
-  add(pending: Pending): void {
+  add(pending: PendingProposal): void {
     assert(pending.idLow > this.#newest, "request ids ascend");
     if (this.#count === 0) this.#oldest = pending.idLow;
     this.#newest = pending.idLow;
@@ -82,7 +82,7 @@ export class PendingProposals {
   }
 
   /** Takes a proposal out; undefined if no caller waits for it, or none does any more. */
-  take(idLow: number): Pending | undefined {
+  take(idLow: number): PendingProposal | undefined {
     const slot = slotOf(idLow, this.#slots);
     const pending = this.#slots[slot];
     if (pending === null || pending === undefined || pending.idLow !== idLow) return undefined;
@@ -93,7 +93,7 @@ export class PendingProposals {
   }
 
   /** Fails every proposal begun before `beforeMs`, for the reason that `reasonOf` gives. Returns how many there were. */
-  expire(beforeMs: number, reasonOf: (pending: Pending) => ErrorKind): number {
+  expire(beforeMs: number, reasonOf: (pending: PendingProposal) => ErrorKind): number {
     let expired = 0;
     for (let id = this.#oldest; id <= this.#newest && this.#count > 0; id++) {
       const pending = this.#slots[slotOf(id, this.#slots)];
@@ -108,7 +108,7 @@ export class PendingProposals {
   }
 
   /** Oldest first. */
-  *all(): Generator<Pending, void> {
+  *all(): Generator<PendingProposal, void> {
     for (let id = this.#oldest; id <= this.#newest; id++) {
       const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending?.idLow === id) yield pending;
@@ -116,8 +116,8 @@ export class PendingProposals {
   }
 
   /** The proposals that raft got in a term before `term`, oldest first. Once an entry of `term` is applied, they are lost. */
-  proposedBefore(term: number): Pending[] {
-    const found: Pending[] = [];
+  proposedBefore(term: number): PendingProposal[] {
+    const found: PendingProposal[] = [];
     for (let id = this.#oldest; id <= this.#newest && found.length < this.#count; id++) {
       const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending === null || pending === undefined || pending.idLow !== id) continue;
@@ -132,7 +132,7 @@ export class PendingProposals {
 
   #grow(): void {
     const old = this.#slots;
-    const slots = new Array<Pending | null>(old.length * 2).fill(null);
+    const slots = new Array<PendingProposal | null>(old.length * 2).fill(null);
     for (const pending of old) if (pending !== null) slots[slotOf(pending.idLow, slots)] = pending;
     this.#slots = slots;
   }
@@ -153,10 +153,10 @@ const WRITES_MAX = 200_000;
  */
 const BYTES_MAX = 192 * 1024 * 1024;
 /** A small write takes as much of the room as if it had this size, so that number and size are shared by one measure. */
-const PLACE_BYTES = BYTES_MAX / WRITES_MAX;
+const SLOT_BYTES = BYTES_MAX / WRITES_MAX;
 /** Nobody is counted before so many writes wait, or so many bytes. */
-const FIRST_WRITES = (WRITES_MAX / 8) * 7;
-const FIRST_BYTES = (BYTES_MAX / 8) * 7;
+const UNRESERVED_WRITES = (WRITES_MAX / 8) * 7;
+const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;
 /** A client may hold what is free divided by this. */
 const SHARE = 8;
 
@@ -172,10 +172,10 @@ const SHARE = 8;
  *
  * Who holds how much is counted only when the last places are asked for: all other writes cost no more for it.
  */
-export class LastPlaces {
+export class ProposalLimiter {
   readonly #pending: PendingProposals;
   /** What the clients hold, in bytes. Null until it is asked for. */
-  #held: Tally | null = null;
+  #held: UsageTally | null = null;
 
   constructor(pending: PendingProposals) {
     this.#pending = pending;
@@ -184,8 +184,8 @@ export class LastPlaces {
   /** Whether a client's write may wait with the others. One that waits alone may have any size. Hot. */
   admits(call: ServerCall, entryBytes: number): boolean {
     const { count, sizeBytes } = this.#pending;
-    if (count < FIRST_WRITES && (sizeBytes === 0 || sizeBytes + entryBytes <= FIRST_BYTES)) return true;
-    return this.#admitsToLast(call, entryBytes);
+    if (count < UNRESERVED_WRITES && (sizeBytes === 0 || sizeBytes + entryBytes <= UNRESERVED_BYTES)) return true;
+    return this.#admitsToReserve(call, entryBytes);
   }
 
   /** Call about twice a second: writes have ended since they were counted. */
@@ -193,21 +193,21 @@ export class LastPlaces {
     this.#held = null;
   }
 
-  #admitsToLast(call: ServerCall, entryBytes: number): boolean {
+  #admitsToReserve(call: ServerCall, entryBytes: number): boolean {
     const { count, sizeBytes } = this.#pending;
     const client = clientOf(call);
-    const roomBytes = Math.max(entryBytes, PLACE_BYTES);
-    const freeBytes = Math.min((WRITES_MAX - count) * PLACE_BYTES, BYTES_MAX - sizeBytes);
+    const roomBytes = Math.max(entryBytes, SLOT_BYTES);
+    const freeBytes = Math.min((WRITES_MAX - count) * SLOT_BYTES, BYTES_MAX - sizeBytes);
     this.#held ??= this.#counted();
     if (this.#held.of(client) + roomBytes > freeBytes / SHARE) return false;
     this.#held.change(client, roomBytes);
     return true;
   }
 
-  #counted(): Tally {
-    const held = new Tally();
+  #counted(): UsageTally {
+    const held = new UsageTally();
     for (const { call, data } of this.#pending.all()) {
-      if (call !== null) held.change(clientOf(call), Math.max(data.length, PLACE_BYTES));
+      if (call !== null) held.change(clientOf(call), Math.max(data.length, SLOT_BYTES));
     }
     return held;
   }

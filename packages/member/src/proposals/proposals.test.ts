@@ -17,19 +17,19 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { MessageType } from "@quorate/raft";
 import { RequestIds } from "../consensus/request-ids.ts";
 import { MemberCounters } from "../counters/member-counters.ts";
-import { Outcome } from "../state-machine/apply-result.ts";
+import { ApplyResult } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import type { Pending, ProposalHandler } from "./pending-proposals.ts";
+import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import { Proposals } from "./proposals.ts";
 
 /** etcd's. */
 const LAG = 5000;
 
-class Scene {
+class Fixture {
   /** What consensus was given. */
   count = 0;
-  readonly proposed: Pending[] = [];
+  readonly proposed: PendingProposal[] = [];
   /** What a caller was told at once. */
   readonly refused: ErrorKind[] = [];
   readonly proposals: Proposals;
@@ -38,7 +38,7 @@ class Scene {
   readonly consensus = {
     commitIndex: 0,
     appliedIndex: 0,
-    propose: (proposal: Pending) => {
+    propose: (proposal: PendingProposal) => {
       this.count++;
       this.proposed.push(proposal);
     },
@@ -85,62 +85,62 @@ class Scene {
 
 // covers: QU-10, LE-12
 test("too many requests are refused while so many committed entries wait to be applied, the member's own never", () => {
-  const scene = new Scene();
-  scene.consensus.commitIndex = 10 + LAG;
-  scene.consensus.appliedIndex = 10;
-  scene.put();
-  assert.deepEqual([scene.count, scene.refused], [1, []]);
-  scene.consensus.commitIndex++;
-  scene.put();
-  scene.revoke();
-  assert.deepEqual([scene.count, scene.refused], [1, ["TooManyRequests", "TooManyRequests"]]);
-  scene.revokeOfOurOwn();
-  assert.deepEqual([scene.count, scene.refused.length], [2, 2]);
-  scene.consensus.appliedIndex++;
-  scene.put();
-  assert.equal(scene.count, 3);
+  const fixture = new Fixture();
+  fixture.consensus.commitIndex = 10 + LAG;
+  fixture.consensus.appliedIndex = 10;
+  fixture.put();
+  assert.deepEqual([fixture.count, fixture.refused], [1, []]);
+  fixture.consensus.commitIndex++;
+  fixture.put();
+  fixture.revoke();
+  assert.deepEqual([fixture.count, fixture.refused], [1, ["TooManyRequests", "TooManyRequests"]]);
+  fixture.revokeOfOurOwn();
+  assert.deepEqual([fixture.count, fixture.refused.length], [2, 2]);
+  fixture.consensus.appliedIndex++;
+  fixture.put();
+  assert.equal(fixture.count, 3);
 });
 
 test("leases may be revoked at twice the load, if that was asked for", () => {
-  const scene = new Scene(true);
-  scene.consensus.commitIndex = 2 * LAG;
-  scene.put();
-  scene.revoke();
-  assert.deepEqual([scene.count, scene.refused], [1, ["TooManyRequests"]]);
-  scene.consensus.commitIndex++;
-  scene.revoke();
-  assert.equal(scene.refused.length, 2);
+  const fixture = new Fixture(true);
+  fixture.consensus.commitIndex = 2 * LAG;
+  fixture.put();
+  fixture.revoke();
+  assert.deepEqual([fixture.count, fixture.refused], [1, ["TooManyRequests"]]);
+  fixture.consensus.commitIndex++;
+  fixture.revoke();
+  assert.equal(fixture.refused.length, 2);
 });
 
 test("changes of the membership are not refused for load", () => {
-  const scene = new Scene();
-  scene.consensus.commitIndex = 2 * LAG;
+  const fixture = new Fixture();
+  fixture.consensus.commitIndex = 2 * LAG;
   const handler: ProposalHandler = { applied: () => {}, failed: () => assert.fail("it was refused") };
-  scene.proposals.proposeChange({ kind: "remove", id: 7n }, handler, null);
-  assert.equal(scene.count, 1);
+  fixture.proposals.proposeChange({ kind: "remove", id: 7n }, handler, null);
+  assert.equal(fixture.count, 1);
 });
 
 test("a request that is too large is refused, and all are once the member has stopped", () => {
-  const scene = new Scene();
-  scene.put(1000);
-  assert.deepEqual(scene.refused, ["RequestTooLarge"]);
-  scene.proposals.stop();
-  scene.put();
-  scene.revokeOfOurOwn();
-  assert.deepEqual([scene.count, scene.refused.slice(1)], [0, ["Stopped", "Stopped"]]);
+  const fixture = new Fixture();
+  fixture.put(1000);
+  assert.deepEqual(fixture.refused, ["RequestTooLarge"]);
+  fixture.proposals.stop();
+  fixture.put();
+  fixture.revokeOfOurOwn();
+  assert.deepEqual([fixture.count, fixture.refused.slice(1)], [0, ["Stopped", "Stopped"]]);
 });
 
 /** What consensus is given when the first entry of term 5 is applied, after two puts that raft got in term 4 and 5. */
-function againInTerm5(meanwhile: (scene: Scene) => void): readonly Pending[] {
-  const scene = new Scene();
-  scene.put();
-  scene.put();
-  for (const [i, pending] of scene.proposed.splice(0).entries()) pending.proposedTerm = 4 + i;
-  scene.put();
-  scene.proposed.length = 0;
-  meanwhile(scene);
-  scene.proposals.termBegan(5);
-  return scene.proposed;
+function againInTerm5(meanwhile: (fixture: Fixture) => void): readonly PendingProposal[] {
+  const fixture = new Fixture();
+  fixture.put();
+  fixture.put();
+  for (const [i, pending] of fixture.proposed.splice(0).entries()) pending.proposedTerm = 4 + i;
+  fixture.put();
+  fixture.proposed.length = 0;
+  meanwhile(fixture);
+  fixture.proposals.termBegan(5);
+  return fixture.proposed;
 }
 
 // covers: RA-21
@@ -149,21 +149,21 @@ test("what was lost with its leader is proposed again when the log shows it, and
   assert.equal(again.length, 1);
   assert.equal(again[0]!.proposedTerm, 0);
   // One is applied, its successor is still on its way, and the third has not even been proposed.
-  const applied = againInTerm5((scene) => {
-    const { ids } = scene;
-    scene.proposals.entryApplied(ids.high, ids.next() - 3, new Outcome());
+  const applied = againInTerm5((fixture) => {
+    const { ids } = fixture;
+    fixture.proposals.entryApplied(ids.high, ids.next() - 3, new ApplyResult());
   });
   assert.deepEqual(applied, []);
 });
 
 test("nothing is proposed again that may be among what a snapshot covers, or whose caller has hung up", () => {
   assert.deepEqual(
-    againInTerm5((scene) => scene.proposals.stateReplaced()),
+    againInTerm5((fixture) => fixture.proposals.stateReplaced()),
     [],
   );
   assert.deepEqual(
-    againInTerm5((scene) => {
-      for (const call of scene.calls) call.cancel();
+    againInTerm5((fixture) => {
+      for (const call of fixture.calls) call.cancel();
     }),
     [],
   );
@@ -187,7 +187,7 @@ test("a write that was lost with its leader takes effect once, as soon as there 
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const [follower] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(old);
+  cluster.partition(old);
   const lost = follower.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
   cluster.settle();
   assert.equal(codeOf(lost), null);
@@ -230,7 +230,7 @@ test("a client's write that may have arrived is not written again for a broken c
 test("what a leader could not commit before it was deposed is written once, by its successor", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
-  cluster.cutOff(old);
+  cluster.partition(old);
   const lost = old.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
   cluster.advance(2500);
   assert.equal(codeOf(lost), null);
@@ -245,7 +245,7 @@ test("what its caller gave up while there was no leader is not written over what
   const [follower, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   const put = (machine: ClusterMachine, value: string): ReturnType<ClusterMachine["send"]> =>
     machine.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from(value) });
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const given = put(follower, "old");
   cluster.advance(500);
@@ -263,7 +263,7 @@ test("what its caller gave up while there was no leader is not written over what
 test("a stop ends the writes, changes of members and reads that wait for a quorum, at once", async () => {
   const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
   const { leader } = cluster;
-  cluster.cutOff(leader);
+  cluster.partition(leader);
   const calls = [
     leader.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }),
     leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("new")] }),

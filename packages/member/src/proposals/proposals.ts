@@ -29,11 +29,11 @@ import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { addressOf, callerOf } from "../interceptors/caller-identity.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { Outcome } from "../state-machine/apply-result.ts";
+import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { LastPlaces, Pending, PendingProposals, type ProposalHandler } from "./pending-proposals.ts";
+import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
 
-export interface ProposalsParts {
+export interface ProposalsDeps {
   readonly ids: RequestIds;
   readonly state: Pick<StateMachine, "auth">;
   readonly consensus: Pick<Consensus, "propose" | "proposeConfChange" | "commitIndex" | "appliedIndex">;
@@ -52,19 +52,19 @@ const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
 export class Proposals {
-  readonly #parts: ProposalsParts;
+  readonly #deps: ProposalsDeps;
   readonly #options: ProposalsOptions;
   /** An entry that is too large for a message between members would stop them all, so the configured limit may not exceed that. */
   readonly #limitBytes: number;
   readonly #pending = new PendingProposals();
-  readonly #lastPlaces = new LastPlaces(this.#pending);
+  readonly #limiter = new ProposalLimiter(this.#pending);
   /** Changes of the membership, by request id. They wait for as long as their callers do. */
-  readonly #changes = new Map<number, Pending>();
+  readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
   #isStopped = false;
 
-  constructor(parts: ProposalsParts, options: ProposalsOptions) {
-    this.#parts = parts;
+  constructor(deps: ProposalsDeps, options: ProposalsOptions) {
+    this.#deps = deps;
     this.#options = options;
     this.#limitBytes = Math.min(options.maxRequestBytes, ENTRY_BYTES);
   }
@@ -94,9 +94,9 @@ export class Proposals {
     detail: unknown,
     leaderTerm: number | null = null,
   ): void {
-    const { ids, consensus, state } = this.#parts;
+    const { ids, consensus, state } = this.#deps;
     const idLow = ids.next();
-    const pending = new Pending(idLow, handler, call, this.#options.clock.monotonicMs(), detail);
+    const pending = new PendingProposal(idLow, handler, call, this.#options.clock.monotonicMs(), detail);
     pending.leaderTerm = leaderTerm;
     let username: Uint8Array = NO_BYTES;
     let authRevision = 0;
@@ -109,9 +109,9 @@ export class Proposals {
       }
     }
     const entryBytes = raftRequestSize(ids.high, idLow, username.length, authRevision, op, end - start);
-    const refused = this.#refusal(op, entryBytes, call);
-    if (refused !== null) {
-      handler.failed(pending, refused);
+    const rejection = this.#rejection(op, entryBytes, call);
+    if (rejection !== null) {
+      handler.failed(pending, rejection);
       return;
     }
     // The limit of a request is etcd's, which has no stamps. So the very largest entries have no room for one.
@@ -130,7 +130,7 @@ export class Proposals {
 
   /** The data of an entry with an operation of the member itself, for a leader that appends it at a certain place. Nobody waits for it. */
   ownEntry(op: RaftOp, bytes: Uint8Array): Uint8Array {
-    const { ids, state } = this.#parts;
+    const { ids, state } = this.#deps;
     const { auth } = state;
     const username = auth.isEnabled ? auth.nameBytes(ROOT) : NO_BYTES;
     const authRevision = auth.isEnabled ? auth.revision : 0;
@@ -139,9 +139,9 @@ export class Proposals {
 
   /** Puts a change of the membership into the log. */
   proposeChange(change: MembershipChange, handler: ProposalHandler, call: ServerCall | null): void {
-    const { ids, consensus } = this.#parts;
+    const { ids, consensus } = this.#deps;
     const idLow = ids.next();
-    const pending = new Pending(idLow, handler, call, this.#options.clock.monotonicMs(), null);
+    const pending = new PendingProposal(idLow, handler, call, this.#options.clock.monotonicMs(), null);
     if (this.#isStopped) {
       handler.failed(pending, "Stopped");
       return;
@@ -153,8 +153,8 @@ export class Proposals {
   }
 
   /** Call for every applied entry, those of other members included. `outcome` is borrowed until return. */
-  entryApplied(idHigh: number, idLow: number, outcome: Outcome): void {
-    if (idHigh !== this.#parts.ids.high) return;
+  entryApplied(idHigh: number, idLow: number, outcome: ApplyResult): void {
+    if (idHigh !== this.#deps.ids.high) return;
     const pending = this.#pending.take(idLow) ?? this.#takeChange(idLow);
     if (pending === undefined) return;
     pending.handler.applied(pending, outcome);
@@ -166,7 +166,7 @@ export class Proposals {
    */
   dropped(proposals: readonly Proposal[]): void {
     for (const proposal of proposals) {
-      const pending = proposal as Pending;
+      const pending = proposal as PendingProposal;
       if (pending.call !== null) this.#pending.take(pending.idLow)?.handler.failed(pending, "ProposalDropped");
     }
   }
@@ -186,7 +186,7 @@ export class Proposals {
       // The next leader decides for itself about the leases, and a client that has hung up may have asked another member since.
       if (pending.leaderTerm !== null || !pending.isWanted) continue;
       pending.proposedTerm = 0;
-      this.#parts.consensus.propose(pending);
+      this.#deps.consensus.propose(pending);
     }
   }
 
@@ -209,12 +209,12 @@ export class Proposals {
 
   /** Fails proposals that have waited too long, and own proposals that may have been lost. Call about twice a second. */
   expire(nowMs: number): void {
-    const { requestTimeoutMs, counters } = this.#parts;
+    const { requestTimeoutMs, counters } = this.#deps;
     if (this.#mayHaveLost) this.#failOwn();
     const beforeMs = nowMs - requestTimeoutMs;
-    this.#lastPlaces.forget();
+    this.#limiter.forget();
     counters.proposalsFailed += this.#pending.expire(beforeMs, this.#timeoutOf);
-    this.#endChanges(beforeMs);
+    this.#expireChanges(beforeMs);
   }
 
   /** Fails everything that waits, and from here on every new proposal at once. */
@@ -229,17 +229,17 @@ export class Proposals {
    * Why an operation is refused; null if it is accepted. The member's own operations are never refused for load: expired leases
    * must go, and a starting member must get ready, however much clients ask for.
    */
-  #refusal(op: RaftOp, entryBytes: number, call: ServerCall | null): ErrorKind | null {
+  #rejection(op: RaftOp, entryBytes: number, call: ServerCall | null): ErrorKind | null {
     if (this.#isStopped) return "Stopped";
     if (call === null) return null;
-    const { consensus } = this.#parts;
+    const { consensus } = this.#deps;
     const lag = consensus.commitIndex - consensus.appliedIndex;
     if (lag > APPLY_LAG_MAX && !(this.#hasPriority(op) && lag <= 2 * APPLY_LAG_MAX)) return "TooManyRequests";
     if (entryBytes > this.#limitBytes) return "RequestTooLarge";
-    return this.#lastPlaces.admits(call, entryBytes) ? null : "TooManyRequests";
+    return this.#limiter.admits(call, entryBytes) ? null : "TooManyRequests";
   }
 
-  #takeChange(idLow: number): Pending | undefined {
+  #takeChange(idLow: number): PendingProposal | undefined {
     const pending = this.#changes.get(idLow);
     this.#changes.delete(idLow);
     return pending;
@@ -260,7 +260,7 @@ export class Proposals {
   }
 
   /** Ends changes of the membership whose callers have gone. One that another member asked for ends when that member's time is up. */
-  #endChanges(beforeMs: number): void {
+  #expireChanges(beforeMs: number): void {
     for (const pending of this.#changes.values()) {
       const { idLow, call, handler, startedMs } = pending;
       if (call === null ? startedMs >= beforeMs : call.isOpen) continue;
@@ -269,9 +269,9 @@ export class Proposals {
     }
   }
 
-  readonly #timeoutOf = (pending: Pending): ErrorKind => {
+  readonly #timeoutOf = (pending: PendingProposal): ErrorKind => {
     // Without a leader raft never got the proposal. etcd reports that as the caller's own deadline.
-    return pending.proposedTerm > 0 ? this.#parts.timeoutOf(pending.startedMs) : "ContextDeadlineExceeded";
+    return pending.proposedTerm > 0 ? this.#deps.timeoutOf(pending.startedMs) : "ContextDeadlineExceeded";
   };
 }
 

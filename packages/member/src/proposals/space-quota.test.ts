@@ -20,14 +20,14 @@ import {
 } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import type { Outcome } from "../state-machine/apply-result.ts";
+import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import type { SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import type { Pending } from "./pending-proposals.ts";
+import type { PendingProposal } from "./pending-proposals.ts";
 import type { Proposals } from "./proposals.ts";
-import { Space } from "./space-quota.ts";
+import { SpaceQuota } from "./space-quota.ts";
 
 /** An empty database counts as about half of this. */
 const QUOTA = 40_000;
@@ -55,9 +55,9 @@ function put(machine: SimulatedMachine, driver: Driver, key: string, valueBytes:
 /** Until a write does not fit. */
 function fill(machine: SimulatedMachine, driver: Driver, valueBytes: number): void {
   for (let i = 0; i < 1000; i++) {
-    const refused = put(machine, driver, `k${i}`, valueBytes);
-    if (refused === "") continue;
-    assert.equal(refused, NO_SPACE);
+    const rejection = put(machine, driver, `k${i}`, valueBytes);
+    if (rejection === "") continue;
+    assert.equal(rejection, NO_SPACE);
     return;
   }
   assert.fail("the quota is never reached");
@@ -113,7 +113,7 @@ test("who overwrites one key meets the alarm when the history is as large as the
   ] as const) {
     const simulated = await SimulatedMember.serving({ settings: { ...SETTINGS, ...settings } });
     overwrite(simulated);
-    const { historyBytes } = simulated.member.space.usage;
+    const { historyBytes } = simulated.member.spaceQuota.usage;
     assert.ok(historyBytes >= limitBytes && historyBytes < limitBytes + 1000, `${historyBytes} bytes`);
     simulated.advance(5000);
     assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
@@ -156,17 +156,17 @@ test("an alarm that is still on its way when space is looked at ends when space 
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {
       isRaised = true;
-      handler.applied({ call: null } as Pending, {} as Outcome);
+      handler.applied({ call: null } as PendingProposal, {} as ApplyResult);
     };
   };
   const proposeOwn: Proposals["proposeOwn"] = () => void disarmed++;
-  const space = new Space(
+  const space = new SpaceQuota(
     {
       memberId: 1n,
       state: { backend, alarms, store } as unknown as StateMachine,
       proposals: { propose, proposeOwn, pendingBytes: 0 },
-      volumes: { hasRoomAgain: true, reports: [], roomBytes: Number.POSITIVE_INFINITY },
-      gate: { leastRoomBytes: Number.POSITIVE_INFINITY },
+      volumes: { hasEnoughSpace: true, reports: [], headroomBytes: Number.POSITIVE_INFINITY },
+      guard: { leastHeadroomBytes: Number.POSITIVE_INFINITY },
     },
     { quotaBytes: QUOTA, historyLimitBytes: 0, autoCompaction: null, autoDisarmNoSpace: true, log: silentLog },
   );
@@ -305,7 +305,7 @@ for (const [origin, stays] of [
     const cluster = await SimulatedCluster.serving(3, { snapshotCount: 5, snapshotCatchupEntries: 2 });
     const { leader } = cluster;
     const [away, other] = cluster.followers as [ClusterMachine, ClusterMachine];
-    cluster.cutOff(away);
+    cluster.partition(away);
     for (let i = 0; i < 30; i++) {
       put(leader, cluster, "k", 10);
       cluster.advance(200);

@@ -26,25 +26,25 @@ import { AlarmRequest } from "@quorate/api/messages";
 import type { SpaceUsage } from "@quorate/health";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
-import type { SpaceGate } from "../leader/disk-space-guard.ts";
+import type { DiskSpaceGuard } from "../leader/disk-space-guard.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { failWith } from "../responses/respond.ts";
 import { type AlarmOrigin, noSpaceRequest } from "../state-machine/alarms.ts";
 import { needsSpace } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import type { Volumes } from "../volumes/volume-monitor.ts";
-import type { Pending, ProposalHandler } from "./pending-proposals.ts";
+import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
+import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import type { Proposals } from "./proposals.ts";
 
-export interface SpaceParts {
+export interface SpaceQuotaDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "membership" | "store">;
-  readonly volumes: Pick<Volumes, "hasRoomAgain" | "reports" | "roomBytes">;
-  readonly gate: Pick<SpaceGate, "leastRoomBytes">;
+  readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace" | "reports" | "headroomBytes">;
+  readonly guard: Pick<DiskSpaceGuard, "leastHeadroomBytes">;
   readonly proposals: Pick<Proposals, "propose" | "proposeOwn" | "pendingBytes">;
 }
 
-export type SpaceOptions = Pick<
+export type SpaceQuotaOptions = Pick<
   MemberOptions,
   "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes"
 >;
@@ -55,14 +55,14 @@ const DISARM_SHARE = 0.9;
  * Under an alarm, writes still go into the log and are refused when they are applied: only the log shows whether the alarm has just
  * ended. But clients that keep trying must not fill the WAL of a full member, so beyond this budget they are refused at once.
  */
-const REFUSED_BYTES_MAX = 256 * 1024;
-const REFUSED_BYTES_PER_CHECK = 8 * 1024;
+const REJECTED_BYTES_MAX = 256 * 1024;
+const REJECTED_BYTES_PER_CHECK = 8 * 1024;
 /** A volume's lack of room does not make an automatic compaction take a history smaller than this. */
 const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
-export class Space {
-  readonly #parts: SpaceParts;
-  readonly #options: SpaceOptions;
+export class SpaceQuota {
+  readonly #deps: SpaceQuotaDeps;
+  readonly #options: SpaceQuotaOptions;
   /** Infinity for none, as is the next. */
   readonly #quotaBytes: number;
   readonly #historyLimitBytes: number;
@@ -75,17 +75,17 @@ export class Space {
   /** The origin of this member's alarm at the last check; null if it had none. */
   #origin: AlarmOrigin | null = null;
   #isStarted = false;
-  #refusableBytes: number = REFUSED_BYTES_MAX;
+  #rejectBudgetBytes: number = REJECTED_BYTES_MAX;
   /** How many alarms this member has proposed that are not applied yet. */
   #raising = 0;
   /** Refuses the write that did not fit, once the alarm is raised. */
   readonly #raised: ProposalHandler = {
-    applied: (pending) => this.#refuse(pending),
-    failed: (pending) => this.#refuse(pending),
+    applied: (pending) => this.#reject(pending),
+    failed: (pending) => this.#reject(pending),
   };
 
-  constructor(parts: SpaceParts, options: SpaceOptions) {
-    this.#parts = parts;
+  constructor(deps: SpaceQuotaDeps, options: SpaceQuotaOptions) {
+    this.#deps = deps;
     this.#options = options;
     this.#quotaBytes = limitOf(options.quotaBytes);
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
@@ -103,15 +103,15 @@ export class Space {
     return {
       liveBytes: this.#liveBytes(),
       quotaBytes,
-      historyBytes: this.#parts.state.store.index.historyBytes,
+      historyBytes: this.#deps.state.store.index.historyBytes,
       historyLimitBytes: historyLimitBytes || quotaBytes,
       compactsForSpace: this.#compactsForSpace,
     };
   }
 
   /** So much is free that an alarm may end. */
-  get hasRoomAgain(): boolean {
-    return this.#fits(0, DISARM_SHARE) && this.#parts.volumes.hasRoomAgain;
+  get hasEnoughSpace(): boolean {
+    return this.#fits(0, DISARM_SHARE) && this.#deps.volumes.hasEnoughSpace;
   }
 
   /**
@@ -127,30 +127,30 @@ export class Space {
   }
 
   #mayBeTried(call: ServerCall, costBytes: number): boolean {
-    if (!this.#parts.state.alarms.isRaised(AlarmType.NOSPACE)) return true;
-    if (this.#refusableBytes <= 0) {
+    if (!this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)) return true;
+    if (this.#rejectBudgetBytes <= 0) {
       failWith(call, "NoSpace");
       return false;
     }
-    this.#refusableBytes -= costBytes;
+    this.#rejectBudgetBytes -= costBytes;
     return true;
   }
 
   /** Learners and observers must not stop the cluster. They stop taking entries instead (consensus/wal-writer.ts). */
   #isVolumeFull(): boolean {
-    const { volumes, state, memberId } = this.#parts;
-    return volumes.roomBytes < 0 && state.membership.member(memberId)?.isLearner === false;
+    const { volumes, state, memberId } = this.#deps;
+    return volumes.headroomBytes < 0 && state.membership.member(memberId)?.isLearner === false;
   }
 
   /** Call when the volumes have been measured. Raises the alarm if they have no room, whether or not anybody writes. */
   measured(): void {
     if (this.#isVolumeFull() && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
-    const { store, backend } = this.#parts.state;
+    const { store, backend } = this.#deps.state;
     const { storage } = backend;
     // The history is counted before compression, and compacted records are about to give their space back.
     const roomBytes =
-      this.#parts.gate.leastRoomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
+      this.#deps.guard.leastHeadroomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
     const droppedBytes = Math.max(0, backend.sizeBytes() - this.#liveBytes() - store.index.historyBytes);
     this.#historyOnVolumesBytes = Math.max(KEPT_HISTORY_BYTES, store.index.historyBytes + droppedBytes + roomBytes);
   }
@@ -173,11 +173,11 @@ export class Space {
   #raise(call: ServerCall | null): void {
     const { log } = this.#options;
     if (this.#isVolumeFull())
-      log.warn("the volume is nearly full; raising alarm", { volumes: this.#parts.volumes.reports });
-    else log.warn("message exceeded backend quota; raising alarm", this.#figures());
-    const bytes = noSpaceRequest(this.#parts.memberId);
+      log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
+    else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
+    const bytes = noSpaceRequest(this.#deps.memberId);
     this.#raising++;
-    this.#parts.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
+    this.#deps.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
   }
 
   /** Call once everything from before the start is applied. Until then the alarm that stands may be one that has long ended. */
@@ -189,10 +189,10 @@ export class Space {
   /** Ends the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
     const { autoDisarmNoSpace, log } = this.#options;
-    const refilledBytes = this.#parts.state.alarms.isRaised(AlarmType.NOSPACE)
-      ? this.#refusableBytes + REFUSED_BYTES_PER_CHECK
-      : REFUSED_BYTES_MAX;
-    this.#refusableBytes = Math.min(REFUSED_BYTES_MAX, refilledBytes);
+    const refilledBytes = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)
+      ? this.#rejectBudgetBytes + REJECTED_BYTES_PER_CHECK
+      : REJECTED_BYTES_MAX;
+    this.#rejectBudgetBytes = Math.min(REJECTED_BYTES_MAX, refilledBytes);
     this.#noteOrigin();
     this.#storeOrigin();
     if (!autoDisarmNoSpace || !this.#isStarted || this.#isDisarming) return;
@@ -201,14 +201,14 @@ export class Space {
       if (this.#raising === 0 && this.#fits(this.#missingBytes ?? 0)) this.#missingBytes = null;
       return;
     }
-    if (this.#origin !== "member" || !this.hasRoomAgain || !this.#fits(this.#missingBytes ?? 0)) return;
-    log.info("space was freed; disarming the alarm", this.#figures());
+    if (this.#origin !== "member" || !this.hasEnoughSpace || !this.#fits(this.#missingBytes ?? 0)) return;
+    log.info("space was freed; disarming the alarm", this.#logFields());
     this.#isDisarming = true;
     const ended = (): void => {
       this.#isDisarming = false;
     };
     // The next check proposes it again if it is lost.
-    const { memberId: memberID, proposals } = this.#parts;
+    const { memberId: memberID, proposals } = this.#deps;
     const bytes = AlarmRequest.encode({ action: AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.NOSPACE });
     proposals.proposeOwn(RaftOp.Alarm, bytes, { applied: ended, failed: ended });
   }
@@ -219,27 +219,28 @@ export class Space {
    * operator's, unless this member has been full.
    */
   #noteOrigin(): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     const stored = state.alarms.originOf(memberId);
     if (stored !== "unknown") this.#origin = stored;
-    else this.#origin ??= !this.#isStarted || this.#missingBytes !== null || !this.hasRoomAgain ? "member" : "operator";
+    else
+      this.#origin ??= !this.#isStarted || this.#missingBytes !== null || !this.hasEnoughSpace ? "member" : "operator";
   }
 
   /** Keeps an inferred origin for the next start. */
   #storeOrigin(): void {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     if (this.#origin !== null && state.alarms.originOf(memberId) === "unknown")
       state.labelAlarm(memberId, this.#origin);
   }
 
-  #refuse(pending: Pending): void {
+  #reject(pending: PendingProposal): void {
     this.#raising--;
     if (pending.call !== null) failWith(pending.call, "NoSpace");
   }
 
   /** Whether a write of this cost stays within `share` of the limits. */
   #fits(costBytes: number, share = 1): boolean {
-    const { state, proposals } = this.#parts;
+    const { state, proposals } = this.#deps;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // Where a compaction is on its way, the history may borrow what the quota has left: after a large delete it needs time to act.
     const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
@@ -247,12 +248,12 @@ export class Space {
   }
 
   #liveBytes(): number {
-    const { store, backend } = this.#parts.state;
+    const { store, backend } = this.#deps.state;
     return store.index.liveBytes + backend.storage.tableBytes();
   }
 
-  #figures(): Record<string, number> {
-    const { backend } = this.#parts.state;
+  #logFields(): Record<string, number> {
+    const { backend } = this.#deps.state;
     const { liveBytes, quotaBytes, historyBytes, historyLimitBytes } = this.usage;
     return {
       "quota-size-bytes": quotaBytes,
@@ -265,7 +266,7 @@ export class Space {
   }
 
   #isRaised(): boolean {
-    const { memberId, state } = this.#parts;
+    const { memberId, state } = this.#deps;
     return state.alarms.originOf(memberId) !== null;
   }
 }

@@ -12,7 +12,7 @@
  * otherwise an attacker could fill a user's queue with false log-ins and lock that user out. Without, it is the newest, on which
  * least work was done.
  */
-import { crowdOf, type Random } from "@quorate/platform";
+import { itemsOfHeaviestHolder, type Random } from "@quorate/platform";
 
 export interface FairQueueOptions<Item> {
   /** The most items in all. Default: no limit. */
@@ -70,7 +70,7 @@ export class FairQueue<Item> {
   add(owner: string | null, item: Item): Item | null {
     let displaced: Entry<Item> | null = null;
     if (this.#isOwnFull(owner)) {
-      displaced = this.#pickVictim(crowdOf(this.#owners.of(owner), [({ source }) => source]));
+      displaced = this.#pickVictim(itemsOfHeaviestHolder(this.#owners.of(owner), [({ source }) => source]));
     } else if (this.#entries.length >= this.#max) {
       // An owner's name may be made up, the connection is not.
       const added = { item, owner, source: this.#sourceOf(item) };

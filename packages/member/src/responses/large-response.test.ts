@@ -26,7 +26,7 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import type { RecordList } from "@quorate/mvcc";
-import { callWith, Users } from "../testing/auth-client.ts";
+import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { LIST_ITEMS_PER_SLICE, respondRecords } from "./large-response.ts";
@@ -59,7 +59,7 @@ function turnsBeside(simulated: SimulatedMember, call: FakeCall): number {
   for (; call.status === null; turns++) {
     const other = simulated.send(RANGE, RangeRequest, { key: keyOf(turns), serializable: true });
     assert.equal(other.status?.code, 0, "a small read is answered at once");
-    assert.ok(simulated.world.runTurn(), "the long read goes on");
+    assert.ok(simulated.platform.runTurn(), "the long read goes on");
     simulated.member.state.store.compactionStep(1_000_000);
   }
   return turns;
@@ -170,9 +170,9 @@ test("a stream of very many keys takes turns with other clients", async () => {
 test("a client that goes away in the middle of a long read lets go of its revision", async () => {
   const simulated = await withMany();
   const call = simulated.send(RANGE, RangeRequest, ALL);
-  simulated.world.runTurn();
+  simulated.platform.runTurn();
   call.cancel();
-  simulated.world.runTurn();
+  simulated.platform.runTurn();
   assert.equal(simulated.member.longReads.count, 0);
   simulated.send("/etcdserverpb.KV/Compact", CompactionRequest, { revision: simulated.member.state.store.revision });
   simulated.advance(1000);
@@ -195,7 +195,7 @@ test("a long read that is abandoned for a stop, or for too many others, tells it
 
 test("a long read is refused if permissions have changed before its end", async () => {
   const simulated = await withMany();
-  const users = new Users(simulated);
+  const users = new AuthClient(simulated);
   users.enable();
   const calls = [0, 1, 2, 3].map(() => simulated.send(RANGE, RangeRequest, ALL, callWith(RANGE, users.token)));
   for (const call of calls) assert.equal(call.status, null);
@@ -231,7 +231,7 @@ const COUNT = LIST_ITEMS_PER_SLICE * 3 + 1;
 const TIME_TO_LIVE = "/etcdserverpb.Lease/LeaseTimeToLive";
 
 /** Runs turns until a request that goes through the log is applied and its long list has begun. */
-function untilApplied({ member, world, disk }: SimulatedMember): void {
+function untilApplied({ member, platform: world, disk }: SimulatedMember): void {
   for (let turns = 0; member.longReads.count === 0; turns++) {
     assert.ok(turns < 100, "the list is too long for one turn");
     world.runTurn();
@@ -277,7 +277,7 @@ test("long lists of a lease's keys, and of leases, are denied to a user who may 
   const simulated = await withLongLease();
   const { lessor } = simulated.member.state;
   for (let i = 8; i < COUNT; i++) lessor.grant(BigInt(i), 600);
-  const root = new Users(simulated);
+  const root = new AuthClient(simulated);
   root.add("ann");
   root.addRole("reader", [{ key: "b", rangeEnd: "\0", permType: PermissionType.READ }]);
   root.grant("ann", "reader");
@@ -303,9 +303,9 @@ test("a list whose client goes away is dropped, and holds no memory", async () =
   simulated.runTurns();
   assert.equal(call.status?.code, 0);
   const gone = simulated.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 7n, keys: true });
-  simulated.world.runTurn();
+  simulated.platform.runTurn();
   gone.cancel();
-  simulated.world.runTurn();
+  simulated.platform.runTurn();
   assert.equal(simulated.member.longReads.count, 0);
 });
 
@@ -354,7 +354,7 @@ for (const [how, path, schema, request] of [
 ] as const) {
   test(`the keys of a lease are all listed or none, though ${how} takes them away meanwhile`, async () => {
     const simulated = new SimulatedMember({ seed: 1, settings: { maxTxnOps: COUNT } });
-    await simulated.boot({ applyPace: 2000 });
+    await simulated.boot({ applyBudget: 2000 });
     simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 1000 });
     const success = Array.from({ length: COUNT }, (_, i) => ({
       requestPut: { key: Buffer.from(`k${i}`), value: Buffer.from("v"), lease: 7n },
@@ -364,7 +364,7 @@ for (const [how, path, schema, request] of [
     simulated.settle();
     const list = simulated.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 7n, keys: true });
     simulated.send<object>(path, schema, request);
-    for (let step = 0; list.status === null; step++) simulated.happen(step % 3);
+    for (let step = 0; list.status === null; step++) simulated.runOneEvent(step % 3);
     const { keys } = LeaseTimeToLiveResponse.decode(list.messages[0]!, 0, list.messages[0]!.length);
     assert.equal(keys.length, COUNT);
   });

@@ -70,7 +70,7 @@ function respondMeasured(member: ServedMember, call: ServerCall, response: Pendi
   if (sizeBytes > MESSAGE_SIZE_MAX) {
     failTooLarge(call, sizeBytes);
   } else if (sizeBytes > UNCHUNKED_BYTES_MAX || count > TURN_RECORDS) {
-    if (member.state.damage.text === null) respondInChunks(member, call, response);
+    if (member.state.corruption.text === null) respondInChunks(member, call, response);
     else member.longReads.add(new VerifyStep(member, call, response));
   } else {
     responseWriter.reset();

@@ -10,7 +10,7 @@
  * whoever has the most is refused, and the others continue.
  */
 
-import { crowdOf, Slices, type Timers } from "@quorate/platform";
+import { itemsOfHeaviestHolder, SlicedTask, type Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import { clientOf, userOf } from "../interceptors/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
@@ -46,11 +46,11 @@ export class LongReads {
   /** Those that have begun to answer. */
   readonly #responding = new WeakSet<LongRead>();
   #heldBytes = 0;
-  readonly #slices: Slices;
+  readonly #slices: SlicedTask;
   #isStopped = false;
 
   constructor(timers: Timers, flush: () => void) {
-    this.#slices = new Slices(timers, () => this.#next());
+    this.#slices = new SlicedTask(timers, () => this.#next());
     this.#flush = flush;
   }
 
@@ -66,7 +66,7 @@ export class LongReads {
     this.#put(read);
     if (this.#reads.size <= READS_MAX) return;
     const others = [...this.#reads.items()].filter((each) => !this.#responding.has(each));
-    this.#reject(crowdOf(others, [holderOf, connectionOf]).at(-1)!);
+    this.#reject(itemsOfHeaviestHolder(others, [holderOf, connectionOf]).at(-1)!);
   }
 
   /** Continues a read that has begun to answer, which is never refused for the number of reads. */
@@ -111,8 +111,10 @@ export class LongReads {
   /** Refuses a read of whoever holds the most memory: `latest`, which needed more, if it is one of them. */
   #shedLoad(latest: LongRead): void {
     const heldBytesOf = ({ heldBytes }: LongRead): number => heldBytes;
-    const heaviest = crowdOf(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);
-    this.#reject(heaviest.includes(latest) ? latest : crowdOf(heaviest, [(read) => read], heldBytesOf).at(-1)!);
+    const heaviest = itemsOfHeaviestHolder(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);
+    this.#reject(
+      heaviest.includes(latest) ? latest : itemsOfHeaviestHolder(heaviest, [(read) => read], heldBytesOf).at(-1)!,
+    );
   }
 
   #reject(read: LongRead): void {

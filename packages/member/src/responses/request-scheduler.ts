@@ -12,7 +12,7 @@
  * Looking up a single key needs no turn. A long read needs one for its first slice only; ./long-reads.ts runs the others.
  */
 
-import { type Clock, Slices, type Timers } from "@quorate/platform";
+import { type Clock, SlicedTask, type Timers } from "@quorate/platform";
 import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
 import { failWith } from "./respond.ts";
 
@@ -47,7 +47,7 @@ class ClientQueue {
 
 export class RequestScheduler implements CallOwner {
   readonly #clock: Clock;
-  readonly #slices: Slices;
+  readonly #slices: SlicedTask;
   /** Sends the answers that were given to waiting requests. */
   readonly #flush: () => void;
   readonly #queues = new Map<ServerPeer, ClientQueue>();
@@ -64,7 +64,7 @@ export class RequestScheduler implements CallOwner {
 
   constructor(clock: Clock, timers: Timers, flush: () => void) {
     this.#clock = clock;
-    this.#slices = new Slices(timers, () => this.#turn());
+    this.#slices = new SlicedTask(timers, () => this.#turn());
     this.#flush = flush;
   }
 
@@ -157,7 +157,7 @@ export class RequestScheduler implements CallOwner {
 
   /** Time for which this thread has had the CPU, or the monotonic time where that is not known. */
   #workedMs(): number {
-    return this.#clock.workedMs?.() ?? this.#clock.monotonicMs();
+    return this.#clock.cpuTimeMs?.() ?? this.#clock.monotonicMs();
   }
 
   /** Takes the next client's next request out of its line. null if all of that client's calls have ended. */

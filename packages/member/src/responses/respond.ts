@@ -3,7 +3,7 @@ import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api
 import { StorageCorruptError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
-import { damageText } from "../state-machine/corruption-tracker.ts";
+import { corruptionMessage } from "../state-machine/corruption-tracker.ts";
 
 /** Shared by all services: reset it, encode an answer and send it without returning in between. Sending copies the bytes. */
 export const responseWriter: Writer = new Writer(64 * 1024);
@@ -35,7 +35,7 @@ export function failTooLarge(call: ServerCall, sizeBytes: number): void {
 export function failCorrupt(call: ServerCall, error: StorageCorruptError): void {
   if (!call.isOpen) return;
   const done = call.isCarriedOut ? "the request was carried out, but its answer cannot be read: " : "";
-  call.fail(StatusCode.DataLoss, `etcdserver: ${done}${damageText(error)}`);
+  call.fail(StatusCode.DataLoss, `etcdserver: ${done}${corruptionMessage(error)}`);
 }
 
 /**

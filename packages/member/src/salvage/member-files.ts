@@ -3,8 +3,8 @@ import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc/salvage";
 import { type Corruption, type Disk, silentLog } from "@quorate/platform";
 import { type LogReading, readLog } from "@quorate/wal/log-reading";
 import { databasesIn } from "../startup/database-set.ts";
-import { OwnerFile } from "../startup/member-id-file.ts";
-import { decodeIdentity, refuseOthersLog } from "../startup/open-member.ts";
+import { MemberIdFile } from "../startup/member-id-file.ts";
+import { checkWalOwner, decodeIdentity } from "../startup/open-member.ts";
 
 export interface MemberFiles {
   readonly database: DatabaseFiles;
@@ -30,8 +30,8 @@ export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: M
   const corruptions = [...database.corruptions, ...log.corruptions];
   const checkpoint = readIndexCheckpoint(disk, `${memberDirectory}/index`, (each) => corruptions.push(each));
   if (log.metadata !== null) {
-    const owner = new OwnerFile({ disk, directory: memberDirectory, log: silentLog }).read();
-    refuseOthersLog(owner, log.metadata, memberDirectory, walDirectory);
+    const owner = new MemberIdFile({ disk, directory: memberDirectory, log: silentLog }).read();
+    checkWalOwner(owner, log.metadata, memberDirectory, walDirectory);
     const path = `${memberDirectory}/owner`;
     if (disk.exists(path) && owner !== decodeIdentity(log.metadata).memberId) {
       corruptions.push({ path, offset: 0, detail: "it does not have the member's id", severity: "harmless" });

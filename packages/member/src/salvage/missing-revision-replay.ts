@@ -15,11 +15,11 @@ import { type DatabaseState, differ, type StoredRecord, Tables } from "@quorate/
 import { effectsOf } from "./entry-effects.ts";
 import type { MemberFiles } from "./member-files.ts";
 import type { ScratchState } from "./scratch-state.ts";
-import { DoubtfulReplay } from "./taint-tracking-replay.ts";
-import { possibleAuthors, runBehind } from "./wal-alignment.ts";
+import { TaintTrackingReplay } from "./taint-tracking-replay.ts";
+import { candidateEntries, contiguousEntriesAfter } from "./wal-alignment.ts";
 
 /** Each entry that could have made the revision before the holes costs a copy of the database. */
-const AUTHORS_MAX = 4;
+const CANDIDATES_MAX = 4;
 const WRITING_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.LeaseRevoke];
 const NOTHING_LOST = { losses: new Map(), unnamed: [], isDoubtful: () => false } as const;
 
@@ -37,7 +37,7 @@ export function fillHoles(
   const { state: own, holes } = database;
   if (!database.isManifestComplete || holes.length === 0) return null;
   const before = holes[0]!.from.main - 1;
-  const behind = revisionsOf(holes.at(-1)!).last + 1;
+  const after = revisionsOf(holes.at(-1)!).last + 1;
   if (before < storedCompactions(own.tables).scheduled) return null;
   function* records(): Generator<StoredRecord> {
     for (const record of own.records()) {
@@ -47,28 +47,28 @@ export function fillHoles(
   }
   const last: StoredRecord[] = [];
   for (const record of records()) if (record.main === before && record.bytes.length > 0) last.push(record);
-  const authors = possibleAuthors(log, last).filter(({ index }) => index <= own.appliedIndex);
-  if (authors.length > AUTHORS_MAX) return null;
+  const candidates = candidateEntries(log, last).filter(({ index }) => index <= own.appliedIndex);
+  if (candidates.length > CANDIDATES_MAX) return null;
 
-  const results = authors.flatMap((author): FilledHoles[] => {
+  const results = candidates.flatMap((candidate): FilledHoles[] => {
     const scratch = scratchOf({ records, tables: new Tables() });
-    const replay = new DoubtfulReplay(scratch, NOTHING_LOST);
+    const replay = new TaintTrackingReplay(scratch, NOTHING_LOST);
     replay.diverge({ areRowsLost: true });
-    let lastIndex = author.index;
-    for (const entry of runBehind(log, author.index)) {
-      if (scratch.state.store.revision === behind || entry.index > own.appliedIndex) break;
+    let lastIndex = candidate.index;
+    for (const entry of contiguousEntriesAfter(log, candidate.index)) {
+      if (scratch.state.store.revision === after || entry.index > own.appliedIndex) break;
       if (WRITING_OPS.includes(effectsOf(entry).op)) replay.apply(entry);
       lastIndex = entry.index;
     }
     const state = scratch.close();
     // Where the holes reach to the database's end, its applied entry and its revision take the place of the records behind them.
     const isComplete =
-      state.revision === Math.min(behind, own.revision) && (behind <= own.revision || lastIndex === own.appliedIndex);
+      state.revision === Math.min(after, own.revision) && (after <= own.revision || lastIndex === own.appliedIndex);
     if (!isComplete || differ(state.records(), own.records()) !== null) return [];
     return [
       {
         state: { ...state, appliedIndex: 0, appliedTerm: 0, tables: new Tables() },
-        replayedCount: lastIndex - author.index,
+        replayedCount: lastIndex - candidate.index,
       },
     ];
   });

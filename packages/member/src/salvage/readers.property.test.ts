@@ -4,7 +4,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import { WalVersionError } from "@quorate/wal";
 import type { MemberFiles } from "./member-files.ts";
-import { SalvageScene } from "./testing/salvage-fixture.ts";
+import { SalvageFixture } from "./testing/salvage-fixture.ts";
 
 function contentsOf({ database, log }: MemberFiles): string[] {
   const records = [...database.state.records(), ...database.foundRecords()];
@@ -15,16 +15,16 @@ function contentsOf({ database, log }: MemberFiles): string[] {
 }
 
 property("whatever happens to a file, only records and entries that were written are read", async (round) => {
-  const scene = await SalvageScene.start(round.seed);
+  const fixture = await SalvageFixture.start(round.seed);
   const random = new SeededRandom(round.seed);
-  for (let step = 0; step < 80; step++) scene.randomStep(random, false);
-  scene.end("stop");
-  const written = new Set(contentsOf(scene.read()));
+  for (let step = 0; step < 80; step++) fixture.randomStep(random, false);
+  fixture.end("stop");
+  const written = new Set(contentsOf(fixture.read()));
   for (const chance of round.cases(60)) {
-    const harm = (bytes: Uint8Array): Uint8Array =>
+    const corrupt = (bytes: Uint8Array): Uint8Array =>
       chance.oneIn(2) ? chance.mutated(bytes) : chance.overwritten(bytes);
-    scene.with(chance.pick(scene.paths()), harm, () => {
-      const files = round.attempt(() => scene.read(), StorageVersionError, WalVersionError);
+    fixture.with(chance.pick(fixture.paths()), corrupt, () => {
+      const files = round.attempt(() => fixture.read(), StorageVersionError, WalVersionError);
       if (files === undefined) return;
       const read = contentsOf(files);
       assert.deepEqual(

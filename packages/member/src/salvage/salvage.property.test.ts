@@ -9,7 +9,7 @@ import { CompactionRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { MEMBER_DIRECTORY } from "../testing/simulated-member.ts";
 import type { Loss } from "./salvage.ts";
-import { type Contents, SalvageScene } from "./testing/salvage-fixture.ts";
+import { type Contents, SalvageFixture } from "./testing/salvage-fixture.ts";
 
 const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-8").split("-").map(Number) as [number, number];
 const ROUNDS = 12;
@@ -21,9 +21,9 @@ function* scenes(): Generator<[seed: number, random: SeededRandom]> {
 async function randomScene(
   seed: number,
   random: SeededRandom,
-  beforeEnd: (scene: SalvageScene) => void = () => {},
-): Promise<SalvageScene> {
-  const scene = await SalvageScene.start(
+  beforeEnd: (fixture: SalvageFixture) => void = () => {},
+): Promise<SalvageFixture> {
+  const fixture = await SalvageFixture.start(
     seed,
     { snapshotCount: seed % 3 === 0 ? 10_000 : 20 },
     2 ** [16, 19, 27][random.below(3)]!,
@@ -31,22 +31,22 @@ async function randomScene(
   const stepCount = 150 + random.below(250);
   const [backupAt, restartAt, authAt] = [0, 0, 0].map(() => random.below(stepCount * 2));
   for (let step = 0; step < stepCount; step++) {
-    if (step === backupAt) scene.backUp();
-    if (step === restartAt) await scene.restart();
-    if (step === authAt) scene.enableAuth();
-    scene.randomStep(random, seed % 2 === 0);
+    if (step === backupAt) fixture.backUp();
+    if (step === restartAt) await fixture.restart();
+    if (step === authAt) fixture.enableAuth();
+    fixture.randomStep(random, seed % 2 === 0);
   }
-  beforeEnd(scene);
-  scene.end(seed % 4 === 1 || random.below(4) === 0 ? "stop" : "kill");
-  return scene;
+  beforeEnd(fixture);
+  fixture.end(seed % 4 === 1 || random.below(4) === 0 ? "stop" : "kill");
+  return fixture;
 }
 
 /** A byte of a file, mostly one that is in use. */
-function randomPlace(scene: SalvageScene, random: SeededRandom): [path: string, position: number] {
+function randomPosition(fixture: SalvageFixture, random: SeededRandom): [path: string, position: number] {
   const kind = [".rev", ".rev", "manifest", "manifest", ".wal", ".wal", ""][random.below(7)]!;
-  const paths = scene.paths().filter((path) => path.endsWith(kind));
+  const paths = fixture.paths().filter((path) => path.endsWith(kind));
   const path = paths[random.below(paths.length)]!;
-  const bytes = scene.disk.contents(path);
+  const bytes = fixture.disk.contents(path);
   const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
   const choice = random.below(8);
   if (choice === 0 || end === 0) return [path, random.below(Math.max(1, bytes.length))];
@@ -58,18 +58,18 @@ function randomPlace(scene: SalvageScene, random: SeededRandom): [path: string, 
 
 test("one flipped bit anywhere in any file loses nothing", async () => {
   for (const [seed, random] of scenes()) {
-    const scene = await randomScene(seed, random);
-    assert.deepEqual(scene.read().corruptions, [], `seed ${seed}`);
+    const fixture = await randomScene(seed, random);
+    assert.deepEqual(fixture.read().corruptions, [], `seed ${seed}`);
     for (let round = 0; round < ROUNDS; round++) {
-      const [path, position] = randomPlace(scene, random);
+      const [path, position] = randomPosition(fixture, random);
       const bit = random.below(8);
       const what = `seed ${seed}: bit ${bit} at ${position} of ${path}`;
-      scene.with(
+      fixture.with(
         path,
         (bytes) => bytes.fill(bytes[position]! ^ (1 << bit), position, position + 1),
         () => {
-          const result = scene.salvageUnlessNewer();
-          if (result !== null) assert.deepEqual([result.loss, result.contents], [null, scene.expected], what);
+          const result = fixture.salvageUnlessNewer();
+          if (result !== null) assert.deepEqual([result.loss, result.contents], [null, fixture.expected], what);
         },
       );
     }
@@ -89,22 +89,22 @@ const HARMS: Record<string, (bytes: Uint8Array, position: number, random: Seeded
 test("after wider corruption every key is right or is covered by the report, and nobody gains access", async () => {
   const outcomes = { complete: 0, named: 0, unnamed: 0, lockedDown: 0 };
   for (const [seed, random] of scenes()) {
-    const scene = await randomScene(seed, random);
+    const fixture = await randomScene(seed, random);
     for (let round = 0; round < ROUNDS; round++) {
-      const [path, position] = randomPlace(scene, random);
-      const [name, harm] = Object.entries(HARMS)[random.below(4)]!;
+      const [path, position] = randomPosition(fixture, random);
+      const [name, corrupt] = Object.entries(HARMS)[random.below(4)]!;
       // The WAL's end, once zeroed or removed, looks like a write that a crash has cut off.
-      if (name !== "random bytes" && scene.isInUnflushedEnd(path, name === "removed" ? Infinity : position)) continue;
+      if (name !== "random bytes" && fixture.isInUnflushedEnd(path, name === "removed" ? Infinity : position)) continue;
       const what = `seed ${seed}: ${name} at ${position} of ${path}`;
-      scene.with(
+      fixture.with(
         path,
-        (bytes) => harm(bytes, position, random),
+        (bytes) => corrupt(bytes, position, random),
         () => {
-          const result = scene.salvageUnlessNewer();
+          const result = fixture.salvageUnlessNewer();
           if (result === null) return;
           const { loss, contents } = result;
-          if (loss === null) assert.deepEqual(contents, scene.expected, what);
-          else assertCovered(scene, loss, contents, what);
+          if (loss === null) assert.deepEqual(contents, fixture.expected, what);
+          else assertCovered(fixture, loss, contents, what);
           outcomes.complete += loss === null ? 1 : 0;
           outcomes.named += loss?.keys.size ? 1 : 0;
           outcomes.unnamed += loss?.unnamed.length ? 1 : 0;
@@ -122,41 +122,41 @@ test("after wider corruption every key is right or is covered by the report, and
 test("with a corrupt donor that lags or has compacted otherwise, every key is right or is covered by the report", async () => {
   let improvedCount = 0;
   for (const [seed, random] of scenes()) {
-    const scene = await randomScene(seed, random, (scene) => {
-      scene.flush();
-      scene.copyTo("/earlier");
-      for (let left = random.below(3) * 10; left > 0; left--) scene.randomStep(random, false);
-      const revision = scene.simulated.member.state.store.revision - random.below(100);
-      if (random.below(3) > 0) scene.call("KV/Compact", CompactionRequest, { revision });
-      scene.flush();
+    const fixture = await randomScene(seed, random, (fixture) => {
+      fixture.flush();
+      fixture.copyTo("/earlier");
+      for (let left = random.below(3) * 10; left > 0; left--) fixture.randomStep(random, false);
+      const revision = fixture.simulated.member.state.store.revision - random.below(100);
+      if (random.below(3) > 0) fixture.call("KV/Compact", CompactionRequest, { revision });
+      fixture.flush();
     });
-    const { lastIndex } = scene.read().log;
+    const { lastIndex } = fixture.read().log;
     for (let round = 0; round < ROUNDS / 2; round++) {
       const [own, donor] = round % 2 === 0 ? [MEMBER_DIRECTORY, "/earlier"] : ["/earlier", MEMBER_DIRECTORY];
       const harms: string[] = [];
       const harmed = (directory: string, work: () => void): void => {
         const kind = [".rev", ".rev", ".rev", "manifest", ".wal"][random.below(5)]!;
-        const paths = scene.disk.paths().filter((path) => path.startsWith(directory) && path.endsWith(kind));
+        const paths = fixture.disk.paths().filter((path) => path.startsWith(directory) && path.endsWith(kind));
         const path = paths[random.below(paths.length)]!;
-        const bytes = scene.disk.contents(path);
+        const bytes = fixture.disk.contents(path);
         const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
         const position = end - random.below(Math.min(end, 30_000) + 1);
         harms.push(`${position} of ${path}`);
-        scene.with(path, (bytes) => HARMS["random bytes"]!(bytes, Math.max(position, 32), random), work);
+        fixture.with(path, (bytes) => HARMS["random bytes"]!(bytes, Math.max(position, 32), random), work);
       };
       harmed(own, () =>
         harmed(donor, () => {
           const what = `seed ${seed}: random bytes at ${harms.join(" and ")}`;
-          const files = scene.read(own);
-          const { loss, contents, lastEntry } = scene.salvage([], {
+          const files = fixture.read(own);
+          const { loss, contents, lastEntry } = fixture.salvage([], {
             files,
-            donors: new Map([[donor, scene.read(donor)]]),
+            donors: new Map([[donor, fixture.read(donor)]]),
           });
           // The earlier copy reaches the member's end only with the donor's entries.
           if (own !== MEMBER_DIRECTORY && lastEntry.index < lastIndex) return;
-          if (loss !== null) return assertCovered(scene, loss, contents, what);
-          assert.deepEqual(contents, scene.expected, what);
-          if (scene.salvage([], { files }).loss !== null) improvedCount++;
+          if (loss !== null) return assertCovered(fixture, loss, contents, what);
+          assert.deepEqual(contents, fixture.expected, what);
+          if (fixture.salvage([], { files }).loss !== null) improvedCount++;
         }),
       );
     }
@@ -164,20 +164,20 @@ test("with a corrupt donor that lags or has compacted otherwise, every key is ri
   assert.ok(improvedCount > 0);
 });
 
-function assertCovered(scene: SalvageScene, loss: Loss, contents: Contents, what: string): void {
-  const { expected } = scene;
+function assertCovered(fixture: SalvageFixture, loss: Loss, contents: Contents, what: string): void {
+  const { expected } = fixture;
   for (const key of new Set([...expected.keys.keys(), ...contents.keys.keys()])) {
     const [right, found] = [expected.keys.get(key), contents.keys.get(key)];
     if (found !== undefined)
-      assert.ok(scene.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
+      assert.ok(fixture.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
     if (right?.value === found?.value && right?.lease === found?.lease) continue;
-    const changedAt = scene.changedAt.get(key) ?? [];
+    const changedAt = fixture.changedAt.get(key) ?? [];
     const isInHole = loss.unnamed.some(
       ({ first, last, mayHideChanges }) =>
         changedAt.some((at) => first <= at && at <= last) && (mayHideChanges || found === undefined),
     );
     const isNamed = loss.keys.has(key) || loss.uncertainKeys.includes(key) || loss.expiredKeys.includes(key);
-    const isInLostEntry = loss.entries.some(({ firstIndex }) => firstIndex <= scene.changedByEntry.get(key)!);
+    const isInLostEntry = loss.entries.some(({ firstIndex }) => firstIndex <= fixture.changedByEntry.get(key)!);
     assert.ok(
       isNamed || isInHole || isInLostEntry,
       `${what}: ${key}, changed at ${changedAt}, is of ${found?.modRevision}: ${inspect(loss)}`,

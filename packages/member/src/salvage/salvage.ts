@@ -40,11 +40,11 @@ import { effectsOf } from "./entry-effects.ts";
 import { keysWithoutLease, lockDown, type RevokedRoles } from "./lost-auth-and-leases.ts";
 import type { MemberFiles } from "./member-files.ts";
 import { fillHoles } from "./missing-revision-replay.ts";
-import { ScratchState, type ScratchWorld } from "./scratch-state.ts";
-import { DoubtfulReplay } from "./taint-tracking-replay.ts";
-import { contradicts, gapsBehind, possibleAuthors, runBehind } from "./wal-alignment.ts";
+import { type ScratchPlatform, ScratchState } from "./scratch-state.ts";
+import { TaintTrackingReplay } from "./taint-tracking-replay.ts";
+import { candidateEntries, contiguousEntriesAfter, contradicts, gapsAfter } from "./wal-alignment.ts";
 
-export interface SalvageOptions extends ScratchWorld {
+export interface SalvageOptions extends ScratchPlatform {
   readonly files: MemberFiles;
   /** Snapshots in bbolt's form that may be of the same cluster. */
   readonly backupPaths: readonly string[];
@@ -136,7 +136,7 @@ class Salvager {
       replayed !== null &&
       replayed.revision >= database.revision &&
       replayed.appliedIndex >= database.appliedIndex &&
-      gapsBehind(log, replayed.appliedIndex).length === 0;
+      gapsAfter(log, replayed.appliedIndex).length === 0;
     const loss = isComplete ? null : this.#merge(states);
     if (isComplete) this.#scratch(replayed).closeInto(this.#options.snapshotPath);
     const ends = [database.state, ...states].map(({ appliedIndex, appliedTerm }) => ({
@@ -188,7 +188,7 @@ class Salvager {
     const own = firstHole > database.state.revision ? database.state : database.completeStateBefore(firstHole);
     const empty = { appliedIndex: 0, appliedTerm: 0, revision: 1, tables: new Tables(), records: () => [] };
     const candidates = [...(own === null ? [] : [own]), empty, ...backups]
-      .map((base: Source) => ({ base, entries: runBehind(log, base.appliedIndex) }))
+      .map((base: Source) => ({ base, entries: contiguousEntriesAfter(log, base.appliedIndex) }))
       .map((each) => ({ ...each, reach: each.base.appliedIndex + each.entries.length }))
       .filter(({ reach }) => reach > 0)
       .sort((one, other) => other.reach - one.reach);
@@ -215,21 +215,21 @@ class Salvager {
     const base = states.reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one), database.state);
     const isAligned =
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
-    const authors = isAligned ? [] : possibleAuthors(log, this.#lastRecords(keys));
+    const candidates = isAligned ? [] : candidateEntries(log, this.#lastRecords(keys));
     const flushedIndex = Math.max(base.appliedIndex, database.appliedIndex, isAligned ? 0 : (log.mark?.index ?? 0));
     // If several entries could have made the last revision, applying some again is better than leaving some out.
-    const appliedIndex = Math.max(flushedIndex, authors[0]?.index ?? 0);
-    const rowGaps = gapsBehind(log, base.appliedIndex);
+    const appliedIndex = Math.max(flushedIndex, candidates[0]?.index ?? 0);
+    const rowGaps = gapsAfter(log, base.appliedIndex);
     const lacksRows = rowGaps.some(({ firstIndex }) => firstIndex <= appliedIndex);
     const stored = lacksRows ? database.tablesAfter(base) : base.tables;
     const tables = this.#tablesAt(stored, lacksRows ? flushedOf(base, database) : base.appliedIndex, appliedIndex);
 
     const scratch = this.#scratch({ records: keys.records, tables });
-    const replay = new DoubtfulReplay(scratch, keys);
-    if (lacksRows || (!isAligned && authors.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
+    const replay = new TaintTrackingReplay(scratch, keys);
+    if (lacksRows || (!isAligned && candidates.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
     // A crash in the middle of a commit may have left a part of the last transaction.
-    for (const author of authors)
-      if (author.index > flushedIndex && effectsOf(author).op !== RaftOp.Put) replay.doubt(author);
+    for (const candidate of candidates)
+      if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.doubt(candidate);
     let next = appliedIndex + 1;
     for (const entry of log.entries.filter(({ index }) => index > appliedIndex)) {
       if (entry.index > next) replay.diverge({ areRowsLost: true });
@@ -240,7 +240,7 @@ class Salvager {
 
     const areRowsLost = rowGaps.length > 0;
     const isAuthKnown =
-      !areRowsLost || this.#isAuthKnown(scratch, rowGaps, authors, hasSameAuthRevision(stored, base.tables));
+      !areRowsLost || this.#isAuthKnown(scratch, rowGaps, candidates, hasSameAuthRevision(stored, base.tables));
     const revokedRoles = isAuthKnown ? null : lockDown(scratch.state.auth, this.#options.newRootPasswordHash());
     if (areRowsLost) replay.diverge({ areRowsLost });
     const expiredKeys = [...keysWithoutLease(scratch.state).values()].flat();
@@ -255,7 +255,7 @@ class Salvager {
         ...each,
         likelyKeys: each.likelyKeys.filter((key) => !replay.settledKeys.has(key)),
       })),
-      entries: gapsBehind(log, appliedIndex),
+      entries: gapsAfter(log, appliedIndex),
       isManifestIncomplete: !database.isManifestComplete,
       areRowsLost,
       recreatedLeases: [...replay.recreatedLeases].filter((id) => scratch.state.lessor.exists(id)),
@@ -266,7 +266,7 @@ class Salvager {
     return count === 0 && !loss.isManifestIncomplete && !areRowsLost ? null : loss;
   }
 
-  #lastRecords({ revision }: MergedKeys): Parameters<typeof possibleAuthors>[1] {
+  #lastRecords({ revision }: MergedKeys): Parameters<typeof candidateEntries>[1] {
     const records = [];
     for (const record of this.#files.database.foundRecords())
       if (record.main === revision && record.bytes.length > 0) records.push(record);
@@ -286,7 +286,7 @@ class Salvager {
   #isAuthKnown(
     { state: { auth } }: ScratchState,
     gaps: readonly LogGap[],
-    authors: readonly Entry[],
+    candidates: readonly Entry[],
     isRevisionCounted: boolean,
   ): boolean {
     const isLater = ({ index }: Entry): boolean => index > gaps.at(-1)!.lastIndex;
@@ -303,7 +303,7 @@ class Salvager {
       isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
     const enablesAt =
       this.#files.log.entries.findLast((entry) => effectsOf(entry).op === RaftOp.AuthEnable)?.index ?? 0;
-    if (authors.length > 0 && authors.every(isAnonymous) && enablesAt < authors[0]!.index) return true;
+    if (candidates.length > 0 && candidates.every(isAnonymous) && enablesAt < candidates[0]!.index) return true;
     const batchCount = gaps.reduce((sum, { batchCountMax }) => sum + batchCountMax, 0);
     return batchCount < BATCHES_TO_ENABLE_AUTH && enablesAt === 0 && [...auth.users()].length === 0;
   }

@@ -2,13 +2,13 @@
 import type { ErrorKind } from "@quorate/api";
 import { RevisionStorage, singleThreadPlatform } from "@quorate/mvcc";
 import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writeRecords } from "@quorate/mvcc/salvage";
-import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/platform";
+import { assert, type Clock, type Disk, silentLog, WorkBudget } from "@quorate/platform";
 import type { Entry } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
 import { AppliedState } from "../state-machine/applied-state.ts";
 import { Applier } from "../state-machine/applier.ts";
 
-export interface ScratchWorld {
+export interface ScratchPlatform {
   readonly disk: Disk;
   readonly clock: Clock;
 }
@@ -24,13 +24,13 @@ export class ScratchState {
   readonly #directory: string;
   readonly #storage: RevisionStorage;
   readonly #applier: Applier;
-  readonly #pace = new Pace(0);
+  readonly #budget = new WorkBudget(0);
   /** The storage's work that waits to be done. */
   readonly #steps: (() => void)[] = [];
   #error: ErrorKind | null = null;
 
   /** `directory` must not exist. All methods throw the disk's or the storage's error. */
-  constructor({ disk, clock }: ScratchWorld, directory: string, records: Iterable<StoredRecord>, tables: Tables) {
+  constructor({ disk, clock }: ScratchPlatform, directory: string, records: Iterable<StoredRecord>, tables: Tables) {
     writeRecords(disk, directory, records, tables);
     this.#disk = disk;
     this.#directory = directory;
@@ -39,7 +39,7 @@ export class ScratchState {
     const state = AppliedState.open(this.#storage, { ...TIMES, clusterId: 0n, clock, log: silentLog });
     state.auth.begin();
     this.state = state;
-    this.#applier = new Applier(state, LEARNERS_MAX, 0, this.#pace, new MemberCounters(clock), {
+    this.#applier = new Applier(state, LEARNERS_MAX, 0, this.#budget, new MemberCounters(clock), {
       entryApplied: (_high, _low, { error }) => {
         this.#error = error;
       },
@@ -49,14 +49,14 @@ export class ScratchState {
       termBegan: nothing,
       loggedIn: nothing,
       credentialsDropped: nothing,
-      rightsChanged: nothing,
+      permissionsChanged: nothing,
     });
   }
 
   /** Returns the error that the entry's client would get; null if none. */
   apply(entry: Entry): ErrorKind | null {
     this.#error = null;
-    this.#pace.left = Number.MAX_SAFE_INTEGER;
+    this.#budget.left = Number.MAX_SAFE_INTEGER;
     const isApplied = this.#applier.apply(entry);
     assert(isApplied, "without a limit an entry is applied at once");
     return this.#error;

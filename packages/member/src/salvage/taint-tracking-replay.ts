@@ -15,7 +15,7 @@ import type { ScratchState } from "./scratch-state.ts";
 
 type Doubts = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
 
-export class DoubtfulReplay {
+export class TaintTrackingReplay {
   /** Those of the merged keys that no later entry has overwritten or deleted. */
   readonly losses: Map<string, KeyLoss>;
   /** Keys that a conditional write may have changed otherwise than here. */

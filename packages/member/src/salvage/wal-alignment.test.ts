@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseState } from "@quorate/mvcc/salvage";
 import type { LogReading } from "@quorate/wal/log-reading";
-import { contradicts, gapsBehind, runBehind } from "./wal-alignment.ts";
+import { contiguousEntriesAfter, contradicts, gapsAfter } from "./wal-alignment.ts";
 
 /** `terms` has the term of each entry by its index. */
 function logOf(terms: Readonly<Record<number, number>>, lastIndex: number): LogReading {
@@ -20,10 +20,10 @@ test("a WAL contradicts a state only if its terms cannot lie on one history with
 
 test("gaps lie before, between and behind the entries, and a run ends at the first", () => {
   const log = logOf({ 3: 1, 4: 1, 7: 1 }, 9);
-  const gaps = (index: number): string[] => gapsBehind(log, index).map((gap) => `${gap.firstIndex}-${gap.lastIndex}`);
+  const gaps = (index: number): string[] => gapsAfter(log, index).map((gap) => `${gap.firstIndex}-${gap.lastIndex}`);
   assert.deepEqual([gaps(1), gaps(5), gaps(9)], [["2-2", "5-6", "8-9"], ["6-6", "8-9"], []]);
   assert.deepEqual(
-    [1, 2, 6].map((index) => runBehind(log, index).map((entry) => entry.index)),
+    [1, 2, 6].map((index) => contiguousEntriesAfter(log, index).map((entry) => entry.index)),
     [[], [3, 4], [7]],
   );
 });

@@ -7,7 +7,7 @@ import type { LogGap, LogReading } from "@quorate/wal/log-reading";
 import { covers, effectsOf } from "./entry-effects.ts";
 
 /** The entries behind `index` that the WAL lacks: lost ones, and those that it has released. Ascending. */
-export function gapsBehind(log: LogReading, index: number): LogGap[] {
+export function gapsAfter(log: LogReading, index: number): LogGap[] {
   const gaps: LogGap[] = [];
   const add = (firstIndex: number, lastIndex: number): void => {
     const known = log.gaps.find((gap) => gap.firstIndex <= firstIndex && gap.lastIndex >= lastIndex);
@@ -30,8 +30,8 @@ export function gapsBehind(log: LogReading, index: number): LogGap[] {
 }
 
 /** The entries that follow `index` without a gap. */
-export function runBehind(log: LogReading, index: number): Entry[] {
-  const end = gapsBehind(log, index)[0]?.firstIndex ?? Infinity;
+export function contiguousEntriesAfter(log: LogReading, index: number): Entry[] {
+  const end = gapsAfter(log, index)[0]?.firstIndex ?? Infinity;
   return log.entries.filter((entry) => entry.index > index && entry.index < end);
 }
 
@@ -43,7 +43,7 @@ export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: Data
 }
 
 /** The entries that could have made these records, which are of one revision. Only the manifest tells for sure. */
-export function possibleAuthors(log: LogReading, records: readonly StoredRecord[]): Entry[] {
+export function candidateEntries(log: LogReading, records: readonly StoredRecord[]): Entry[] {
   const changes = records.map(({ main, sub, isTombstone, bytes }) => {
     const view = new RecordView();
     view.parse(bytes, 0, bytes.length, main, sub);

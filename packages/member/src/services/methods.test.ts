@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, KEY_VERSIONS, PermissionType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
-import { callWith, Users } from "../testing/auth-client.ts";
+import { AuthClient, callWith } from "../testing/auth-client.ts";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { gatewayMethods } from "./methods.ts";
@@ -35,7 +35,7 @@ test("a key's versions are listed newest first, with its deletion, and a request
 
 test("only a user who may read a key learns its versions, and whether a put has created it", async () => {
   const member = await SimulatedMember.serving();
-  const root = new Users(member);
+  const root = new AuthClient(member);
   root.add("ann");
   root.addRole("writer", [{ key: "a", rangeEnd: "z", permType: PermissionType.WRITE }]);
   root.grant("ann", "writer");

@@ -24,7 +24,7 @@ export const CLIENT_SNAPSHOT_FILES_MAX = 16;
 /** Up to here a file is made if the disk has room for it. For more, twice the size of all files must be free on the disk. */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
 /** A client that has read nothing for this long may lose its file to others. Storage at its end may well stall for half of it. */
-export const CLIENT_SNAPSHOT_SILENCE_MS = 60_000;
+export const CLIENT_SNAPSHOT_IDLE_MS = 60_000;
 
 /** There are as many files as there may be, and all of them are being made or read. */
 export class TooManySnapshots extends RequestRefusal {
@@ -39,7 +39,7 @@ export class SnapshotGivenUp extends Error {
   }
 }
 
-export interface ClientSnapshotsOwner {
+export interface ClientSnapshotsCallbacks {
   state(): AppliedState;
   appliedIndex(): number;
   /** Calls back when everything applied so far is durable in storage. */
@@ -69,17 +69,17 @@ export type ClientSnapshotsOptions = Pick<MemberOptions, "clock" | "timers">;
 
 export class ClientSnapshots {
   readonly #databases: Databases;
-  readonly #owner: ClientSnapshotsOwner;
+  readonly #callbacks: ClientSnapshotsCallbacks;
   readonly #options: ClientSnapshotsOptions;
-  readonly #copies = new Set<Copy>();
+  readonly #files = new Set<SnapshotFile>();
   /** The file being made, and the one to be made next. */
-  #making: Copy | null = null;
-  #waiting: Copy | null = null;
+  #making: SnapshotFile | null = null;
+  #waiting: SnapshotFile | null = null;
   #isStopped = false;
 
-  constructor(databases: Databases, owner: ClientSnapshotsOwner, options: ClientSnapshotsOptions) {
+  constructor(databases: Databases, callbacks: ClientSnapshotsCallbacks, options: ClientSnapshotsOptions) {
     this.#databases = databases;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
     this.#options = options;
   }
 
@@ -88,13 +88,13 @@ export class ClientSnapshots {
     const { clock, timers } = this.#options;
     const shared = this.#shared();
     const copy = shared ?? this.#add();
-    const reading = new Reading(copy, reader, clock, () => this.#left(copy));
-    copy.readings.add(reading);
+    const download = new Download(copy, reader, clock, () => this.#left(copy));
+    copy.downloads.add(download);
     if (shared === null) {
       if (this.#making === null) this.#make(copy);
       else this.#waiting = copy;
-    } else if (shared.cut !== null) timers.nextTurn(() => reading.made());
-    return reading;
+    } else if (shared.cut !== null) timers.nextTurn(() => download.made());
+    return download;
   }
 
   /** Gives up the file being made, and makes no more. Files that are being read stay until their clients release them. */
@@ -107,38 +107,38 @@ export class ClientSnapshots {
   }
 
   /** A file that has everything applied so far, or will have; null if there is none. */
-  #shared(): Copy | null {
-    const appliedIndex = this.#owner.appliedIndex();
-    for (const copy of this.#copies) {
+  #shared(): SnapshotFile | null {
+    const appliedIndex = this.#callbacks.appliedIndex();
+    for (const copy of this.#files) {
       const hasAll = copy === this.#waiting || copy.appliedIndex === appliedIndex;
-      if (hasAll && copy.readings.size > 0) return copy;
+      if (hasAll && copy.downloads.size > 0) return copy;
     }
     return null;
   }
 
   /** Makes a place for another file, if need be by giving up one that no client reads. */
-  #add(): Copy {
-    if (!this.#hasRoom() && !this.#giveUpSilent()) {
-      throw new TooManySnapshots(`${this.#copies.size} snapshots are being made or read already`);
+  #add(): SnapshotFile {
+    if (!this.#hasCapacity() && !this.#evictIdle()) {
+      throw new TooManySnapshots(`${this.#files.size} snapshots are being made or read already`);
     }
-    const copy = new Copy();
-    this.#copies.add(copy);
+    const copy = new SnapshotFile();
+    this.#files.add(copy);
     return copy;
   }
 
-  #hasRoom(): boolean {
-    const count = this.#copies.size;
+  #hasCapacity(): boolean {
+    const count = this.#files.size;
     if (count < CLIENT_SNAPSHOT_FILES_USUAL) return true;
     let heldBytes = 0;
-    for (const { cut } of this.#copies) heldBytes += cut?.sizeBytes ?? 0;
+    for (const { cut } of this.#files) heldBytes += cut?.sizeBytes ?? 0;
     return count < CLIENT_SNAPSHOT_FILES_MAX && this.#databases.freeBytes() >= 2 * heldBytes;
   }
 
   /** Gives up the file whose clients have read nothing for longest. Returns false if all are being read. */
-  #giveUpSilent(): boolean {
-    let silent: Copy | null = null;
-    let sinceMs = this.#options.clock.monotonicMs() - CLIENT_SNAPSHOT_SILENCE_MS;
-    for (const copy of this.#copies) {
+  #evictIdle(): boolean {
+    let silent: SnapshotFile | null = null;
+    let sinceMs = this.#options.clock.monotonicMs() - CLIENT_SNAPSHOT_IDLE_MS;
+    for (const copy of this.#files) {
       if (copy.file === null || copy.lastReadMs > sinceMs) continue;
       silent = copy;
       sinceMs = copy.lastReadMs;
@@ -147,13 +147,13 @@ export class ClientSnapshots {
     return silent !== null;
   }
 
-  #make(copy: Copy): void {
+  #make(copy: SnapshotFile): void {
     this.#making = copy;
-    copy.appliedIndex = this.#owner.appliedIndex();
-    this.#owner.whenFlushed(() => {
-      if (this.#isStopped || copy.readings.size === 0) return this.#written(copy, null, stopped(), null);
+    copy.appliedIndex = this.#callbacks.appliedIndex();
+    this.#callbacks.whenFlushed(() => {
+      if (this.#isStopped || copy.downloads.size === 0) return this.#written(copy, null, stopped(), null);
       const path = this.#databases.outgoingPath();
-      copy.writing = this.#owner
+      copy.writing = this.#callbacks
         .state()
         .backend.storage.writeSnapshot(path, (error, cut) => this.#written(copy, path, error, cut), {
           lifetime: "process",
@@ -161,23 +161,23 @@ export class ClientSnapshots {
     });
   }
 
-  #written(copy: Copy, path: string | null, error: Error | null, cut: SnapshotInfo | null): void {
+  #written(copy: SnapshotFile, path: string | null, error: Error | null, cut: SnapshotInfo | null): void {
     copy.writing = null;
     this.#making = null;
     let failure = error;
     try {
-      if (cut !== null && copy.readings.size > 0) copy.file = this.#databases.openOutgoing(path!);
+      if (cut !== null && copy.downloads.size > 0) copy.file = this.#databases.openOutgoing(path!);
     } catch (cause) {
       throwIfBroken(cause);
       failure = cause as Error;
     }
     if (copy.file !== null) {
       copy.cut = cut;
-      for (const reading of copy.readings) reading.made();
+      for (const download of copy.downloads) download.made();
     } else {
       if (path !== null) this.#databases.removeFile(path);
       const isFull = (failure as { code?: string } | null)?.code === "ENOSPC";
-      if (isFull && copy.readings.size > 0 && this.#giveUpSilent()) return this.#make(copy);
+      if (isFull && copy.downloads.size > 0 && this.#evictIdle()) return this.#make(copy);
       this.#end(copy, failure ?? stopped());
     }
     const next = this.#waiting;
@@ -186,22 +186,22 @@ export class ClientSnapshots {
   }
 
   /** Tells all clients of a file the error, and releases it. */
-  #end(copy: Copy, error: Error): void {
-    for (const reading of [...copy.readings]) reading.fail(error);
+  #end(copy: SnapshotFile, error: Error): void {
+    for (const download of [...copy.downloads]) download.fail(error);
     this.#forget(copy);
   }
 
   /** A client has released the file. One that is being written takes room, and counts, until the writing has ended. */
-  #left(copy: Copy): void {
-    if (copy.readings.size > 0) return;
+  #left(copy: SnapshotFile): void {
+    if (copy.downloads.size > 0) return;
     copy.writing?.cancel();
     if (copy === this.#waiting) this.#waiting = null;
     if (copy !== this.#making) this.#forget(copy);
   }
 
-  #forget(copy: Copy): void {
-    assert(copy.readings.size === 0, "a file that is read is kept");
-    if (this.#copies.delete(copy)) copy.file?.close();
+  #forget(copy: SnapshotFile): void {
+    assert(copy.downloads.size === 0, "a file that is read is kept");
+    if (this.#files.delete(copy)) copy.file?.close();
   }
 }
 
@@ -210,8 +210,8 @@ function stopped(): Error {
 }
 
 /** A file, from the moment it is asked for. */
-class Copy {
-  readonly readings = new Set<Reading>();
+class SnapshotFile {
+  readonly downloads = new Set<Download>();
   /** The file has all entries up to this one; null before it is begun. */
   appliedIndex: number | null = null;
   writing: SnapshotTask | null = null;
@@ -221,21 +221,21 @@ class Copy {
   /** Monotonic time at which one of its clients has last read. */
   get lastReadMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY;
-    for (const reading of this.readings) lastMs = Math.max(lastMs, reading.lastReadMs);
+    for (const download of this.downloads) lastMs = Math.max(lastMs, download.lastReadMs);
     return lastMs;
   }
 }
 
 /** One client's hold on a file. */
-class Reading implements ClientSnapshot {
+class Download implements ClientSnapshot {
   lastReadMs: number;
-  readonly #copy: Copy;
+  readonly #copy: SnapshotFile;
   readonly #reader: SnapshotReader;
   readonly #clock: Clock;
   readonly #released: () => void;
   #isReleased = false;
 
-  constructor(copy: Copy, reader: SnapshotReader, clock: Clock, released: () => void) {
+  constructor(copy: SnapshotFile, reader: SnapshotReader, clock: Clock, released: () => void) {
     this.#copy = copy;
     this.#reader = reader;
     this.#clock = clock;
@@ -265,7 +265,7 @@ class Reading implements ClientSnapshot {
   release(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#copy.readings.delete(this);
+    this.#copy.downloads.delete(this);
     this.#released();
   }
 }

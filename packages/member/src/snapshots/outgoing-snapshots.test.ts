@@ -6,11 +6,11 @@ import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/ra
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import { Histogram } from "../counters/instruments.ts";
 import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
-import { behind, install } from "./testing/lagging-follower.ts";
+import { install, withLaggingFollower } from "./testing/lagging-follower.ts";
 
 /** Snapshots from a storage that writes its files when told. */
-class Bench {
-  readonly world = new ManualPlatform();
+class Fixture {
+  readonly platform = new ManualPlatform();
   readonly removed: string[] = [];
   readonly writes: ((error: Error | null, cut: SnapshotInfo | null) => void)[] = [];
   readonly given: { readonly index: number; readonly snapshot: OutgoingSnapshot }[] = [];
@@ -37,8 +37,8 @@ class Bench {
           outgoingPath: () => `file-${++this.#count}`,
           removeFile: (path) => this.removed.push(path),
         },
-        clock: this.world,
-        timers: this.world,
+        clock: this.platform,
+        timers: this.platform,
         sentSeconds: new Histogram([1]),
       },
     );
@@ -72,140 +72,144 @@ class Bench {
 }
 
 test("one file serves every follower whose need it covers, and goes with the last of them", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.open(3n, 6);
-  bench.written(7);
-  bench.open(4n, 7);
-  assert.deepEqual(bench.paths, ["file-1", "file-1", "file-1"]);
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.open(3n, 6);
+  fixture.written(7);
+  fixture.open(4n, 7);
+  assert.deepEqual(fixture.paths, ["file-1", "file-1", "file-1"]);
   assert.deepEqual(
-    bench.given.map((each) => each.index),
+    fixture.given.map((each) => each.index),
     [7, 7, 7],
   );
-  for (const { snapshot } of bench.given) {
-    assert.deepEqual(bench.removed, []);
+  for (const { snapshot } of fixture.given) {
+    assert.deepEqual(fixture.removed, []);
     snapshot.release();
   }
-  assert.deepEqual(bench.removed, ["file-1"]);
+  assert.deepEqual(fixture.removed, ["file-1"]);
 });
 
 test("a member that was added a moment ago gets a file that names it, written after a flush", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.written(7, "1,2");
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.written(7, "1,2");
   const flushes: (() => void)[] = [];
-  bench.flush = (done) => void flushes.push(done);
-  bench.open(3n, 7);
-  assert.deepEqual([bench.paths, bench.writes.length], [["file-1"], 0]);
+  fixture.flush = (done) => void flushes.push(done);
+  fixture.open(3n, 7);
+  assert.deepEqual([fixture.paths, fixture.writes.length], [["file-1"], 0]);
   flushes.pop()!();
-  bench.written(8, "1,2,3");
-  assert.deepEqual(bench.paths, ["file-1", "file-2"]);
+  fixture.written(8, "1,2,3");
+  assert.deepEqual(fixture.paths, ["file-1", "file-2"]);
 });
 
 test("who needs more than the file at hand has gets one of its own, however long the first is in use", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.open(3n, 9);
-  bench.written(7);
-  bench.written(9);
-  bench.open(4n, 8);
-  assert.deepEqual(bench.paths, ["file-1", "file-2", "file-2"]);
-  assert.deepEqual(bench.failures, []);
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.open(3n, 9);
+  fixture.written(7);
+  fixture.written(9);
+  fixture.open(4n, 8);
+  assert.deepEqual(fixture.paths, ["file-1", "file-2", "file-2"]);
+  assert.deepEqual(fixture.failures, []);
 });
 
 // covers: SN-05
 test("the log is held for who is being sent a file, and for a while after", () => {
-  const bench = new Bench();
-  bench.flushedIndex = 4;
-  assert.equal(bench.snapshots.heldIndex, Number.POSITIVE_INFINITY);
-  bench.open(2n, 4);
-  assert.equal(bench.snapshots.heldIndex, 4);
-  bench.written(7);
-  assert.equal(bench.snapshots.heldIndex, 7);
-  bench.given[0]!.snapshot.release();
-  assert.equal(bench.snapshots.heldIndex, 7);
-  bench.world.nowMs += 60_000;
-  assert.equal(bench.snapshots.heldIndex, Number.POSITIVE_INFINITY);
+  const fixture = new Fixture();
+  fixture.flushedIndex = 4;
+  assert.equal(fixture.snapshots.heldIndex, Number.POSITIVE_INFINITY);
+  fixture.open(2n, 4);
+  assert.equal(fixture.snapshots.heldIndex, 4);
+  fixture.written(7);
+  assert.equal(fixture.snapshots.heldIndex, 7);
+  fixture.given[0]!.snapshot.release();
+  assert.equal(fixture.snapshots.heldIndex, 7);
+  fixture.platform.nowMs += 60_000;
+  assert.equal(fixture.snapshots.heldIndex, Number.POSITIVE_INFINITY);
 });
 
 test("a file that cannot be written fails those who waited for it, once, with the reason and when it is tried again", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.open(3n, 5);
-  bench.fails("ENOSPC");
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.open(3n, 5);
+  fixture.fails("ENOSPC");
   const text = "cannot write a snapshot for another member, the next attempt is in 1s: ENOSPC";
-  assert.deepEqual(bench.failures, [text, text]);
-  assert.deepEqual(bench.removed, ["file-1"]);
-  assert.equal(bench.snapshots.heldIndex, Number.POSITIVE_INFINITY, "nobody has a file whose next entry must be kept");
+  assert.deepEqual(fixture.failures, [text, text]);
+  assert.deepEqual(fixture.removed, ["file-1"]);
+  assert.equal(
+    fixture.snapshots.heldIndex,
+    Number.POSITIVE_INFINITY,
+    "nobody has a file whose next entry must be kept",
+  );
 });
 
 test("after a file that could not be written, who asks waits: a second, twice as long each time, half a minute at most", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   const waitsMs: number[] = [];
-  bench.open(2n, 5);
+  fixture.open(2n, 5);
   for (let i = 0; i < 7; i++) {
-    bench.fails("ENOSPC");
-    const failedMs = bench.world.nowMs;
+    fixture.fails("ENOSPC");
+    const failedMs = fixture.platform.nowMs;
     // As raft does, at the next heartbeat; and another follower, which shares our disk.
-    bench.world.nowMs += 100;
-    bench.open(2n, 5);
-    bench.open(3n, 5);
-    assert.equal(bench.writes.length, 0);
-    assert.ok(bench.world.fireNext(failedMs + 60_000));
-    assert.equal(bench.writes.length, 1);
-    waitsMs.push(bench.world.nowMs - failedMs);
+    fixture.platform.nowMs += 100;
+    fixture.open(2n, 5);
+    fixture.open(3n, 5);
+    assert.equal(fixture.writes.length, 0);
+    assert.ok(fixture.platform.fireNext(failedMs + 60_000));
+    assert.equal(fixture.writes.length, 1);
+    waitsMs.push(fixture.platform.nowMs - failedMs);
   }
   assert.deepEqual(waitsMs, [1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
-  assert.equal(bench.failures.length, 1 + 2 * 6);
-  bench.written(5);
-  assert.deepEqual(bench.paths, ["file-8", "file-8"]);
+  assert.equal(fixture.failures.length, 1 + 2 * 6);
+  fixture.written(5);
+  assert.deepEqual(fixture.paths, ["file-8", "file-8"]);
 });
 
 test("a file that was written ends the waiting, and the next failure waits a second again", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
   for (const _ of [1, 2]) {
-    bench.fails("EIO");
-    bench.open(2n, 5);
-    bench.world.fireNext(bench.world.nowMs + 60_000);
+    fixture.fails("EIO");
+    fixture.open(2n, 5);
+    fixture.platform.fireNext(fixture.platform.nowMs + 60_000);
   }
-  bench.written(5);
-  bench.given[0]!.snapshot.release();
-  bench.open(2n, 6);
-  bench.fails("EIO");
-  assert.match(bench.failures.at(-1)!, /the next attempt is in 1s: EIO$/);
-  bench.world.fireNext(bench.world.nowMs + 60_000);
-  bench.open(2n, 6);
-  assert.equal(bench.writes.length, 1, "nobody asked in time to wait");
+  fixture.written(5);
+  fixture.given[0]!.snapshot.release();
+  fixture.open(2n, 6);
+  fixture.fails("EIO");
+  assert.match(fixture.failures.at(-1)!, /the next attempt is in 1s: EIO$/);
+  fixture.platform.fireNext(fixture.platform.nowMs + 60_000);
+  fixture.open(2n, 6);
+  assert.equal(fixture.writes.length, 1, "nobody asked in time to wait");
 });
 
 test("a file that is there is given to whom it reaches also while no other can be written", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.written(7);
-  bench.open(3n, 9);
-  bench.fails("ENOSPC");
-  bench.open(4n, 6);
-  assert.deepEqual(bench.paths, ["file-1", "file-1"]);
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.written(7);
+  fixture.open(3n, 9);
+  fixture.fails("ENOSPC");
+  fixture.open(4n, 6);
+  assert.deepEqual(fixture.paths, ["file-1", "file-1"]);
 });
 
 test("who waits for the next attempt hears that the member stops", () => {
-  const bench = new Bench();
-  bench.open(2n, 5);
-  bench.fails("ENOSPC");
-  bench.open(2n, 5);
-  bench.snapshots.stop();
-  assert.equal(bench.failures.at(-1), "the member stops");
-  assert.equal(bench.world.timerCount, 0);
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.fails("ENOSPC");
+  fixture.open(2n, 5);
+  fixture.snapshots.stop();
+  assert.equal(fixture.failures.at(-1), "the member stops");
+  assert.equal(fixture.platform.timerCount, 0);
 });
 
 test("a leader whose disk is full tries a follower's snapshot less and less often, and sends it once there is room", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const { storage } = cluster.leader;
   const triedMs: number[] = [];
   const write = storage.writeSnapshot.bind(storage);
   storage.writeSnapshot = (path, done) => {
-    triedMs.push(cluster.world.nowMs);
+    triedMs.push(cluster.platform.nowMs);
     if (triedMs.length > 4) return write(path, done);
     done(new Error("ENOSPC"), null);
     return { cancel: () => {} };

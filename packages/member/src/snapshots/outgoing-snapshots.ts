@@ -76,7 +76,7 @@ export class OutgoingSnapshots {
   /** The files being written or sent. There is one, unless a follower needs newer state than it holds, or another form. */
   readonly #files = new Set<OutgoingFile>();
   /** The file that was removed last: until `untilMs`, the log still keeps the entries after its `index`. */
-  #lately = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
+  #lastRemoved = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
   /** Failed attempts in a row. The backoff holds for all followers: the disk is the same. */
   #failureCount = 0;
   /** Until this fires no file is written, and followers that need one wait. */
@@ -92,8 +92,8 @@ export class OutgoingSnapshots {
 
   /** The log must keep the entries after this index; Infinity if nobody needs them. */
   get heldIndex(): number {
-    const isRecent = this.#options.clock.monotonicMs() < this.#lately.untilMs;
-    let held = isRecent ? this.#lately.index : Number.POSITIVE_INFINITY;
+    const isRecent = this.#options.clock.monotonicMs() < this.#lastRemoved.untilMs;
+    let held = isRecent ? this.#lastRemoved.index : Number.POSITIVE_INFINITY;
     for (const { keepsIndex } of this.#files) held = Math.min(held, keepsIndex);
     return held;
   }
@@ -110,7 +110,7 @@ export class OutgoingSnapshots {
         return;
       }
       if (fits(file.cut, message)) {
-        this.#give(file, file.cut, message, done);
+        this.#serve(file, file.cut, message, done);
         return;
       }
     }
@@ -131,7 +131,7 @@ export class OutgoingSnapshots {
       if (this.#isStopped || error !== null || cut === null) {
         this.#files.delete(file);
         this.#options.databases.removeFile(path);
-        const problem = this.#isStopped ? memberStops() : this.#holdBack(error!);
+        const problem = this.#isStopped ? memberStops() : this.#backOff(error!);
         for (const each of waiters) each.done(problem, null);
         return;
       }
@@ -142,7 +142,7 @@ export class OutgoingSnapshots {
       file.users++;
       const late: Waiter[] = [];
       for (const each of waiters) {
-        if (each === waiter || fits(cut, each.message)) this.#give(file, cut, each.message, each.done);
+        if (each === waiter || fits(cut, each.message)) this.#serve(file, cut, each.message, each.done);
         else late.push(each);
       }
       this.#release(file);
@@ -154,7 +154,7 @@ export class OutgoingSnapshots {
     });
   }
 
-  #holdBack(cause: Error): SnapshotNotWritten {
+  #backOff(cause: Error): SnapshotNotWritten {
     const retryMs = RETRY_BACKOFF.delayMs(++this.#failureCount);
     this.#retry = this.#options.timers.after(retryMs, () => {
       this.#retry = null;
@@ -169,7 +169,7 @@ export class OutgoingSnapshots {
     for (const { done } of this.#waiting.splice(0)) done(memberStops(), null);
   }
 
-  #give(file: OutgoingFile, cut: SnapshotInfo, message: Message, done: OpenDone): void {
+  #serve(file: OutgoingFile, cut: SnapshotInfo, message: Message, done: OpenDone): void {
     file.users++;
     const { clock, sentSeconds } = this.#options;
     const startedMs = clock.monotonicMs();
@@ -209,7 +209,7 @@ export class OutgoingSnapshots {
     this.#files.delete(file);
     this.#options.databases.removeFile(file.path);
     const { clock, holdMs = HOLD_MS } = this.#options;
-    this.#lately = { index: file.keepsIndex, untilMs: clock.monotonicMs() + holdMs };
+    this.#lastRemoved = { index: file.keepsIndex, untilMs: clock.monotonicMs() + holdMs };
   }
 }
 

@@ -16,18 +16,18 @@ import {
   term,
 } from "@quorate/raft";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { behind, install, put, type Received } from "./testing/lagging-follower.ts";
+import { install, put, type Received, withLaggingFollower } from "./testing/lagging-follower.ts";
 
 /** As if it had arrived once more. */
 function receiveAgain({ message, file }: Received, follower: ClusterMachine, heard: (string | null)[]): void {
   const path = "/data/member/again.db";
   follower.disk.open(path, "create").write(file, 0, file.length, 0);
-  follower.owner!.receiveSnapshot(message, path, (error) => heard.push(error?.message ?? null));
+  follower.networkCallbacks!.receiveSnapshot(message, path, (error) => heard.push(error?.message ?? null));
 }
 
 // covers: SN-02
 test("a snapshot that has been installed or is behind us is of no use, and nothing is made of it", async () => {
-  const { cluster, follower, received } = await behind();
+  const { cluster, follower, received } = await withLaggingFollower();
   install(cluster, follower);
   const receive = follower.databases.receive.bind(follower.databases);
   let made = 0;
@@ -49,7 +49,7 @@ test("a snapshot that has been installed or is behind us is of no use, and nothi
 
 // covers: RA-20
 test("a snapshot that contradicts itself is refused, also when it is old", async () => {
-  const { cluster, follower, received } = await behind();
+  const { cluster, follower, received } = await withLaggingFollower();
   install(cluster, follower);
   const { message, file } = received[0]!;
   const bad = new Message(MessageType.Snap, message.to, message.from);
@@ -64,13 +64,13 @@ test("a snapshot that contradicts itself is refused, also when it is old", async
 });
 
 test("a snapshot that lacks a write which the follower has committed is rejected, and the follower's state stays", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const { consensus, proposals, state } = follower.member;
   const last = consensus.lastEntry;
   const append = new Message(MessageType.App, follower.member.id, cluster.leader.member.id);
   const data = proposals.ownEntry(RaftOp.Put, PutRequest.encode({ key: Buffer.from("lost") }));
   append.entries = [new Entry(EntryType.Normal, term(last.term), index(last.index + 1), data)];
-  follower.owner!.step(
+  follower.networkCallbacks!.step(
     Object.assign(append, { term: last.term, logTerm: last.term, index: last.index, commit: last.index + 1 }),
   );
   cluster.settle();
@@ -83,7 +83,7 @@ test("a snapshot that lacks a write which the follower has committed is rejected
 });
 
 test("a snapshot whose database is not what its message announces is rejected, and leaves no file; the next is installed", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const withVoters = (metadata: SnapshotMetadata, voters: readonly bigint[]): SnapshotMetadata => ({
     ...metadata,
     confState: { ...metadata.confState, voters: voters as typeof metadata.confState.voters },
@@ -96,8 +96,8 @@ test("a snapshot whose database is not what its message announces is rejected, a
   ];
   const { store } = follower.member.state;
   const heard: string[] = [];
-  const { receiveSnapshot } = follower.owner!;
-  follower.owner!.receiveSnapshot = (message, path, done) => {
+  const { receiveSnapshot } = follower.networkCallbacks!;
+  follower.networkCallbacks!.receiveSnapshot = (message, path, done) => {
     const mistake = mistakes[heard.length]?.[0];
     if (mistake === undefined) return receiveSnapshot(message, path, done);
     const snapshot = { ...message.snapshot!, metadata: mistake(message.snapshot!.metadata) };
@@ -115,15 +115,15 @@ test("a snapshot whose database is not what its message announces is rejected, a
 });
 
 test("a snapshot of a version that the next start would refuse is refused, and the state stays", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const { backend } = cluster.leader.member.state;
   backend.put("meta", Buffer.from("storageVersion"), Buffer.from("3.8.0"));
   put(cluster, "later");
   cluster.advance(1000);
   const { store } = follower.member.state;
   const heard: string[] = [];
-  const { receiveSnapshot } = follower.owner!;
-  follower.owner!.receiveSnapshot = (message, path, done) => {
+  const { receiveSnapshot } = follower.networkCallbacks!;
+  follower.networkCallbacks!.receiveSnapshot = (message, path, done) => {
     receiveSnapshot(message, path, (error) => {
       heard.push(String(error?.message));
       done(error);
@@ -138,7 +138,7 @@ test("a snapshot of a version that the next start would refuse is refused, and t
 
 /** Everything goes on until the follower's log is about to be replaced; the write is under way then. */
 function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): void {
-  const { wal } = follower.parts;
+  const { wal } = follower.opened;
   const replace = wal.replaceWithSnapshot.bind(wal);
   let isReplacing = false;
   wal.replaceWithSnapshot = (...args) => {
@@ -147,7 +147,7 @@ function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): vo
   };
   cluster.reconnect(follower);
   for (let i = 0; i < 100_000 && !isReplacing; i++) {
-    let isBusy = cluster.world.runTurn();
+    let isBusy = cluster.platform.runTurn();
     for (const { disk, databases } of cluster.machines) {
       if (isReplacing) break;
       if (disk.pendingCount > 0) {
@@ -156,24 +156,24 @@ function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): vo
       }
       if (databases.step()) isBusy = true;
     }
-    if (!isBusy) cluster.world.fireNext(cluster.world.nowMs + 100);
+    if (!isBusy) cluster.platform.fireNext(cluster.platform.nowMs + 100);
   }
   assert.ok(isReplacing, "the log is being replaced");
 }
 
 test("a stop while a snapshot takes the log's place waits for it and closes what is there then", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   untilReplacing(cluster, follower);
   const stopped: (Error | null)[] = [];
   follower.member.stop((error) => stopped.push(error));
   cluster.settle();
   assert.deepEqual(stopped, [null]);
   assert.equal(follower.failure, null);
-  assert.equal(follower.parts.wal.lastIndex, follower.member.state.backend.flushedIndex);
+  assert.equal(follower.opened.wal.lastIndex, follower.member.state.backend.flushedIndex);
 });
 
 test("who asks for a flush while a snapshot takes the log's place hears of it when it has", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   untilReplacing(cluster, follower);
   let isFlushed = false;
   follower.member.state.whenFlushed(() => {
@@ -192,7 +192,7 @@ async function stepsOfInstalling(
   const [follower] = cluster.followers as [ClusterMachine];
   put(cluster, "a");
   cluster.advance(1000);
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   for (let i = 0; i < 10; i++) put(cluster, `k${i}`);
   cluster.advance(1000);
   const before = follower.member.state.backend.flushedIndex;
@@ -200,18 +200,18 @@ async function stepsOfInstalling(
   asked.term = term(leader.member.consensus.term);
   const metadata = { index: index(before), term: term(1), confState: EMPTY_CONF_STATE };
   asked.snapshot = { data: new Uint8Array(0), metadata };
-  leader.owner!.openSnapshot(asked, (error, snapshot) => {
+  leader.networkCallbacks!.openSnapshot(asked, (error, snapshot) => {
     assert.equal(error, null);
     const path = "/data/member/incoming.db";
     const file = leader.disk.contents(snapshot!.path);
     follower.disk.open(path, "create").write(file, 0, file.length, 0);
-    follower.owner!.receiveSnapshot(snapshot!.message, path, (useless) => assert.equal(useless, null));
+    follower.networkCallbacks!.receiveSnapshot(snapshot!.message, path, (useless) => assert.equal(useless, null));
   });
   while (leader.databases.step()) {
     // Until the snapshot is written and given to the follower.
   }
   for (let i = 0; i < steps; i++) {
-    if (cluster.world.runTurn()) continue;
+    if (cluster.platform.runTurn()) continue;
     if (follower.disk.pendingCount > 0) follower.disk.runPending(1);
     else if (!follower.databases.step()) return { follower, before, isOver: true };
   }
@@ -241,7 +241,7 @@ test("whichever step of installing a snapshot is the last, a start has what was 
 });
 
 test("a broken invariant is no reason to refuse a snapshot: it ends the process", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const receive = follower.databases.receive.bind(follower.databases);
   follower.databases.receive = (path, at, done) =>
     receive(path, at, (error, storage) => {

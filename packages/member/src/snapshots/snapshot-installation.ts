@@ -31,7 +31,7 @@ import {
   type SnapshotMetadata,
 } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
-import type { LogWriter } from "../consensus/wal-writer.ts";
+import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-machine/applied-state.ts";
@@ -45,48 +45,48 @@ export class UselessSnapshot extends Error {
   readonly kind = "UselessSnapshot";
 }
 
-export interface SnapshotInstallationParts {
+export interface SnapshotInstallationDeps {
   readonly databases: Databases;
   readonly consensus: Pick<
     Consensus,
     "appliedIndex" | "commitIndex" | "divergenceIn" | "isInstalling" | "step" | "term"
   >;
-  readonly logWriter: Pick<LogWriter, "replace">;
+  readonly walWriter: Pick<WalWriter, "replace">;
   readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "store">;
   readonly counters: MemberCounters;
 }
 
-export type SnapshotInstallationOptions = Pick<MemberOptions, "applyPace" | "timers"> & AppliedStateOptions;
+export type SnapshotInstallationOptions = Pick<MemberOptions, "applyBudget" | "timers"> & AppliedStateOptions;
 
-export interface SnapshotInstallationOwner {
+export interface SnapshotInstallationCallbacks {
   /** The new state is in force. `old`: the members as they were before. */
   stateReplaced(old: Membership): void;
   /** The snapshot lacks writes that are committed here, and is rejected. Null for an observer, which takes any. */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
 }
 
-/** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyPace` lowers it. */
+/** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyBudget` lowers it. */
 const RESTORE_SLICE_RECORDS = 2000;
 const FROM_REMOVED = "its sender was removed from the cluster";
 
 export class SnapshotInstallation {
-  readonly #parts: SnapshotInstallationParts;
+  readonly #deps: SnapshotInstallationDeps;
   readonly #options: SnapshotInstallationOptions;
-  readonly #owner: SnapshotInstallationOwner;
+  readonly #callbacks: SnapshotInstallationCallbacks;
   /** From a file's arrival until its state is installed or refused. */
-  #isUnderWay = false;
+  #isInProgress = false;
   /** The state of step 3, once it is complete. */
   #received: AppliedState | null = null;
   #isStopped = false;
 
   constructor(
-    parts: SnapshotInstallationParts,
+    deps: SnapshotInstallationDeps,
     options: SnapshotInstallationOptions,
-    owner: SnapshotInstallationOwner,
+    callbacks: SnapshotInstallationCallbacks,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#options = options;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
   }
 
   /**
@@ -95,7 +95,7 @@ export class SnapshotInstallation {
    * is of no use here. `checkpoint` is the sender's of its key index, which is used if it fits.
    */
   receive(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void {
-    const { databases, consensus } = this.#parts;
+    const { databases, consensus } = this.#deps;
     if (this.#isFromRemoved(message)) {
       databases.removeFile(path);
       done(new UselessSnapshot(FROM_REMOVED));
@@ -105,10 +105,10 @@ export class SnapshotInstallation {
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
       // It arrived twice, or too late. Raft tells the leader how far this member is, and that is all.
       databases.removeFile(path);
-      const divergence = this.#owner.diverged && consensus.divergenceIn(message);
+      const divergence = this.#callbacks.diverged && consensus.divergenceIn(message);
       if (divergence !== null) {
         done(divergence);
-        this.#owner.diverged?.(divergence);
+        this.#callbacks.diverged?.(divergence);
         return;
       }
       try {
@@ -121,21 +121,21 @@ export class SnapshotInstallation {
       done(null);
       return;
     }
-    if (this.#isUnderWay || this.#isStopped || metadata === undefined) {
+    if (this.#isInProgress || this.#isStopped || metadata === undefined) {
       databases.removeFile(path);
       done(new UselessSnapshot(metadata === undefined ? "the message has no snapshot" : "another snapshot is at work"));
       return;
     }
-    this.#isUnderWay = true;
+    this.#isInProgress = true;
     databases.receive(path, metadata.index, (error, storage) => {
-      if (error !== null || storage === null) return this.#refuse(error!, done);
+      if (error !== null || storage === null) return this.#reject(error!, done);
       let state: AppliedState;
       try {
         state = this.#stateOver(storage, metadata, checkpoint);
       } catch (cause) {
         throwIfBroken(cause);
         databases.discard(storage);
-        return this.#refuse(cause as Error, done);
+        return this.#reject(cause as Error, done);
       }
       this.#restore(state, message, done);
     });
@@ -146,7 +146,7 @@ export class SnapshotInstallation {
    * both have happened. Nothing may be saved or applied in between.
    */
   install({ metadata }: Snapshot, hardState: HardState, done: () => void): void {
-    const { consensus, logWriter, state, counters } = this.#parts;
+    const { consensus, walWriter: logWriter, state, counters } = this.#deps;
     const { log, clock } = this.#options;
     const startedMs = clock.monotonicMs();
     log.info("applying snapshot", {
@@ -161,7 +161,7 @@ export class SnapshotInstallation {
       const old = state.membership;
       state.replace(received, metadata);
       counters.isInstalling = false;
-      if (!this.#isStopped) this.#owner.stateReplaced(old);
+      if (!this.#isStopped) this.#callbacks.stateReplaced(old);
       done();
       log.info("applied snapshot", { "applied-index": metadata.index, "took-ms": clock.monotonicMs() - startedMs });
     });
@@ -181,7 +181,7 @@ export class SnapshotInstallation {
   ): AppliedState {
     const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint));
     // Installed, it would be refused by the next start.
-    if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.complaint);
+    if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     const { appliedIndex, appliedTerm } = state.backend;
     if (appliedIndex !== metadata.index || appliedTerm !== metadata.term) {
       throw new UselessSnapshot(
@@ -198,8 +198,8 @@ export class SnapshotInstallation {
 
   /** Reads the keys, a slice each turn, and then shows raft the snapshot. */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
-    const { consensus } = this.#parts;
-    const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyPace ?? RESTORE_SLICE_RECORDS);
+    const { consensus } = this.#deps;
+    const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyBudget ?? RESTORE_SLICE_RECORDS);
     const step = (): void => {
       if (this.#isStopped) return;
       try {
@@ -208,13 +208,13 @@ export class SnapshotInstallation {
       } catch (cause) {
         throwIfBroken(cause);
         this.#discard(state);
-        return this.#refuse(cause as Error, done);
+        return this.#reject(cause as Error, done);
       }
-      if (this.#owner.diverged !== null && this.#wouldLoseWrites(state, message)) {
+      if (this.#callbacks.diverged !== null && this.#wouldLoseWrites(state, message)) {
         const error = new HistoryDiverged(message.from, message.term, consensus.commitIndex);
         this.#discard(state);
-        this.#refuse(error, done);
-        return this.#owner.diverged(error);
+        this.#reject(error, done);
+        return this.#callbacks.diverged(error);
       }
       this.#received = state;
       try {
@@ -222,7 +222,7 @@ export class SnapshotInstallation {
       } catch (cause) {
         if (!(cause instanceof MalformedMessage)) throw cause;
         this.#discard(state);
-        return this.#refuse(cause, done);
+        return this.#reject(cause, done);
       }
       if (!consensus.isInstalling(message.snapshot!.metadata.index)) this.#discard(state);
       done(null);
@@ -232,34 +232,34 @@ export class SnapshotInstallation {
 
   /** Raft cannot tell: the leader's log no longer has the entries that it would compare. */
   #wouldLoseWrites(received: AppliedState, { term }: Message): boolean {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     const isNewer = term >= consensus.term && received.backend.appliedIndex > consensus.commitIndex;
     return isNewer && !state.store.isWriting && lacksWritesOf(state, received);
   }
 
   /** No message from a removed member may reach raft, and the network lets one through while that member is leaving. */
   #isFromRemoved({ from }: Message): boolean {
-    return this.#parts.state.membership.isRemoved(from);
+    return this.#deps.state.membership.isRemoved(from);
   }
 
   #take(metadata: SnapshotMetadata): AppliedState {
     const state = this.#received;
     assert(state !== null && state.backend.appliedIndex === metadata.index, "raft takes up the snapshot it was shown");
     this.#received = null;
-    this.#isUnderWay = false;
+    this.#isInProgress = false;
     state.confState = metadata.confState;
     return state;
   }
 
-  #refuse(error: Error, done: (error: Error | null) => void): void {
-    this.#isUnderWay = false;
+  #reject(error: Error, done: (error: Error | null) => void): void {
+    this.#isInProgress = false;
     this.#options.log.warn("failed to take up a snapshot from the leader", { error });
     done(error);
   }
 
   #discard(state: AppliedState): void {
     this.#received = null;
-    this.#isUnderWay = false;
-    this.#parts.databases.discard(state.backend.storage);
+    this.#isInProgress = false;
+    this.#deps.databases.discard(state.backend.storage);
   }
 }

@@ -24,7 +24,7 @@ export interface Bootstrap {
 }
 
 /** What a log says of its member from the first moment on. */
-export type LogIdentity = Pick<Bootstrap, "kind" | "memberId" | "clusterId">;
+export type WalIdentity = Pick<Bootstrap, "kind" | "memberId" | "clusterId">;
 
 /** The configured cluster cannot be begun or joined. The message is one line that tells the operator why. */
 export class BootstrapError extends Error {

@@ -3,18 +3,18 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { isMendingUnfinished, Mending, mayStopToMend } from "./database-repair.ts";
-import { LogOfMember } from "./offline-wal.ts";
-import { createLog } from "./open-member.ts";
+import { DatabaseRepair, isRepairUnfinished, mayStopToRepair } from "./database-repair.ts";
+import { OfflineWal } from "./offline-wal.ts";
+import { createWal } from "./open-member.ts";
 
 const WHOLE = { kind: "offered" } as const;
 const DAMAGED = { kind: "failed", message: "this member's database is damaged at revision 4" } as const;
 const ETCD = { kind: "failed", message: "404 page not found" } as const;
 const THREE = [1n, 2n, 3n];
-type Offer = Parameters<typeof mayStopToMend>[2][number]["offer"];
+type Offer = Parameters<typeof mayStopToRepair>[2][number]["offer"];
 
 function stops(memberId: bigint, voters: readonly bigint[], offers: Record<number, Offer>): boolean {
-  return mayStopToMend(
+  return mayStopToRepair(
     memberId,
     voters,
     Object.entries(offers).map(([id, offer]) => ({ id: BigInt(id), offer })),
@@ -44,15 +44,20 @@ test("a start clears away what a crash has left at the end of a mending, and no 
     const machine = new SimulatedMachine({ random: new SeededRandom(seed) });
     const { disk } = machine;
     const time = new SimulatedMember().directories;
-    const world = machine.worldOf({ clock: time.clock, timers: time.timers });
-    createLog(machine.identity, machine.settings.walDirectory, world);
+    const platform = machine.platformOf({ clock: time.clock, timers: time.timers });
+    createWal(machine.identity, machine.settings.walDirectory, platform);
     const left = `${MEMBER_DIRECTORY}/${seed % 2 === 0 ? "mending" : "mended"}`;
     disk.makeDirectory(left);
     for (const name of ["one", "other"]) disk.open(`${left}/${name}`, "create").close();
     for (const directory of [left, MEMBER_DIRECTORY]) disk.syncDirectory(directory);
-    assert.ok(isMendingUnfinished(disk, MEMBER_DIRECTORY));
-    const log = new LogOfMember(machine.settings.walDirectory, world);
-    await new Mending({ memberDirectory: MEMBER_DIRECTORY, log, world, databasesAt: () => assert.fail() }).finish();
+    assert.ok(isRepairUnfinished(disk, MEMBER_DIRECTORY));
+    const log = new OfflineWal(machine.settings.walDirectory, platform);
+    await new DatabaseRepair({
+      memberDirectory: MEMBER_DIRECTORY,
+      wal: log,
+      platform,
+      databasesAt: () => assert.fail(),
+    }).finish();
     assert.deepEqual(disk.readDirectory(MEMBER_DIRECTORY), ["wal"]);
     disk.crash();
     assert.ok(!disk.exists(`${MEMBER_DIRECTORY}/mended`));

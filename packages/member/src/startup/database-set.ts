@@ -115,7 +115,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
     return this.#directories.get(storage);
   }
 
-  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void {
+  onCorruption(found: (storage: Storage, error: StorageCorruptError) => void): void {
     this.#found = found;
   }
 

@@ -27,8 +27,8 @@ function force(machine: SimulatedMachine, forceNewCluster = true): void {
 
 /** Starts one machine of a cluster again, with a world of its own in which nobody else answers. */
 async function startAlone(machine: SimulatedMachine, survivors: readonly Survivor[] = []): Promise<() => void> {
-  const world = new ManualPlatform();
-  const opening = machine.openOver({ clock: world, timers: world, survivors });
+  const platform = new ManualPlatform();
+  const opening = machine.openOver({ clock: platform, timers: platform, survivors });
   opening.catch(() => {});
   for (let i = 0; i < 100; i++) {
     machine.disk.runPending();
@@ -36,7 +36,7 @@ async function startAlone(machine: SimulatedMachine, survivors: readonly Survivo
   }
   (await opening)!.start();
   const settle = (): void => {
-    while (world.runTurn() || machine.disk.pendingCount > 0 || machine.databases.step()) machine.disk.runPending();
+    while (platform.runTurn() || machine.disk.pendingCount > 0 || machine.databases.step()) machine.disk.runPending();
   };
   settle();
   return settle;
@@ -97,7 +97,7 @@ test("a lone voter loses nothing it acknowledged, also if it had a learner", asy
 test("a member whose log has its own removal is refused, and stays as it was", async () => {
   const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
   const machine = cluster.leader;
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   machine.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: machine.id });
   cluster.settle();
   machine.crash();

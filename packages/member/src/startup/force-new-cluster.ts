@@ -55,7 +55,7 @@ export type FindSurvivors = (
 ) => Promise<readonly Survivor[]>;
 
 /** A forced start that is about to change the log. */
-export interface Forcing {
+export interface ForceNewClusterPlan {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** Undefined if the log does not name this member. */
@@ -107,9 +107,9 @@ interface ForceOptions {
   readonly state: AppliedState;
   readonly memberId: bigint;
   readonly maxLearners: number;
-  readonly mark: ForcedMark;
+  readonly marker: ForceNewClusterMarker;
   readonly findSurvivors: FindSurvivors;
-  readonly onForcing?: ((forcing: Forcing) => void) | undefined;
+  readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
   readonly log: Log;
 }
 
@@ -124,8 +124,8 @@ interface ForceOptions {
  * the log removes this one, and with the log's error if that cannot be written.
  */
 export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
-  const { replay, wal, state, memberId, mark, log } = options;
-  if (mark.exists()) {
+  const { replay, wal, state, memberId, marker, log } = options;
+  if (marker.exists()) {
     log.warn(
       "--force-new-cluster is ignored, because it has done its work at an earlier start: remove it. Should most members be lost " +
         "once more, start this one without the flag before you use it again",
@@ -142,7 +142,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   }
   const members = atEnd.members();
   const others = members.filter(({ id }) => id !== memberId);
-  if (others.length > 0) await refuseSurvivors(others, options);
+  if (others.length > 0) await rejectIfPeersRun(others, options);
   const saved = replay.hardState ?? EMPTY_HARD_STATE;
   const at: Term = term(Math.max(saved.term, state.backend.flushedTerm));
   const { flushedIndex, flushedTerm } = state.backend;
@@ -161,7 +161,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   await new Promise<void>((resolve, reject) => {
     wal.save(entries, hardState, (error) => (error === null ? resolve() : reject(error)));
   });
-  mark.write();
+  marker.write();
   log.warn("forcing a new cluster of this member alone", {
     "local-member-id": idText(memberId),
     "removed-member-ids": others.map(({ id }) => idText(id)),
@@ -169,7 +169,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   return { ...replay, hardState, entries: [...replay.entries, ...entries], lastIndex: last };
 }
 
-async function refuseSurvivors(others: readonly Member[], options: ForceOptions): Promise<void> {
+async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions): Promise<void> {
   const { replay, state, findSurvivors, log } = options;
   log.info("looking for the other members before --force-new-cluster removes them", {
     "member-ids": others.map(({ id }) => idText(id)),
@@ -201,7 +201,7 @@ export function changesAfter(appliedIndex: number, entries: readonly Entry[]): M
 }
 
 /** The file that says that the last start had the flag, and needs it no more. */
-export class ForcedMark {
+export class ForceNewClusterMarker {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #path: string;

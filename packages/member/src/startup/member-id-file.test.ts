@@ -4,18 +4,18 @@ import { BrokenInvariant, silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import { SimDisk } from "@quorate/wal/testing";
-import { OwnerFile } from "./member-id-file.ts";
+import { MemberIdFile } from "./member-id-file.ts";
 
 const DIRECTORY = "/member";
 const OWNER = 0x00d1_0000_0000_0001n;
 /** More calls than writing the file takes. */
 const CALLS = 12;
 
-function machine(seed: number): { disk: SimDisk; file: OwnerFile } {
+function machine(seed: number): { disk: SimDisk; file: MemberIdFile } {
   const disk = new SimDisk({ random: new SeededRandom(seed) });
   disk.makeDirectory(DIRECTORY);
   disk.syncDirectory("/");
-  return { disk, file: new OwnerFile({ disk, directory: DIRECTORY, log: silentLog }) };
+  return { disk, file: new MemberIdFile({ disk, directory: DIRECTORY, log: silentLog }) };
 }
 
 test("the owner is remembered over a power failure, and forgotten when it is removed", () => {

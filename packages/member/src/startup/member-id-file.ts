@@ -13,20 +13,20 @@ import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
 const ID_TEXT = /^[0-9a-f]{16}\n$/;
 const FILE_BYTES = 17;
 
-export interface OwnerFileOptions {
+export interface MemberIdFileOptions {
   readonly disk: Disk;
   /** The member's directory, in which the database lies. */
   readonly directory: string;
   readonly log: Log;
 }
 
-export class OwnerFile {
+export class MemberIdFile {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #path: string;
   readonly #log: Log;
 
-  constructor({ disk, directory, log }: OwnerFileOptions) {
+  constructor({ disk, directory, log }: MemberIdFileOptions) {
     this.#disk = disk;
     this.#directory = directory;
     this.#path = `${directory}/owner`;

@@ -6,8 +6,8 @@ import { NO_BYTES } from "@quorate/platform";
 import { Entry, EntryType, index, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { LogOfMember } from "./offline-wal.ts";
-import { createLog } from "./open-member.ts";
+import { OfflineWal } from "./offline-wal.ts";
+import { createWal } from "./open-member.ts";
 
 const DIRECTORY = "/data/member/wal";
 const VOTE = 9n;
@@ -15,9 +15,9 @@ const VOTE = 9n;
 /** A member that has voted in term 3. Its log has a mark at 2 and entries up to 8, those from 6 on of term 2, and 4 is committed. */
 function machine(): SimulatedMember {
   const simulated = new SimulatedMember();
-  const world = simulated.directories;
-  createLog(simulated.identity, DIRECTORY, world);
-  const { wal } = Wal.open({ ...world, directory: DIRECTORY });
+  const platform = simulated.directories;
+  createWal(simulated.identity, DIRECTORY, platform);
+  const { wal } = Wal.open({ ...platform, directory: DIRECTORY });
   const entries = [1, 1, 1, 1, 1, 2, 2, 2].map(
     (each, i) => new Entry(EntryType.Normal, term(each), index(i + 1), NO_BYTES),
   );
@@ -47,8 +47,8 @@ function databaseAt(at: number, ofTerm: number, memberId: bigint): Storage {
 async function after(at: number, ofTerm: number): Promise<string> {
   const simulated = machine();
   for (let i = 0; i < 2; i++) {
-    const log = new LogOfMember(DIRECTORY, simulated.directories);
-    const taken = log.takeUp(databaseAt(at, ofTerm, simulated.identity.memberId));
+    const log = new OfflineWal(DIRECTORY, simulated.directories);
+    const taken = log.adopt(databaseAt(at, ofTerm, simulated.identity.memberId));
     simulated.settle();
     await taken;
     simulated.crash();
@@ -78,7 +78,7 @@ test("any other log begins anew behind the database, and keeps its vote unless t
 test("a database is refused that is too old, has another history, or lacks the member", () => {
   const simulated = machine();
   const { memberId } = simulated.identity;
-  const log = new LogOfMember(DIRECTORY, simulated.directories);
+  const log = new OfflineWal(DIRECTORY, simulated.directories);
   assert.throws(() => log.check(databaseAt(1, 1, memberId)), /at index 1, the log goes on from 2/);
   assert.throws(() => log.check(databaseAt(4, 2, memberId)), /another history/);
   assert.throws(() => log.check(databaseAt(4, 1, 5n)), /does not have this member/);

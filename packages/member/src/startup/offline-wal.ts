@@ -14,21 +14,21 @@ import { EMPTY_HARD_STATE, index, NO_NODE, term } from "@quorate/raft";
 import { type Replay, Wal } from "@quorate/wal";
 import { UselessSnapshot } from "../snapshots/snapshot-installation.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-machine/applied-state.ts";
-import type { LogIdentity } from "./bootstrap.ts";
+import type { WalIdentity } from "./bootstrap.ts";
 import { decodeIdentity, type Platform, segmentSize, termAt } from "./open-member.ts";
 
-export class LogOfMember {
-  readonly identity: LogIdentity;
+export class OfflineWal {
+  readonly identity: WalIdentity;
   readonly #wal: Wal;
   readonly #replay: Replay;
-  readonly #world: Platform;
+  readonly #platform: Platform;
 
   /** Throws as `Wal.open` does. The caller holds the directory's lock, and calls {@link close}. */
-  constructor(directory: string, world: Platform) {
-    const { wal, replay } = Wal.open({ disk: world.disk, directory, log: world.log, ...segmentSize(world) });
+  constructor(directory: string, platform: Platform) {
+    const { wal, replay } = Wal.open({ disk: platform.disk, directory, log: platform.log, ...segmentSize(platform) });
     this.#wal = wal;
     this.#replay = replay;
-    this.#world = world;
+    this.#platform = platform;
     this.identity = decodeIdentity(replay.metadata);
   }
 
@@ -46,18 +46,18 @@ export class LogOfMember {
    * Resolves when the log durably goes on from the database, which must be durable. Call it once; after a crash it may be called
    * again on the log opened anew. Rejects as {@link check} throws, having changed nothing, or with the log's error.
    */
-  async takeUp(storage: Storage): Promise<void> {
+  async adopt(storage: Storage): Promise<void> {
     const { backend, confState } = this.#stateOver(storage);
     const last = { index: index(backend.appliedIndex), term: term(backend.appliedTerm) };
     if (termAt(this.#replay, last.index) === last.term) return;
     const saved = this.#replay.hardState ?? EMPTY_HARD_STATE;
     const promised = last.term > saved.term ? { term: last.term, vote: NO_NODE } : saved;
     const hardState = { term: promised.term, vote: promised.vote, commit: last.index };
-    const mark = { ...last, confState: Buffer.from(confStateJson(confState)) };
+    const marker = { ...last, confState: Buffer.from(confStateJson(confState)) };
     await new Promise<void>((resolve, reject) => {
-      this.#wal.replaceWithSnapshot(mark, hardState, (error) => (error === null ? resolve() : reject(error)));
+      this.#wal.replaceWithSnapshot(marker, hardState, (error) => (error === null ? resolve() : reject(error)));
     });
-    this.#wal.release(mark.index);
+    this.#wal.release(marker.index);
   }
 
   close(): void {
@@ -65,11 +65,11 @@ export class LogOfMember {
   }
 
   #stateOver(storage: Storage): AppliedState {
-    const { clock, log } = this.#world;
+    const { clock, log } = this.#platform;
     const { clusterId, memberId } = this.identity;
-    const state = new AppliedState(storage, { ...NO_LEASE_RUNS, clusterId, clock, log });
+    const state = new AppliedState(storage, { ...UNUSED_LEASE_TIMING, clusterId, clock, log });
     const { appliedIndex, appliedTerm } = state.backend;
-    if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.complaint);
+    if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     if (state.membership.member(memberId) === undefined) {
       throw new UselessSnapshot("the database does not have this member among its members");
     }
@@ -87,7 +87,7 @@ export class LogOfMember {
 }
 
 /** The state is only looked at, so the times of its leases do not matter. */
-const NO_LEASE_RUNS: Pick<AppliedStateOptions, "electionTicks" | "heartbeatMs" | "leaseCheckpointMs"> = {
+const UNUSED_LEASE_TIMING: Pick<AppliedStateOptions, "electionTicks" | "heartbeatMs" | "leaseCheckpointMs"> = {
   electionTicks: 10,
   heartbeatMs: 100,
   leaseCheckpointMs: null,

@@ -13,12 +13,12 @@ import {
   type NodeId,
   term,
 } from "@quorate/raft";
-import type { PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
+import type { PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { databasesIn, removeTree } from "./database-set.ts";
-import { isDatabaseDamage } from "./open-member.ts";
+import { isDatabaseCorruption } from "./open-member.ts";
 
 const CLUSTER = 77n;
 const JOINED: Bootstrap = {
@@ -38,16 +38,16 @@ const JOINED: Bootstrap = {
 /** A member that was added to a running cluster and has been sent nothing yet. */
 class JoiningMember {
   readonly machine = new SimulatedMachine({ random: new SeededRandom(1) });
-  readonly world = new ManualPlatform();
+  readonly platform = new ManualPlatform();
   readonly sent: Message[] = [];
-  #owner: PeerNetworkOwner | null = null;
+  #owner: PeerNetworkCallbacks | null = null;
 
   async boot(): Promise<void> {
     await this.machine.openOver({
-      clock: this.world,
-      timers: this.world,
+      clock: this.platform,
+      timers: this.platform,
       identity: JOINED,
-      outward: { network: (owner) => this.#networkOf(owner) },
+      peerDeps: { network: (owner) => this.#networkOf(owner) },
     });
     this.machine.member.start();
     this.settle();
@@ -63,16 +63,16 @@ class JoiningMember {
 
   crash(): void {
     this.machine.crash();
-    this.world.forget();
+    this.platform.forget();
   }
 
   settle(): void {
-    while (this.world.runTurn() || this.machine.disk.pendingCount > 0 || this.machine.databases.step()) {
+    while (this.platform.runTurn() || this.machine.disk.pendingCount > 0 || this.machine.databases.step()) {
       this.machine.disk.runPending();
     }
   }
 
-  #networkOf(owner: PeerNetworkOwner): PeerNetwork {
+  #networkOf(owner: PeerNetworkCallbacks): PeerNetwork {
     this.#owner = owner;
     return {
       send: (message) => this.sent.push(message),
@@ -166,13 +166,13 @@ test("a member yields to a leader that contradicts it only if that keeps a quoru
     member.answersTo(from(1n, MessageType.App, { term: 2, logTerm: 2, index: 2, commit: 2 }));
     assert.deepEqual(member.answersTo(from(2n, MessageType.App, { term: 4, logTerm: 3, index: 2, commit: 2 })), []);
     for (let timeouts = 1; timeouts <= 5; timeouts++) {
-      member.world.nowMs += electionTicks * heartbeatMs;
+      member.platform.nowMs += electionTicks * heartbeatMs;
       if (keepsLeading || timeouts < 3)
         assert.deepEqual(member.answersTo(from(2n, MessageType.Heartbeat, { term: 4 })), []);
       assert.equal(member.machine.failure instanceof HistoryDiverged, keepsLeading && timeouts >= 3);
     }
     if (keepsLeading) continue;
-    member.world.nowMs += electionTicks * heartbeatMs;
+    member.platform.nowMs += electionTicks * heartbeatMs;
     member.machine.member.consensus.forgetLeader();
     const votes = [2n, 1n].map((id) => member.answersTo(from(id, MessageType.Vote, { term: 9, logTerm: 8, index: 9 })));
     assert.deepEqual(votes, [[], ["vote true"]]);
@@ -219,7 +219,7 @@ test("a database that the log never took up does not stand in for one that has l
     disk.makeDirectory(directory);
     for (const [name, bytes] of files) disk.open(`${directory}/${name}`, "create").write(bytes, 0, bytes.length, 0);
   }
-  const refused = assert.rejects(simulated.boot(), (error) => isDatabaseDamage(error));
+  const refused = assert.rejects(simulated.boot(), (error) => isDatabaseCorruption(error));
   // The start closes both databases before it ends.
   for (let i = 0; i < 100; i++) await Promise.resolve(simulated.databases.step());
   await refused;

@@ -18,16 +18,22 @@ import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
-import { StoredLog } from "../consensus/raft-log-storage.ts";
+import { RaftLogStorage } from "../consensus/raft-log-storage.ts";
 import { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state-machine/applied-state.ts";
 import type { Databases } from "../state-machine/databases.ts";
-import { IndexFile, type IndexFileOptions } from "../state-machine/index-checkpoint.ts";
-import type { VolumePlaces } from "../volumes/volume-monitor.ts";
-import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
-import { changesAfter, type FindSurvivors, ForcedMark, type Forcing, forceNewCluster } from "./force-new-cluster.ts";
-import { isOwnedBy, OwnerFile } from "./member-id-file.ts";
+import { IndexCheckpoint, type IndexCheckpointOptions } from "../state-machine/index-checkpoint.ts";
+import type { VolumePaths } from "../volumes/volume-monitor.ts";
+import { type Bootstrap, bootstrapEntries, bootstrapHardState, type WalIdentity } from "./bootstrap.ts";
+import {
+  changesAfter,
+  type FindSurvivors,
+  ForceNewClusterMarker,
+  type ForceNewClusterPlan,
+  forceNewCluster,
+} from "./force-new-cluster.ts";
+import { isOwnedBy, MemberIdFile } from "./member-id-file.ts";
 
 /** The data directory cannot be used as it is. The message is one line that tells the operator why. */
 export class DataDirectoryError extends Error {
@@ -48,12 +54,12 @@ export interface Platform {
   /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
   readonly raftLimits?: Partial<RaftLimits>;
   /** Replaces how often and in which slices the checkpoint of the key index is written. */
-  readonly checkpointPace?: CheckpointPace | undefined;
+  readonly checkpointSchedule?: CheckpointSchedule | undefined;
   /** The simulator's is tiny, so that records are read back from the database's files. */
   readonly recordMemory?: RecordMemory | undefined;
 }
 
-export type CheckpointPace = Pick<IndexFileOptions, "dueRevisions" | "slice">;
+export type CheckpointSchedule = Pick<IndexCheckpointOptions, "dueRevisions" | "slice">;
 
 export type RaftLimits = Pick<
   RaftConfig,
@@ -66,25 +72,25 @@ export interface MemberParts {
   /** The log is an observer's. */
   readonly isObserver: boolean;
   readonly raft: RawNode;
-  readonly logStorage: StoredLog;
+  readonly logStorage: RaftLogStorage;
   readonly wal: Wal;
   readonly state: AppliedState;
   readonly databases: Databases;
-  readonly places: VolumePlaces;
+  readonly volumePaths: VolumePaths;
   readonly ids: RequestIds;
-  readonly indexFile: IndexFile;
+  readonly indexCheckpoint: IndexCheckpoint;
   /** Index of the newest snapshot mark in the log; 0: none. */
-  readonly markedIndex: number;
+  readonly markerIndex: number;
   /** The log had entries before this start. */
   readonly isInitialized: boolean;
   /** This start has written the entries that begin a new cluster. */
   readonly hasBootstrapped: boolean;
   /** The members to connect to while the log does not name any yet. */
-  readonly firstPeers: readonly ClusterMember[];
+  readonly initialPeers: readonly ClusterMember[];
 }
 
 /** What an operator decides about how a member is opened. */
-export interface OpeningSettings {
+export interface StartupSettings {
   readonly walDirectory: string;
   /** Forget the other members and go on alone, with the data there is (force-new-cluster.ts). */
   readonly forceNewCluster: boolean;
@@ -93,24 +99,24 @@ export interface OpeningSettings {
 }
 
 export interface OpenOptions {
-  readonly settings: OpeningSettings &
+  readonly settings: StartupSettings &
     Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
   /** All databases that were found, each complete. Those that are not used are discarded. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
   /** Where the database and its companions lie: the checkpoint of the key index, and the note of whose database it is. */
   readonly memberDirectory: string;
-  readonly world: Platform;
+  readonly platform: Platform;
   /** What the log was created from, if this start did so; null at a restart. */
   readonly created: Bootstrap | null;
   /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
-  readonly identify: (stored: LogIdentity) => Promise<Bootstrap>;
+  readonly identify: (stored: WalIdentity) => Promise<Bootstrap>;
   /** As in MemberOptions. Default: that of this server. */
   readonly serverVersion?: string | undefined;
   /** Called before `forceNewCluster` removes other members. */
   readonly findSurvivors: FindSurvivors;
   /** Called when `forceNewCluster` has been allowed, before it changes the log. Default: nothing. */
-  readonly onForcing?: ((forcing: Forcing) => void) | undefined;
+  readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -126,17 +132,17 @@ const IDENTITY_BYTES = 16;
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 
 /** Creates an empty log that holds the member's identity. The entries that begin the cluster are written when it is opened. */
-export function createLog(bootstrap: Bootstrap, directory: string, world: Platform): void {
+export function createWal(bootstrap: Bootstrap, directory: string, platform: Platform): void {
   Wal.create({
-    disk: world.disk,
+    disk: platform.disk,
     directory,
     metadata: encodeIdentity(bootstrap),
-    random: world.random,
-    log: world.log,
-    ...segmentSizeIn(directory, world),
+    random: platform.random,
+    log: platform.log,
+    ...segmentSizeIn(directory, platform),
   }).close();
   const { memberId, clusterId } = bootstrap;
-  world.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
+  platform.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
 }
 
 /**
@@ -144,19 +150,19 @@ export function createLog(bootstrap: Bootstrap, directory: string, world: Platfo
  * both are closed, so that this process can mend them and open them again.
  */
 export async function openMember(options: OpenOptions): Promise<MemberParts> {
-  const held: Held = { wal: null, storages: options.storages };
+  const resources: OpenResources = { wal: null, storages: options.storages };
   try {
-    return await openHolding(options, held);
+    return await openTracked(options, resources);
   } catch (error) {
-    if (!isDatabaseDamage(error)) throw error;
-    held.wal?.close();
-    await Promise.all(held.storages.map((storage) => new Promise((closed) => storage.close(closed))));
+    if (!isDatabaseCorruption(error)) throw error;
+    resources.wal?.close();
+    await Promise.all(resources.storages.map((storage) => new Promise((closed) => storage.close(closed))));
     throw error;
   }
 }
 
 /** Whether a start has failed for a reason that a whole database would take away. */
-export function isDatabaseDamage(error: unknown): error is Error {
+export function isDatabaseCorruption(error: unknown): error is Error {
   const { kind } = (error ?? {}) as { kind?: unknown };
   return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
 }
@@ -168,39 +174,39 @@ export function termAt({ snapshotMark, entries }: Replay, at: number): number | 
 }
 
 /** The log and the databases that an opening has opened so far. */
-interface Held {
+interface OpenResources {
   wal: Wal | null;
   storages: readonly Storage[];
 }
 
-async function openHolding(options: OpenOptions, held: Held): Promise<MemberParts> {
-  const { settings, databases, memberDirectory, world } = options;
-  const { disk, clock, timers, log, random } = world;
+async function openTracked(options: OpenOptions, resources: OpenResources): Promise<MemberParts> {
+  const { settings, databases, memberDirectory, platform } = options;
+  const { disk, clock, timers, log, random } = platform;
   const candidates = options.storages
     .map((storage) => new Backend({ storage }))
     .sort((a, b) => a.flushedIndex - b.flushedIndex);
   const least = candidates[0]!;
   const most = candidates[candidates.length - 1]!;
-  const ownerFile = new OwnerFile({ disk, directory: memberDirectory, log });
-  const owner = ownerFile.read();
+  const memberIdFile = new MemberIdFile({ disk, directory: memberDirectory, log });
+  const owner = memberIdFile.read();
   const { wal, replay } = Wal.open({
     disk,
     directory: settings.walDirectory,
     log,
-    ...segmentSizeIn(settings.walDirectory, world),
+    ...segmentSizeIn(settings.walDirectory, platform),
     // What a database has applied was durable in the log first; a log that ends earlier has lost entries.
     mustReach: index(least.flushedIndex),
-    isUsable: (mark) => mark.index <= most.flushedIndex,
-    accept: (metadata) => refuseOthersLog(owner, metadata, memberDirectory, settings.walDirectory),
+    isUsable: (marker) => marker.index <= most.flushedIndex,
+    accept: (metadata) => checkWalOwner(owner, metadata, memberDirectory, settings.walDirectory),
   });
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
-  held.wal = wal;
+  resources.wal = wal;
   if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
     // Rot has taken the member's own database back behind the mark, and the other is of a snapshot that the log never took up.
     throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
   }
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
-  held.storages = [used.storage];
+  resources.storages = [used.storage];
 
   await defragmentAtStart(used.storage, settings.bootstrapDefragBytes, log);
   const identity = decodeIdentity(replay.metadata);
@@ -211,7 +217,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       `${memberDirectory} is an observer's, which --force-new-cluster cannot make a member: force one that votes, or restore a snapshot`,
     );
   }
-  if (owner !== memberId) ownerFile.write(memberId);
+  if (owner !== memberId) memberIdFile.write(memberId);
   if (options.created === null) {
     log.info("restarting local member", {
       "local-member-id": idText(memberId),
@@ -220,27 +226,33 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       "last-index": replay.lastIndex,
     });
   }
-  const indexFile = new IndexFile({ disk, path: `${memberDirectory}/index`, timers, log, ...world.checkpointPace });
-  const stateOptions = { ...settings, clusterId, clock, log, recordMemory: world.recordMemory };
-  const state = AppliedState.open(used.storage, stateOptions, indexFile.reader());
+  const indexCheckpoint = new IndexCheckpoint({
+    disk,
+    path: `${memberDirectory}/index`,
+    timers,
+    log,
+    ...platform.checkpointSchedule,
+  });
+  const stateOptions = { ...settings, clusterId, clock, log, recordMemory: platform.recordMemory };
+  const state = AppliedState.open(used.storage, stateOptions, indexCheckpoint.reader());
   if (!state.storageVersion.isSupported) {
     // A newer server wrote it, with contents that this one may not understand, or the version is damaged.
-    throw new DataDirectoryError(state.storageVersion.complaint);
+    throw new DataDirectoryError(state.storageVersion.unsupportedReason);
   }
   const tooOld = tooOldComplaint(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
   if (tooOld !== null) throw new DataDirectoryError(tooOld);
   const { flushedIndex, flushedTerm } = state.backend;
-  const logStorage = new StoredLog({
+  const logStorage = new RaftLogStorage({
     index: index(flushedIndex),
     term: flushedTerm as Term,
     confState: state.confState,
   });
-  const mark = new ForcedMark(memberDirectory, { disk, log });
-  if (!settings.forceNewCluster) mark.remove();
-  let firstPeers: readonly ClusterMember[] = [];
+  const marker = new ForceNewClusterMarker(memberDirectory, { disk, log });
+  if (!settings.forceNewCluster) marker.remove();
+  let initialPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
     // There is nobody to leave yet. A flag that stays must not do it later.
-    if (settings.forceNewCluster) mark.write();
+    if (settings.forceNewCluster) marker.write();
     const bootstrap = options.created ?? (await options.identify(identity));
     // The first entries are the same on all members, and name them all. Those of another list would not fit the others' log.
     if (bootstrap.memberId !== memberId || bootstrap.clusterId !== clusterId) {
@@ -248,19 +260,19 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
         `${settings.walDirectory} was created for ${describe(identity)}, but the configuration describes ${describe(bootstrap)}: start it with the flags of its first start, or, as it has stored nothing yet, remove ${memberDirectory} and ${settings.walDirectory}`,
       );
     }
-    firstPeers = bootstrap.members;
+    initialPeers = bootstrap.members;
     if (identity.kind !== "new") {
       // It may have voted before the leader sent it any entry. Forgetting that, it could vote twice in a term: two leaders.
       logStorage.restore(replay, flushedIndex);
     } else {
-      const { entries, hardState } = await beginCluster(bootstrap, wal);
+      const { entries, hardState } = await bootstrapCluster(bootstrap, wal);
       logStorage.append(entries);
       logStorage.setHardState(hardState);
     }
   } else {
     const { findSurvivors, onForcing } = options;
     const { maxLearners } = settings;
-    const forced = { replay, wal, state, memberId, maxLearners, mark, findSurvivors, onForcing, log };
+    const forced = { replay, wal, state, memberId, maxLearners, mark: marker, findSurvivors, onForcing, log };
     logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
   const raft = new RawNode({
@@ -274,7 +286,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     maxUncommittedSizeBytes: UNCOMMITTED_BYTES_MAX,
     maxInflightMessages: INFLIGHT_MESSAGES_MAX,
     maxInflightBytes: INFLIGHT_BYTES_MAX,
-    ...world.raftLimits,
+    ...platform.raftLimits,
     checkQuorum: true,
     preVote: settings.preVote,
     readOnly: "safe",
@@ -286,7 +298,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     stepDownOnRemoval: false,
     asyncStorageWrites: true,
     random,
-    log: world.raftLog,
+    log: platform.raftLog,
   });
   return {
     id: memberId,
@@ -296,15 +308,15 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     wal,
     state,
     databases,
-    places: { disk, memberDirectory, walDirectory: settings.walDirectory },
+    volumePaths: { disk, memberDirectory, walDirectory: settings.walDirectory },
     ids: isObserver
       ? RequestIds.ofObserver(memberId, clock.wallMs(), random)
       : new RequestIds(memberId, clock.wallMs()),
-    indexFile,
-    markedIndex: replay.snapshotMark?.index ?? 0,
+    indexCheckpoint,
+    markerIndex: replay.snapshotMark?.index ?? 0,
     isInitialized: replay.lastIndex > 0,
     hasBootstrapped: replay.lastIndex === 0 && identity.kind === "new",
-    firstPeers,
+    initialPeers,
   };
 }
 
@@ -316,7 +328,7 @@ export function membersAtLogEnd({ state, logStorage }: MemberParts, maxLearners:
 }
 
 /** Throws {@link DataDirectoryError} if the log with this metadata is not that of the database's `owner`. */
-export function refuseOthersLog(
+export function checkWalOwner(
   owner: bigint | null,
   metadata: Uint8Array,
   memberDirectory: string,
@@ -353,7 +365,7 @@ function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): 
  * Writes the beginning of a new cluster's log, which is the same on every member, as in etcd: one committed entry for each member.
  * After a crash before that the log has no entries, and the next start writes them.
  */
-function beginCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
+function bootstrapCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
   const entries = bootstrapEntries(bootstrap);
   const hardState = bootstrapHardState(entries);
   return new Promise((resolve, reject) => {
@@ -372,7 +384,7 @@ function encodeIdentity({ kind, memberId, clusterId }: Bootstrap): Uint8Array {
   return bytes;
 }
 
-export function decodeIdentity(metadata: Uint8Array): LogIdentity {
+export function decodeIdentity(metadata: Uint8Array): WalIdentity {
   const kindByte = metadata.length === IDENTITY_BYTES + 1 ? metadata[IDENTITY_BYTES] : null;
   const kind = kindByte === KIND_BYTES.join ? "join" : kindByte === KIND_BYTES.observer ? "observer" : "new";
   if (metadata.length !== IDENTITY_BYTES && kind === "new") {
@@ -386,17 +398,17 @@ export function decodeIdentity(metadata: Uint8Array): LogIdentity {
   };
 }
 
-function describe({ memberId, clusterId }: LogIdentity): string {
+function describe({ memberId, clusterId }: WalIdentity): string {
   return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
 }
 
 /** The usual segments would take too much of a small volume. */
-function segmentSizeIn(directory: string, world: Platform): { segmentBytes?: number } {
-  const { disk } = world;
-  if (world.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(world);
+function segmentSizeIn(directory: string, platform: Platform): { segmentBytes?: number } {
+  const { disk } = platform;
+  if (platform.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(platform);
   return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? { segmentBytes: SMALL_SEGMENT_BYTES } : {};
 }
 
-export function segmentSize(world: Platform): { segmentBytes?: number } {
-  return world.segmentBytes === undefined ? {} : { segmentBytes: world.segmentBytes };
+export function segmentSize(platform: Platform): { segmentBytes?: number } {
+  return platform.segmentBytes === undefined ? {} : { segmentBytes: platform.segmentBytes };
 }

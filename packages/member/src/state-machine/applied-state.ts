@@ -128,7 +128,7 @@ class StorageVersion {
   }
 
   /** Tells an operator why the database is not supported. */
-  get complaint(): string {
+  get unsupportedReason(): string {
     return `the database has the form of version ${this.text}, this server knows those up to ${VERSIONS.cluster}`;
   }
 

@@ -22,7 +22,7 @@ import { AuthStore } from "@quorate/auth";
 import { encodeChange, encodeMember, type Member, type MembershipChange } from "@quorate/membership";
 import { TABLES, type Table } from "@quorate/mvcc";
 import { collect } from "@quorate/mvcc/testing";
-import { BrokenInvariant, endlessPace } from "@quorate/platform";
+import { BrokenInvariant, unlimitedBudget } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { ConfChangeType, type ConfState, Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
@@ -31,34 +31,42 @@ import { confStateJson, parseConfState } from "./applied-state.ts";
 import { Applier } from "./applier.ts";
 
 /** The applier over the parts of a member that is not started. */
-class Bench {
+class Fixture {
   readonly simulated: SimulatedMember;
   readonly outcomes: string[] = [];
   readonly terms: number[] = [];
   readonly changes: string[] = [];
-  readonly pace = endlessPace();
+  readonly pace = unlimitedBudget();
   readonly applier: Applier;
   #index = 0;
 
-  static async open(nowMs = 1000): Promise<Bench> {
+  static async open(nowMs = 1000): Promise<Fixture> {
     const simulated = new SimulatedMember();
-    simulated.world.nowMs = nowMs;
+    simulated.platform.nowMs = nowMs;
     await simulated.open();
-    return new Bench(simulated);
+    return new Fixture(simulated);
   }
 
   constructor(simulated: SimulatedMember) {
     this.simulated = simulated;
-    this.applier = new Applier(this.simulated.parts.state, 1, 0, this.pace, new MemberCounters(this.simulated.world), {
-      entryApplied: (_high, low, outcome) => this.outcomes.push(`${low} ${outcome.error ?? "ok"} ${outcome.revision}`),
-      applyConfChange: (change) => confState({ voters: change.nodeId === 0n ? [] : [change.nodeId] }),
-      membershipChanged: (change) => this.changes.push(change.kind),
-      clusterVersionSet: (version) => this.changes.push(version),
-      termBegan: (began) => this.terms.push(began),
-      loggedIn: () => {},
-      credentialsDropped: () => {},
-      rightsChanged: () => {},
-    });
+    this.applier = new Applier(
+      this.simulated.opened.state,
+      1,
+      0,
+      this.pace,
+      new MemberCounters(this.simulated.platform),
+      {
+        entryApplied: (_high, low, outcome) =>
+          this.outcomes.push(`${low} ${outcome.error ?? "ok"} ${outcome.revision}`),
+        applyConfChange: (change) => confState({ voters: change.nodeId === 0n ? [] : [change.nodeId] }),
+        membershipChanged: (change) => this.changes.push(change.kind),
+        clusterVersionSet: (version) => this.changes.push(version),
+        termBegan: (began) => this.terms.push(began),
+        loggedIn: () => {},
+        credentialsDropped: () => {},
+        permissionsChanged: () => {},
+      },
+    );
   }
 
   /** Applies one operation and asserts that the applied index followed, whatever came of it. */
@@ -113,34 +121,34 @@ function conf(): Uint8Array {
 }
 
 /** Entries of every kind, with what each comes to; most come to nothing. */
-function everything(bench: Bench): string[] {
-  bench.entry(EntryType.ConfChange, conf());
-  bench.entry(EntryType.Normal, Buffer.alloc(0));
+function everything(fixture: Fixture): string[] {
+  fixture.entry(EntryType.ConfChange, conf());
+  fixture.entry(EntryType.Normal, Buffer.alloc(0));
   return [
-    bench.apply(RaftOp.Put, put()),
-    bench.apply(RaftOp.Put, put(99n)),
-    bench.apply(RaftOp.LeaseGrant, grant(7n)),
-    bench.apply(RaftOp.LeaseGrant, grant(7n)),
-    bench.apply(RaftOp.Put, put(7n)),
-    bench.apply(RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: 99n })),
-    bench.apply(RaftOp.DeleteRange, DeleteRangeRequest.encode({ key: Buffer.from("none") })),
-    bench.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 99 })),
-    bench.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 2 })),
-    bench.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 2 })),
-    bench.apply(RaftOp.Txn, TxnRequest.encode({ success: [{ requestRange: { key: a, revision: 50 } }] } as never)),
-    bench.apply(RaftOp.Alarm, alarm(AlarmAction.GET, AlarmType.NONE)),
-    bench.apply(RaftOp.Alarm, alarm(AlarmAction.DEACTIVATE, AlarmType.CORRUPT)),
-    bench.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.NOSPACE)),
-    bench.apply(RaftOp.Put, put()),
-    bench.apply(RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: 7n })),
-    bench.apply(RaftOp.ClusterVersionSet, ClusterVersionSetRequest.encode({ ver: "3.7.0" })),
+    fixture.apply(RaftOp.Put, put()),
+    fixture.apply(RaftOp.Put, put(99n)),
+    fixture.apply(RaftOp.LeaseGrant, grant(7n)),
+    fixture.apply(RaftOp.LeaseGrant, grant(7n)),
+    fixture.apply(RaftOp.Put, put(7n)),
+    fixture.apply(RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: 99n })),
+    fixture.apply(RaftOp.DeleteRange, DeleteRangeRequest.encode({ key: Buffer.from("none") })),
+    fixture.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 99 })),
+    fixture.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 2 })),
+    fixture.apply(RaftOp.Compaction, CompactionRequest.encode({ revision: 2 })),
+    fixture.apply(RaftOp.Txn, TxnRequest.encode({ success: [{ requestRange: { key: a, revision: 50 } }] } as never)),
+    fixture.apply(RaftOp.Alarm, alarm(AlarmAction.GET, AlarmType.NONE)),
+    fixture.apply(RaftOp.Alarm, alarm(AlarmAction.DEACTIVATE, AlarmType.CORRUPT)),
+    fixture.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.NOSPACE)),
+    fixture.apply(RaftOp.Put, put()),
+    fixture.apply(RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: 7n })),
+    fixture.apply(RaftOp.ClusterVersionSet, ClusterVersionSetRequest.encode({ ver: "3.7.0" })),
   ];
 }
 
 // covers: AP-04 (etcd#13946, etcd#14419)
 test("the applied index follows every entry: refused, failed, empty, a question, a configuration", async () => {
-  const bench = await Bench.open();
-  assert.deepEqual(everything(bench), [
+  const fixture = await Fixture.open();
+  assert.deepEqual(everything(fixture), [
     "ok 2",
     "LeaseNotFound 2",
     "ok 2",
@@ -159,14 +167,14 @@ test("the applied index follows every entry: refused, failed, empty, a question,
     "ok 4",
     "ok 4",
   ]);
-  bench.flush();
-  assert.deepEqual(bench.terms, [1]);
+  fixture.flush();
+  assert.deepEqual(fixture.terms, [1]);
 });
 
 // covers: AP-07 (etcd#21432), AP-09 (etcd#14149)
 test("what is applied depends on entries alone, not on clocks, waiters or members", async () => {
-  const one = await Bench.open(1000);
-  const other = await Bench.open(987_654_321);
+  const one = await Fixture.open(1000);
+  const other = await Fixture.open(987_654_321);
   other.simulated.member.state.lessor.promote(0);
   everything(one);
   everything(other);
@@ -187,39 +195,39 @@ test("an operation this build does not know, or bytes that are none, stop it bef
     encodeRaftRequest(1, 1, Buffer.alloc(0), 0, RaftOp.Put, Buffer.from([0xff]), 0, 1),
     Buffer.from([0xff]),
   ]) {
-    const bench = await Bench.open();
+    const fixture = await Fixture.open();
     const entry = new Entry(EntryType.Normal, term(1), index(1), data);
-    assert.throws(() => bench.applier.apply(entry));
-    assert.deepEqual(bench.outcomes, []);
-    assert.equal(bench.simulated.member.state.backend.appliedIndex, 0);
+    assert.throws(() => fixture.applier.apply(entry));
+    assert.deepEqual(fixture.outcomes, []);
+    assert.equal(fixture.simulated.member.state.backend.appliedIndex, 0);
   }
-  const bench = await Bench.open();
+  const fixture = await Fixture.open();
   const unknown = new Entry(EntryType.Normal, term(1), index(1), operation(5000));
-  assert.throws(() => bench.applier.apply(unknown), BrokenInvariant);
+  assert.throws(() => fixture.applier.apply(unknown), BrokenInvariant);
 });
 
 // covers: AP-14
 test("what clients of other members may ask for is applied: unknown groups, txns nested deeper than the stack", async () => {
-  const bench = await Bench.open();
+  const fixture = await Fixture.open();
   const group = Buffer.from("a3060801a406", "hex");
-  assert.equal(bench.apply(RaftOp.Put, Buffer.concat([put(), group])), "ok 2");
+  assert.equal(fixture.apply(RaftOp.Put, Buffer.concat([put(), group])), "ok 2");
   const writer = new Writer();
   const starts: number[] = [];
   for (let level = 1; level < 4999; level++) starts.push(writer.begin(0x12), writer.begin(0x22));
   writer.raw(TxnRequest.encode({ success: [{ requestPut: { key: a, value: a } }] }), 0, 10);
   for (const start of starts.reverse()) writer.finish(start);
   const deep = writer.copy();
-  assert.equal(bench.apply(RaftOp.Txn, deep), "ok 3");
+  assert.equal(fixture.apply(RaftOp.Txn, deep), "ok 3");
   const raise = alarm(AlarmAction.ACTIVATE, AlarmType.NOSPACE);
-  assert.equal(bench.apply(RaftOp.Alarm, raise), "ok 3");
-  assert.equal(bench.apply(RaftOp.Txn, deep), "NoSpace 3");
+  assert.equal(fixture.apply(RaftOp.Alarm, raise), "ok 3");
+  assert.equal(fixture.apply(RaftOp.Txn, deep), "NoSpace 3");
 });
 
 test("corruption refuses every write, but not what tells of it and ends it", async () => {
-  const bench = await Bench.open();
-  bench.apply(RaftOp.LeaseGrant, grant(7n));
-  bench.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.CORRUPT));
-  bench.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.NOSPACE));
+  const fixture = await Fixture.open();
+  fixture.apply(RaftOp.LeaseGrant, grant(7n));
+  fixture.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.CORRUPT));
+  fixture.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.NOSPACE));
   const txn = TxnRequest.encode({ success: [{ requestDeleteRange: { key: a } }] } as never);
   for (const [op, bytes] of [
     [RaftOp.Put, put()],
@@ -229,17 +237,17 @@ test("corruption refuses every write, but not what tells of it and ends it", asy
     [RaftOp.LeaseGrant, grant(8n)],
     [RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: 7n })],
   ] as const) {
-    assert.equal(bench.apply(op, bytes), "Corrupt 1");
+    assert.equal(fixture.apply(op, bytes), "Corrupt 1");
   }
-  assert.equal(bench.apply(RaftOp.Alarm, alarm(AlarmAction.DEACTIVATE, AlarmType.CORRUPT)), "ok 1");
-  assert.equal(bench.apply(RaftOp.Put, put()), "NoSpace 1");
+  assert.equal(fixture.apply(RaftOp.Alarm, alarm(AlarmAction.DEACTIVATE, AlarmType.CORRUPT)), "ok 1");
+  assert.equal(fixture.apply(RaftOp.Put, put()), "NoSpace 1");
 });
 
 test("the configuration is kept with the entry that made it, whatever the ids", async () => {
-  const bench = await Bench.open();
-  bench.entry(EntryType.ConfChange, conf());
-  bench.flush();
-  const stored = bench.simulated.storage.get("meta", Buffer.from("confState"));
+  const fixture = await Fixture.open();
+  fixture.entry(EntryType.ConfChange, conf());
+  fixture.flush();
+  const stored = fixture.simulated.storage.get("meta", Buffer.from("confState"));
   assert.equal(Buffer.from(stored!).toString(), '{"voters":[9],"auto_leave":false}');
   for (const state of [
     confState({}),
@@ -257,8 +265,8 @@ test("the configuration is kept with the entry that made it, whatever the ids", 
 
 // covers: MB-02, MB-06, MB-13
 test("a change of the membership that does not fit changes nothing, here or in raft, and moves the index all the same", async () => {
-  const bench = await Bench.open();
-  const { membership } = bench.simulated.member.state;
+  const fixture = await Fixture.open();
+  const { membership } = fixture.simulated.member.state;
   const member = (id: bigint, url: string, isLearner = false): Member => ({
     id,
     peerUrls: [url],
@@ -267,10 +275,10 @@ test("a change of the membership that does not fit changes nothing, here or in r
     clientUrls: [],
   });
   const apply = (change: MembershipChange): string => {
-    const before = bench.changes.length;
-    bench.entry(EntryType.ConfChange, encodeConfChange({ id: 5n, ...encodeChange(change) }));
-    const told = bench.changes.length > before ? ` ${bench.changes.at(-1)}` : "";
-    return bench.outcomes.at(-1)!.split(" ")[1]! + told;
+    const before = fixture.changes.length;
+    fixture.entry(EntryType.ConfChange, encodeConfChange({ id: 5n, ...encodeChange(change) }));
+    const told = fixture.changes.length > before ? ` ${fixture.changes.at(-1)}` : "";
+    return fixture.outcomes.at(-1)!.split(" ")[1]! + told;
   };
   assert.equal(apply({ kind: "add", member: member(1n, "http://a:1") }), "ok add");
   assert.equal(apply({ kind: "add", member: member(1n, "http://b:1") }), "MemberExists");
@@ -283,43 +291,43 @@ test("a change of the membership that does not fit changes nothing, here or in r
   assert.equal(apply({ kind: "promote", id: 2n }), "MemberNotLearner");
   assert.equal(apply({ kind: "remove", id: 2n }), "ok remove");
   assert.equal(apply({ kind: "add", member: member(2n, "http://b:1") }), "MemberNotFound");
-  assert.deepEqual(bench.simulated.parts.state.confState.voters, [], "raft heard of a change of node 0");
+  assert.deepEqual(fixture.simulated.opened.state.confState.voters, [], "raft heard of a change of node 0");
 });
 
 // covers: LE-06
 test("recorded remaining times are used by the next leader's clock", async () => {
-  const bench = await Bench.open();
-  bench.apply(RaftOp.LeaseGrant, LeaseGrantRequest.encode({ ID: 7n, TTL: 600 }));
-  bench.apply(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: [{ ID: 7n, remainingTTL: 40 }] }));
-  const { lessor } = bench.simulated.member.state;
+  const fixture = await Fixture.open();
+  fixture.apply(RaftOp.LeaseGrant, LeaseGrantRequest.encode({ ID: 7n, TTL: 600 }));
+  fixture.apply(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: [{ ID: 7n, remainingTTL: 40 }] }));
+  const { lessor } = fixture.simulated.member.state;
   lessor.promote(0);
   assert.equal(lessor.timeToLive(7n)?.remainingSeconds, 40);
 });
 
 test("a read that another member put into the log changes nothing", async () => {
-  const bench = await Bench.open();
-  assert.equal(bench.apply(RaftOp.Range, RangeRequest.encode({ key: a })), "ok 1");
+  const fixture = await Fixture.open();
+  assert.equal(fixture.apply(RaftOp.Range, RangeRequest.encode({ key: a })), "ok 1");
 });
 
 test("users and roles of any name are applied, as on etcd's members, and there after a restart", async () => {
-  const bench = await Bench.open();
+  const fixture = await Fixture.open();
   const long = "n".repeat(20_000);
   const add = AuthUserAddRequest.encode({ name: long, hashedPassword: Buffer.from("hash").toString("base64") });
-  assert.match(bench.apply(RaftOp.AuthUserAdd, add), /^ok/);
-  assert.match(bench.apply(RaftOp.AuthUserAdd, add), /^UserAlreadyExists/);
-  assert.match(bench.apply(RaftOp.AuthRoleAdd, AuthRoleAddRequest.encode({ name: long })), /^ok/);
-  bench.flush();
-  const { storage } = bench.simulated;
+  assert.match(fixture.apply(RaftOp.AuthUserAdd, add), /^ok/);
+  assert.match(fixture.apply(RaftOp.AuthUserAdd, add), /^UserAlreadyExists/);
+  assert.match(fixture.apply(RaftOp.AuthRoleAdd, AuthRoleAddRequest.encode({ name: long })), /^ok/);
+  fixture.flush();
+  const { storage } = fixture.simulated;
   const stored = new AuthStore({ put: () => {}, scan: (table, visit) => storage.scan(table, visit) });
   assert.deepEqual([[...stored.users()], [...stored.roles()]], [[long], [long]]);
-  assert.match(bench.apply(RaftOp.AuthUserDelete, AuthUserDeleteRequest.encode({ name: long })), /^ok/);
-  assert.deepEqual([...bench.simulated.parts.state.auth.users()], []);
+  assert.match(fixture.apply(RaftOp.AuthUserDelete, AuthUserDeleteRequest.encode({ name: long })), /^ok/);
+  assert.deepEqual([...fixture.simulated.opened.state.auth.users()], []);
 });
 
 for (const how of ["a put", "a txn"]) {
   test(`a long value is copied over several turns by ${how}, and seen when all of it is there`, async () => {
-    const bench = await Bench.open();
-    const { store, lessor } = bench.simulated.parts.state;
+    const fixture = await Fixture.open();
+    const { store, lessor } = fixture.simulated.opened.state;
     lessor.grant(300n, 60);
     const put = { key: Buffer.from("k"), value: Buffer.alloc(5_000_001, "0123456789a"), lease: 300n };
     const record = { buffer: new Uint8Array(0), start: 0, end: 0, position: 0 };
@@ -329,13 +337,13 @@ for (const how of ["a put", "a txn"]) {
         ? [RaftOp.Put, PutRequest.encode(put)]
         : [RaftOp.Txn, TxnRequest.encode({ success: [{ requestPut: put }] })];
     const data = encodeRaftRequest(1, 1, Buffer.alloc(0), 0, op, bytes, 0, bytes.length);
-    bench.pace.left = 1;
+    fixture.pace.left = 1;
     let turns = 1;
-    let isDone = bench.applier.apply(new Entry(EntryType.Normal, term(1), index(1), data));
+    let isDone = fixture.applier.apply(new Entry(EntryType.Normal, term(1), index(1), data));
     for (; !isDone; turns++) {
       assert.equal(isThere(), false);
-      bench.pace.left = 1;
-      isDone = bench.applier.goOn();
+      fixture.pace.left = 1;
+      isDone = fixture.applier.resume();
     }
     assert.ok(turns >= 5, `${turns} turns`);
     assert.equal(isThere(), true);
@@ -345,18 +353,18 @@ for (const how of ["a put", "a txn"]) {
 }
 
 test("a txn of many values that are long together pauses between them", async () => {
-  const bench = await Bench.open();
+  const fixture = await Fixture.open();
   const value = Buffer.alloc(700_000, "v");
   const success = Array.from({ length: 8 }, (_, i) => ({ requestPut: { key: Buffer.from(`k${i}`), value } }));
   const bytes = TxnRequest.encode({ success });
   const data = encodeRaftRequest(1, 1, Buffer.alloc(0), 0, RaftOp.Txn, bytes, 0, bytes.length);
-  bench.pace.left = 300;
+  fixture.pace.left = 300;
   let turns = 1;
-  for (let isDone = bench.applier.apply(new Entry(EntryType.Normal, term(1), index(1), data)); !isDone; turns++) {
-    assert.equal(bench.simulated.parts.state.store.revision, 1);
-    bench.pace.left = 300;
-    isDone = bench.applier.goOn();
+  for (let isDone = fixture.applier.apply(new Entry(EntryType.Normal, term(1), index(1), data)); !isDone; turns++) {
+    assert.equal(fixture.simulated.opened.state.store.revision, 1);
+    fixture.pace.left = 300;
+    isDone = fixture.applier.resume();
   }
   assert.ok(turns >= 8, `${turns} turns`);
-  assert.equal(bench.simulated.parts.state.store.revision, 2);
+  assert.equal(fixture.simulated.opened.state.store.revision, 2);
 });

@@ -5,7 +5,7 @@
  *
  *   entry ─▶ decode ─▶ alarms ─▶ may the caller? ─▶ operation ─▶ stamp ─▶ backend.applied(index, term) ─▶ outcome to the waiting caller
  *
- * An entry that touches very many keys is applied in parts: `apply` returns false, and `goOn` continues in later turns. Until it is
+ * An entry that touches very many keys is applied in parts: `apply` returns false, and `resume` continues in later turns. Until it is
  * complete the next entry waits, and no reader sees any of it.
  *
  * Invariants:
@@ -46,19 +46,19 @@ import {
   type TxnInput,
   txnCost,
 } from "@quorate/mvcc";
-import { assert, type Pace, type Paced } from "@quorate/platform";
+import { assert, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { originOfRequest } from "./alarms.ts";
 import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";
-import { Outcome } from "./apply-result.ts";
-import { AuthApplier, type AuthApplierOwner } from "./auth-applier.ts";
-import { refusalOfDelete, refusalOfLease, refusalOfPut, refusalOfTxn } from "./key-permissions.ts";
-import { Stamper } from "./revision-metadata-recorder.ts";
+import { ApplyResult } from "./apply-result.ts";
+import { AuthApplier, type AuthApplierCallbacks } from "./auth-applier.ts";
+import { checkDelete, checkLease, checkPut, checkTxn } from "./key-permissions.ts";
+import { RevisionMetadataRecorder } from "./revision-metadata-recorder.ts";
 
-export interface ApplierOwner extends AuthApplierOwner {
+export interface ApplierCallbacks extends AuthApplierCallbacks {
   /** An entry was applied; its request id says which proposal it came from. `outcome` is borrowed until return. */
-  entryApplied(idHigh: number, idLow: number, outcome: Outcome): void;
+  entryApplied(idHigh: number, idLow: number, outcome: ApplyResult): void;
   /** Puts a configuration change in force in raft. A change of node 0 changes nothing there. */
   applyConfChange(change: ConfChange): ConfState;
   /** A change of the membership was applied. */
@@ -75,50 +75,50 @@ type AppliedCounters = Pick<MemberCounters, "applied" | "leasesGranted" | "lease
 const CHECKPOINTS_PERSIST_FROM = parseVersion("3.6.0")!;
 
 /** A lease with at most this many keys is revoked within one turn. */
-const REVOKED_AT_ONCE_MAX = 256;
+const REVOKED_PER_TURN_MAX = 256;
 /** Cost of a revoked lease's key, for the pace: finding, deleting and detaching it takes twice as long as deleting a key of a range. */
-const REVOKED_KEY = 2;
+const REVOKED_KEY_COST = 2;
 
 export class Applier {
-  readonly #parts: AppliedState;
+  readonly #state: AppliedState;
   /** Must be configured alike on every member. */
   readonly #maxLearners: number;
-  readonly #owner: ApplierOwner;
-  readonly #pace: Pace;
+  readonly #callbacks: ApplierCallbacks;
+  readonly #budget: WorkBudget;
   /** The rest of the entry that is applied in part; null if there is none. */
-  #work: Paced<void> | null = null;
+  #work: SlicedWork<void> | null = null;
   #entry: Entry | null = null;
   readonly #request = new RaftRequestView();
   readonly #put = new PutView();
   readonly #delete = new DeleteRangeView();
-  readonly #outcome = new Outcome();
+  readonly #outcome = new ApplyResult();
   readonly #auth: AuthApplier;
-  readonly #stamper: Stamper;
+  readonly #metadataRecorder: RevisionMetadataRecorder;
   /** The store's revision before the entry that is being applied. */
   #revision = 0;
   readonly #counters: AppliedCounters;
   #term: number;
 
   /**
-   * `term` is that of the last entry applied before, 0 if it is not known. `pace` bounds the work of one call: the owner sets it
-   * above zero before each {@link apply} and {@link goOn}.
+   * `term` is that of the last entry applied before, 0 if it is not known. `budget` bounds the work of one call: the owner sets it
+   * above zero before each {@link apply} and {@link resume}.
    */
   constructor(
-    parts: AppliedState,
+    state: AppliedState,
     maxLearners: number,
     term: number,
-    pace: Pace,
+    budget: WorkBudget,
     counters: AppliedCounters,
-    owner: ApplierOwner,
+    callbacks: ApplierCallbacks,
   ) {
-    this.#parts = parts;
+    this.#state = state;
     this.#counters = counters;
-    this.#pace = pace;
+    this.#budget = budget;
     this.#maxLearners = maxLearners;
     this.#term = term;
-    this.#owner = owner;
-    this.#auth = new AuthApplier(parts.auth, owner);
-    this.#stamper = new Stamper(parts.backend.revisionMetadata);
+    this.#callbacks = callbacks;
+    this.#auth = new AuthApplier(state.auth, callbacks);
+    this.#metadataRecorder = new RevisionMetadataRecorder(state.backend.revisionMetadata);
   }
 
   /** Term of the last entry applied, 0 before the first one since the start. Response headers show it. */
@@ -126,8 +126,8 @@ export class Applier {
     return this.#term;
   }
 
-  /** An entry is applied in part. Until {@link goOn} has completed it, nothing else may change the state or write it to storage. */
-  get isUnderWay(): boolean {
+  /** An entry is applied in part. Until {@link resume} has completed it, nothing else may change the state or write it to storage. */
+  get isInProgress(): boolean {
     return this.#work !== null;
   }
 
@@ -141,31 +141,31 @@ export class Applier {
     assert(entry.type === EntryType.Normal, "only changes of one member at a time are ever proposed");
     if (entry.data.length === 0) {
       this.#term = entry.term;
-      this.#parts.backend.applied(entry.index, entry.term);
-      this.#owner.termBegan(entry.term);
+      this.#state.backend.applied(entry.index, entry.term);
+      this.#callbacks.termBegan(entry.term);
       return true;
     }
     const request = this.#request;
     request.decode(entry.data, 0, entry.data.length);
     const outcome = this.#outcome;
     outcome.reset();
-    this.#revision = this.#parts.store.revision;
+    this.#revision = this.#state.store.revision;
     try {
-      outcome.error = this.#refusal();
+      outcome.error = this.#alarmError();
       if (outcome.error === null) this.#work = this.#operate(entry.index);
     } catch (error) {
       outcome.error = errorKindOf(error);
     }
     if (this.#work !== null) {
       this.#entry = entry;
-      return this.goOn();
+      return this.resume();
     }
     this.#finish(entry);
     return true;
   }
 
   /** Continues the entry that is applied in part. Returns false if there is still more to do. */
-  goOn(): boolean {
+  resume(): boolean {
     try {
       if (this.#work!.next().done !== true) return false;
     } catch (error) {
@@ -179,29 +179,29 @@ export class Applier {
   }
 
   #finish({ index, term }: Entry): void {
-    const { store, backend, auth } = this.#parts;
+    const { store, backend, auth } = this.#state;
     const { names, permissions, error } = this.#outcome;
     // A compaction of something that is compacted already counts as a success.
     this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
     this.#term = term;
     this.#outcome.revision = store.revision;
-    if (store.revision > this.#revision) this.#stamper.stamp(store.revision, this.#request);
+    if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
     // Lists of users and roles go through the log too, and any entry may have caused permissions to be merged.
-    this.#pace.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
+    this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);
-    this.#owner.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
+    this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
   }
 
   /** The error by which an alarm refuses this operation; null if none does. */
-  #refusal(): ErrorKind | null {
-    const { alarms } = this.#parts;
+  #alarmError(): ErrorKind | null {
+    const { alarms } = this.#state;
     const { op } = this.#request;
-    if (alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(op)) return "Corrupt";
+    if (alarms.isRaised(AlarmType.CORRUPT) && isRejectedWhenCorrupt(op)) return "Corrupt";
     return alarms.isRaised(AlarmType.NOSPACE) && needsSpace(this.#request) ? "NoSpace" : null;
   }
 
   /** Carries the operation out, or returns the work if it may be too much for one turn. */
-  #operate(index: number): Paced<void> | null {
+  #operate(index: number): SlicedWork<void> | null {
     const { buffer, start, end, op } = this.#request;
     switch (op) {
       case RaftOp.Put:
@@ -210,13 +210,13 @@ export class Applier {
         return this.#applyDeleteRange(buffer, start, end);
       case RaftOp.Txn: {
         const { txn } = decodeTxnRequest(buffer, start, end);
-        if (this.#isGuarded && this.#isRefused(refusalOfTxn(this.#parts, this.#caller, txn))) return null;
+        if (this.#isAuthEnabled && this.#isRejected(checkTxn(this.#state, this.#caller, txn))) return null;
         if (!isShortTxn(txn)) return this.#applyLongTxn(txn);
-        this.#outcome.txn = this.#parts.store.txn(txn, true);
+        this.#outcome.txn = this.#state.store.txn(txn, true);
         return null;
       }
       case RaftOp.Compaction:
-        this.#parts.store.compact(CompactionRequest.decode(buffer, start, end).revision);
+        this.#state.store.compact(CompactionRequest.decode(buffer, start, end).revision);
         return null;
       case RaftOp.LeaseGrant:
         this.#applyGrant(buffer, start, end);
@@ -231,23 +231,23 @@ export class Applier {
         return null;
       case RaftOp.ClusterVersionSet: {
         const { ver } = ClusterVersionSetRequest.decode(buffer, start, end);
-        this.#parts.membership.setClusterVersion(ver);
-        this.#owner.clusterVersionSet(ver);
+        this.#state.membership.setClusterVersion(ver);
+        this.#callbacks.clusterVersionSet(ver);
         return null;
       }
       case RaftOp.DowngradeInfoSet: {
         const { enabled, ver } = DowngradeInfoSetRequest.decode(buffer, start, end);
-        this.#parts.membership.setDowngradeTarget(enabled ? ver : null);
+        this.#state.membership.setDowngradeTarget(enabled ? ver : null);
         return null;
       }
       case RaftOp.ClusterMemberAttrSet: {
         const { memberID, memberAttributes } = ClusterMemberAttrSetRequest.decode(buffer, start, end);
         const { name = "", clientUrls = [] } = memberAttributes ?? {};
-        this.#parts.membership.setAttributes(memberID, name, clientUrls);
+        this.#state.membership.setAttributes(memberID, name, clientUrls);
         return null;
       }
       case RaftOp.AuthRoleDelete:
-        return this.#auth.deleteRole(this.#request, this.#outcome, this.#pace);
+        return this.#auth.deleteRole(this.#request, this.#outcome, this.#budget);
       case RaftOp.Range:
       case RaftOp.DowngradeVersionTest:
         // Reads in the log are answered by the member that proposed them, and the test operation changes nothing.
@@ -260,25 +260,25 @@ export class Applier {
   }
 
   /** Auth is on, so the caller's permissions decide. */
-  get #isGuarded(): boolean {
-    return this.#parts.auth.isEnabled;
+  get #isAuthEnabled(): boolean {
+    return this.#state.auth.isEnabled;
   }
 
   get #caller(): Identity {
     return this.#auth.callerOf(this.#request);
   }
 
-  #isRefused(refusal: ErrorKind | null): boolean {
-    this.#outcome.error = refusal;
-    return refusal !== null;
+  #isRejected(rejection: ErrorKind | null): boolean {
+    this.#outcome.error = rejection;
+    return rejection !== null;
   }
 
   /** Hot: the plain put allocates nothing here. */
-  #applyPut(buffer: Uint8Array, start: number, end: number): Paced<void> | null {
-    const { store, lessor } = this.#parts;
+  #applyPut(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
+    const { store, lessor } = this.#state;
     const put = this.#put;
     put.decode(buffer, start, end);
-    if (this.#isGuarded && this.#isRefused(refusalOfPut(this.#parts, this.#caller, put))) return null;
+    if (this.#isAuthEnabled && this.#isRejected(checkPut(this.#state, this.#caller, put))) return null;
     const isLong = put.valueEnd - put.valueStart > LONG_VALUE_BYTES;
     if (isLong || put.prevKv || put.ignoreValue || put.ignoreLease) {
       const request = {
@@ -303,46 +303,46 @@ export class Applier {
     return null;
   }
 
-  *#applyLongPut(request: PutInput): Paced<void> {
-    this.#outcome.put = yield* this.#parts.store.pacedPut(request, true, this.#pace);
+  *#applyLongPut(request: PutInput): SlicedWork<void> {
+    this.#outcome.put = yield* this.#state.store.pacedPut(request, true, this.#budget);
   }
 
-  #applyDeleteRange(buffer: Uint8Array, start: number, end: number): Paced<void> | null {
+  #applyDeleteRange(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
     const view = this.#delete;
     view.decode(buffer, start, end);
-    if (this.#isGuarded && this.#isRefused(refusalOfDelete(this.#parts, this.#caller, view))) return null;
+    if (this.#isAuthEnabled && this.#isRejected(checkDelete(this.#state, this.#caller, view))) return null;
     const request = {
       key: buffer.subarray(view.keyStart, view.keyEnd),
       rangeEnd: buffer.subarray(view.rangeEndStart, view.rangeEndEnd),
       prevKv: view.prevKv,
     };
     if (!isSingleKey(request.rangeEnd)) return this.#applyLongDelete(request);
-    this.#outcome.deleteRange = this.#parts.store.deleteRange(request, true);
+    this.#outcome.deleteRange = this.#state.store.deleteRange(request, true);
     return null;
   }
 
-  *#applyLongDelete(request: DeleteRangeInput): Paced<void> {
-    this.#outcome.deleteRange = yield* this.#parts.store.pacedDeleteRange(request, true, this.#pace);
+  *#applyLongDelete(request: DeleteRangeInput): SlicedWork<void> {
+    this.#outcome.deleteRange = yield* this.#state.store.pacedDeleteRange(request, true, this.#budget);
   }
 
-  *#applyLongTxn(txn: TxnInput): Paced<void> {
-    this.#outcome.txn = yield* this.#parts.store.pacedTxn(txn, true, this.#pace);
+  *#applyLongTxn(txn: TxnInput): SlicedWork<void> {
+    this.#outcome.txn = yield* this.#state.store.pacedTxn(txn, true, this.#budget);
   }
 
   #applyGrant(buffer: Uint8Array, start: number, end: number): void {
     const { ID, TTL } = LeaseGrantRequest.decode(buffer, start, end);
     this.#outcome.leaseId = ID;
-    const ttlSeconds = this.#parts.lessor.grant(ID, TTL);
+    const ttlSeconds = this.#state.lessor.grant(ID, TTL);
     this.#outcome.leaseTtlSeconds = ttlSeconds;
     this.#counters.leasesGranted++;
     this.#counters.leaseTtlSeconds.observe(ttlSeconds);
   }
 
   /** Deletes the lease and its keys in one revision; without keys the revision does not change. */
-  #applyRevoke(id: bigint): Paced<void> | null {
-    if (this.#isGuarded && this.#isRefused(refusalOfLease(this.#parts, this.#caller, id, Access.Write))) return null;
-    const { lessor, store } = this.#parts;
-    if (lessor.keyCount(id) > REVOKED_AT_ONCE_MAX) return this.#revokeLong(id);
+  #applyRevoke(id: bigint): SlicedWork<void> | null {
+    if (this.#isAuthEnabled && this.#isRejected(checkLease(this.#state, this.#caller, id, Access.Write))) return null;
+    const { lessor, store } = this.#state;
+    if (lessor.keyCount(id) > REVOKED_PER_TURN_MAX) return this.#revokeLong(id);
     const keys = lessor.revoke(id);
     this.#counters.leasesRevoked++;
     if (keys.length === 0) return null;
@@ -353,15 +353,15 @@ export class Applier {
   }
 
   /** Removes the lease last, so that no reader sees keys of a lease that does not exist. */
-  *#revokeLong(id: bigint): Paced<void> {
-    const { lessor, store } = this.#parts;
-    const pace = this.#pace;
+  *#revokeLong(id: bigint): SlicedWork<void> {
+    const { lessor, store } = this.#state;
+    const budget = this.#budget;
     const write = store.begin();
     for (const text of lessor.keyTexts(id)) {
-      if (pace.left <= 0) yield;
+      if (budget.left <= 0) yield;
       const key = Buffer.from(text, "latin1");
       write.delete(key, 0, key.length, id);
-      pace.left -= REVOKED_KEY;
+      budget.left -= REVOKED_KEY_COST;
     }
     write.commit();
     lessor.revoke(id);
@@ -370,7 +370,7 @@ export class Applier {
 
   #applyAlarm(buffer: Uint8Array, start: number, end: number): void {
     const { action, memberID, alarm } = AlarmRequest.decode(buffer, start, end);
-    const { alarms } = this.#parts;
+    const { alarms } = this.#state;
     switch (action) {
       case AlarmAction.GET:
         this.#outcome.alarms = alarms.list(alarm);
@@ -389,7 +389,7 @@ export class Applier {
   }
 
   #applyCheckpoints(buffer: Uint8Array, start: number, end: number): void {
-    const { lessor, membership } = this.#parts;
+    const { lessor, membership } = this.#state;
     const persist = persistsCheckpoints(membership.clusterVersion);
     for (const { ID, remainingTTL } of LeaseCheckpointRequest.decode(buffer, start, end).checkpoints) {
       lessor.checkpoint(ID, remainingTTL, persist);
@@ -398,22 +398,22 @@ export class Applier {
 
   /** Every member refuses an impossible change alike. Raft then gets a change of nothing, because it waits for one. */
   #applyConfChange(entry: Entry): void {
-    const { membership, backend, store } = this.#parts;
+    const { membership, backend, store } = this.#state;
     this.#term = entry.term;
     const wire = decodeConfChange(entry.data);
     const change = decodeChange(wire);
-    const refusal = membership.validate(change, this.#maxLearners);
-    if (refusal === null) membership.apply(change);
-    const confState = this.#owner.applyConfChange(refusal === null ? wire : { ...wire, nodeId: NO_NODE });
-    this.#parts.confState = confState;
+    const rejection = membership.validate(change, this.#maxLearners);
+    if (rejection === null) membership.apply(change);
+    const confState = this.#callbacks.applyConfChange(rejection === null ? wire : { ...wire, nodeId: NO_NODE });
+    this.#state.confState = confState;
     backend.put("meta", CONF_STATE_KEY, Buffer.from(confStateJson(confState)));
     backend.applied(entry.index, entry.term);
-    if (refusal === null) this.#owner.membershipChanged(change);
+    if (rejection === null) this.#callbacks.membershipChanged(change);
     const outcome = this.#outcome;
     outcome.reset();
-    outcome.error = refusal;
+    outcome.error = rejection;
     outcome.revision = store.revision;
-    this.#owner.entryApplied(Number(wire.id >> 48n), Number(wire.id & LOW_48_BITS), outcome);
+    this.#callbacks.entryApplied(Number(wire.id >> 48n), Number(wire.id & LOW_48_BITS), outcome);
   }
 }
 
@@ -437,7 +437,7 @@ function errorKindOf(error: unknown): ErrorKind {
   throw error;
 }
 
-function isRefusedWhenCorrupt(op: RaftOp): boolean {
+function isRejectedWhenCorrupt(op: RaftOp): boolean {
   switch (op) {
     case RaftOp.Put:
     case RaftOp.DeleteRange:

@@ -7,7 +7,7 @@ import type { Listing, Login, Permission } from "@quorate/auth";
 import type { DeleteRangeResult, PutResult, TxnResult } from "@quorate/mvcc";
 import type { AlarmMember } from "./alarms.ts";
 
-export class Outcome {
+export class ApplyResult {
   error: ErrorKind | null = null;
   /** The store's revision after the entry. */
   revision = 0;

@@ -30,26 +30,26 @@ import {
   type MessageType,
 } from "@quorate/api/messages";
 import type { AuthStore, Identity, Login } from "@quorate/auth";
-import { NO_BYTES, type Pace, type Paced } from "@quorate/platform";
-import type { Outcome } from "./apply-result.ts";
+import { NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import type { ApplyResult } from "./apply-result.ts";
 
-export interface AuthApplierOwner {
+export interface AuthApplierCallbacks {
   /** A user has logged in. Every member hears of it, in the order of the log. */
   loggedIn(login: Login): void;
   /** The user's tokens are no longer valid; null stands for all users. */
   credentialsDropped(user: string | null): void;
   /** Users, roles or permissions have changed, or authentication was turned on or off. */
-  rightsChanged(): void;
+  permissionsChanged(): void;
 }
 
 export class AuthApplier {
   readonly #auth: AuthStore;
-  readonly #owner: AuthApplierOwner;
+  readonly #callbacks: AuthApplierCallbacks;
   readonly #caller = new EntryCaller();
 
-  constructor(auth: AuthStore, owner: AuthApplierOwner) {
+  constructor(auth: AuthStore, callbacks: AuthApplierCallbacks) {
     this.#auth = auth;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
   }
 
   /** The user that the entry names, and the auth revision at which it was identified. Borrowed until the next entry. Hot. */
@@ -59,23 +59,23 @@ export class AuthApplier {
   }
 
   /** Deletes a role and takes it from all its users. Apart from {@link apply}, because there may be very many users. */
-  *deleteRole(request: RaftRequestView, outcome: Outcome, pace: Pace): Paced<void> {
+  *deleteRole(request: RaftRequestView, outcome: ApplyResult, budget: WorkBudget): SlicedWork<void> {
     outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
     if (outcome.error !== null) return;
     const { role } = AuthRoleDeleteRequest.decode(request.buffer, request.start, request.end);
-    outcome.error = yield* this.#auth.deleteRole(role, pace);
-    if (outcome.error === null) this.#owner.rightsChanged();
+    outcome.error = yield* this.#auth.deleteRole(role, budget);
+    if (outcome.error === null) this.#callbacks.permissionsChanged();
   }
 
   /** Applies any other operation of the Auth service. Returns false if the operation belongs to another service. */
-  apply(request: RaftRequestView, index: number, outcome: Outcome): boolean {
+  apply(request: RaftRequestView, index: number, outcome: ApplyResult): boolean {
     const { op } = request;
     if (!isAuthOp(op) || op === RaftOp.AuthRoleDelete) return false;
     const { isEnabled, revision } = this.#auth;
     if (needsAdministrator(op)) outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
     // Enabling authentication leaves the revision as it is.
-    if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#owner.rightsChanged();
+    if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
     return true;
   }
 
@@ -83,7 +83,7 @@ export class AuthApplier {
     op: Exclude<AuthOp, typeof RaftOp.AuthRoleDelete>,
     request: RaftRequestView,
     index: number,
-    outcome: Outcome,
+    outcome: ApplyResult,
   ): ErrorKind | null {
     const { buffer, start, end } = request;
     const auth = this.#auth;
@@ -91,7 +91,7 @@ export class AuthApplier {
       case RaftOp.AuthEnable:
         return auth.enable();
       case RaftOp.AuthDisable:
-        if (auth.disable()) this.#owner.credentialsDropped(null);
+        if (auth.disable()) this.#callbacks.credentialsDropped(null);
         return null;
       case RaftOp.AuthStatus:
         outcome.isAuthEnabled = auth.isEnabled;
@@ -147,32 +147,32 @@ export class AuthApplier {
   }
 
   /** The password was checked before the log-in was proposed. The member that proposed it checks whether it has changed since. */
-  #logIn(user: string, nonce: string, index: number, outcome: Outcome): ErrorKind | null {
-    const refused = this.#auth.checkLogin(user);
-    if (refused !== null) return refused;
+  #logIn(user: string, nonce: string, index: number, outcome: ApplyResult): ErrorKind | null {
+    const error = this.#auth.checkLogin(user);
+    if (error !== null) return error;
     const login = { user, nonce, revision: this.#auth.revision, index: index - 1 };
     outcome.login = login;
-    this.#owner.loggedIn(login);
+    this.#callbacks.loggedIn(login);
     return null;
   }
 
-  #dropping(user: string, refused: ErrorKind | null): ErrorKind | null {
-    if (refused === null) this.#owner.credentialsDropped(user);
-    return refused;
+  #dropping(user: string, error: ErrorKind | null): ErrorKind | null {
+    if (error === null) this.#callbacks.credentialsDropped(user);
+    return error;
   }
 
-  #getUser(request: RaftRequestView, name: string, outcome: Outcome): ErrorKind | null {
-    const refused = this.#auth.authoriseUserGet(this.callerOf(request), name);
-    if (refused !== null) return refused;
+  #getUser(request: RaftRequestView, name: string, outcome: ApplyResult): ErrorKind | null {
+    const error = this.#auth.authoriseUserGet(this.callerOf(request), name);
+    if (error !== null) return error;
     const roles = this.#auth.rolesOf(name);
     if (roles === null) return "UserNotFound";
     outcome.names = roles;
     return null;
   }
 
-  #getRole(request: RaftRequestView, role: string, outcome: Outcome): ErrorKind | null {
-    const refused = this.#auth.authoriseRoleGet(this.callerOf(request), role);
-    if (refused !== null) return refused;
+  #getRole(request: RaftRequestView, role: string, outcome: ApplyResult): ErrorKind | null {
+    const error = this.#auth.authoriseRoleGet(this.callerOf(request), role);
+    if (error !== null) return error;
     const permissions = this.#auth.permissionsOfRole(role);
     if (permissions === null) return "RoleNotFound";
     outcome.permissions = permissions;

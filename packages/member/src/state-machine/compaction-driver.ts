@@ -19,7 +19,7 @@ export interface CompactionOptions {
   readonly log: Log;
   readonly times: CompactionTimes;
   /** False while storage still has to take what earlier slices removed, or an entry is applied in part. */
-  readonly hasRoom: () => boolean;
+  readonly mayContinue: () => boolean;
   /** A slice is done, and what it removed is to be flushed. */
   readonly stepped: () => void;
   /** The compaction needs records that cannot be read. The next one that is accepted tries again. */
@@ -28,8 +28,8 @@ export interface CompactionOptions {
   readonly finished: () => void;
 }
 
-/** Interval at which `hasRoom` is asked again. */
-const ROOM_MS = 20;
+/** Interval at which `mayContinue` is asked again. */
+const RETRY_MS = 20;
 
 const RECORDS_PER_WRITE = 3;
 /** No slice is larger than this many times the configured limit. */
@@ -63,8 +63,8 @@ export class CompactionDriver {
 
   readonly #step = (): void => {
     if (this.#isStopped) return;
-    if (!this.#options.hasRoom()) {
-      this.#options.timers.after(ROOM_MS, this.#step);
+    if (!this.#options.mayContinue()) {
+      this.#options.timers.after(RETRY_MS, this.#step);
       return;
     }
     const { batchLimit, sleepMs, times } = this.#options;

@@ -6,7 +6,7 @@ import type { Timers } from "@quorate/platform";
 const SLICE_BYTES = 512 * 1024;
 const RECORD_BYTES = 256;
 
-export class DamageCheck implements RecordVisitor {
+export class CorruptionRecheck implements RecordVisitor {
   readonly #storage: Storage;
   readonly #timers: Timers;
   readonly #passed: () => void;

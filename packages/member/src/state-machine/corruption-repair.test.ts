@@ -5,113 +5,117 @@ import * as messages from "@quorate/api/messages";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { SalvageScene } from "../salvage/testing/salvage-fixture.ts";
+import { SalvageFixture } from "../salvage/testing/salvage-fixture.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);
 const FIRST_BLOCK = 128 * 1024;
 const oldValueOf = (key: string): string => `${"the same for all ".repeat(5)}${key}`;
 
 /** A running member with all keys in one transaction, the first few under a lease, whose oldest file is corrupt at `position`. */
-async function corrupted(position: number): Promise<{ scene: SalvageScene; corruptKeys: string[] }> {
-  const scene = await SalvageScene.start(1);
-  scene.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
+async function corrupted(position: number): Promise<{ scene: SalvageFixture; corruptKeys: string[] }> {
+  const fixture = await SalvageFixture.start(1);
+  fixture.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
   const success = KEYS.map((key, i) => ({
     requestPut: { key: Buffer.from(key), value: Buffer.from(oldValueOf(key)), lease: i < 3 ? 7n : 0n },
   }));
-  scene.call("KV/Txn", messages.TxnRequest, { success });
-  scene.flush();
-  scene.put("last", "1");
-  await scene.restart();
-  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
-  scene.disk.damage(path, position, Uint8Array.of(1, 2, 3, 4));
-  const { storage } = scene.simulated;
+  fixture.call("KV/Txn", messages.TxnRequest, { success });
+  fixture.flush();
+  fixture.put("last", "1");
+  await fixture.restart();
+  const path = fixture.paths().find((each) => each.endsWith(".rev"))!;
+  fixture.disk.damage(path, position, Uint8Array.of(1, 2, 3, 4));
+  const { storage } = fixture.simulated;
   assert.throws(() => {
     storage.verifyDictionaries!();
     storage.scanRecords(0, 0, { visit: () => true });
   });
-  scene.flush();
+  fixture.flush();
   // No block has more.
   const corruptKeys = KEYS.slice(0, 32);
-  return { scene, corruptKeys };
+  return { scene: fixture, corruptKeys };
 }
 
-function compact(scene: SalvageScene): void {
-  scene.call("KV/Compact", messages.CompactionRequest, { revision: scene.simulated.member.state.store.revision });
-  scene.flush();
+function compact(fixture: SalvageFixture): void {
+  fixture.call("KV/Compact", messages.CompactionRequest, { revision: fixture.simulated.member.state.store.revision });
+  fixture.flush();
 }
 
-function valueAt(scene: SalvageScene, key: string): string | undefined {
-  const answer = scene.call("KV/Range", messages.RangeRequest, { key: Buffer.from(key) });
+function valueAt(fixture: SalvageFixture, key: string): string | undefined {
+  const answer = fixture.call("KV/Range", messages.RangeRequest, { key: Buffer.from(key) });
   const [found] = messages.RangeResponse.decode(answer, 0, answer.length).kvs;
   return found && Buffer.from(found.value).toString();
 }
 
-const damageOf = (scene: SalvageScene): string | null => scene.simulated.member.state.damage.text;
+const damageOf = (fixture: SalvageFixture): string | null => fixture.simulated.member.state.corruption.text;
 
 test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, also for a start after a kill", async () => {
-  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const { scene: fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const [deleted, ...overwritten] = corruptKeys as [string, ...string[]];
-  scene.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
-  for (const key of overwritten) scene.put(key, "new");
-  assert.notEqual(damageOf(scene), null);
-  compact(scene);
-  assert.equal(damageOf(scene), null);
-  scene.put("later", "1");
-  compact(scene);
-  scene.end("kill");
-  assert.deepEqual(scene.read().corruptions, []);
-  scene.disk.remove("/data/member/index");
-  await scene.simulated.boot();
+  fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
+  for (const key of overwritten) fixture.put(key, "new");
+  assert.notEqual(damageOf(fixture), null);
+  compact(fixture);
+  assert.equal(damageOf(fixture), null);
+  fixture.put("later", "1");
+  compact(fixture);
+  fixture.end("kill");
+  assert.deepEqual(fixture.read().corruptions, []);
+  fixture.disk.remove("/data/member/index");
+  await fixture.simulated.boot();
   const expected = KEYS.map((key) =>
     key === deleted ? undefined : overwritten.includes(key) ? "new" : oldValueOf(key),
   );
-  assert.deepEqual([KEYS.map((key) => valueAt(scene, key)), damageOf(scene)], [expected, null]);
+  assert.deepEqual([KEYS.map((key) => valueAt(fixture, key)), damageOf(fixture)], [expected, null]);
 });
 
 test("a compaction that needs a corrupt record names its key, leaves a member that starts, and the next one tries again", async () => {
-  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const { scene: fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const kept = corruptKeys[4]!;
-  for (const key of corruptKeys) if (key !== kept) scene.put(key, "new");
-  compact(scene);
-  assert.notEqual(damageOf(scene), null);
-  scene.end("kill");
+  for (const key of corruptKeys) if (key !== kept) fixture.put(key, "new");
+  compact(fixture);
+  assert.notEqual(damageOf(fixture), null);
+  fixture.end("kill");
   const named: unknown[] = [];
   const log = {
     ...silentLog,
     warn: (_: string, fields?: unknown) => named.push((fields as { keys?: string }).keys ?? []),
   };
-  const opening = scene.simulated.openOver({ clock: scene.simulated.world, timers: scene.simulated.world, log });
+  const opening = fixture.simulated.openOver({
+    clock: fixture.simulated.platform,
+    timers: fixture.simulated.platform,
+    log,
+  });
   (await opening)!.start();
-  scene.flush();
+  fixture.flush();
   assert.deepEqual(named.flat(), [`"${kept}"`]);
-  scene.put(kept, "new");
-  compact(scene);
+  fixture.put(kept, "new");
+  compact(fixture);
   assert.deepEqual(
-    [damageOf(scene), valueAt(scene, kept), valueAt(scene, KEYS[40]!)],
+    [damageOf(fixture), valueAt(fixture, kept), valueAt(fixture, KEYS[40]!)],
     [null, "new", oldValueOf(KEYS[40]!)],
   );
 });
 
 test("a compaction up to a revision before a corrupt block is carried out, and the corruption is not forgotten", async () => {
-  const scene = await SalvageScene.start(1);
-  for (const value of ["1", "2"]) scene.put("early", value);
-  scene.flush();
-  scene.put("late", "1");
-  scene.flush();
-  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
-  scene.disk.damage(path, scene.disk.contents(path).length - 6, Uint8Array.of(1, 2, 3));
-  scene.call("KV/Compact", messages.CompactionRequest, { revision: 3 });
-  scene.flush();
+  const fixture = await SalvageFixture.start(1);
+  for (const value of ["1", "2"]) fixture.put("early", value);
+  fixture.flush();
+  fixture.put("late", "1");
+  fixture.flush();
+  const path = fixture.paths().find((each) => each.endsWith(".rev"))!;
+  fixture.disk.damage(path, fixture.disk.contents(path).length - 6, Uint8Array.of(1, 2, 3));
+  fixture.call("KV/Compact", messages.CompactionRequest, { revision: 3 });
+  fixture.flush();
   assert.deepEqual(
-    [scene.simulated.member.state.store.pendingCompactions, damageOf(scene)],
+    [fixture.simulated.member.state.store.pendingCompactions, damageOf(fixture)],
     [0, "this member's database is damaged at revision 4"],
   );
 });
 
 test("a corrupt dictionary is not forgotten while its file has records", async () => {
-  const { scene } = await corrupted(0);
-  compact(scene);
-  assert.notEqual(damageOf(scene), null);
+  const { scene: fixture } = await corrupted(0);
+  compact(fixture);
+  assert.notEqual(damageOf(fixture), null);
 });
 
 test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
@@ -128,12 +132,12 @@ test("with random writes, compactions and kills around a flipped bit, no key is 
   let repairCount = 0;
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const random = new SeededRandom(seed);
-    const scene = await SalvageScene.start(
+    const fixture = await SalvageFixture.start(
       seed,
       { compactionBatchLimit: 1 + random.below(30) },
       2 ** (16 + random.below(6)),
     );
-    const { simulated } = scene;
+    const { simulated } = fixture;
     const model = new Map<string, string>();
     const send = <Request extends object>(
       method: string,
@@ -163,30 +167,30 @@ test("with random writes, compactions and kills around a flipped bit, no key is 
     };
     steps(120);
     simulated.advance(1100);
-    const paths = scene.paths().filter((each) => each.endsWith(".rev"));
+    const paths = fixture.paths().filter((each) => each.endsWith(".rev"));
     const path = paths[random.below(paths.length)]!;
-    const bytes = scene.disk.contents(path);
+    const bytes = fixture.disk.contents(path);
     const position = FIRST_BLOCK + random.below(bytes.length - FIRST_BLOCK);
-    scene.disk.damage(path, position, Uint8Array.of(bytes[position]! ^ 1));
+    fixture.disk.damage(path, position, Uint8Array.of(bytes[position]! ^ 1));
     steps(random.below(200));
-    const wasFound = damageOf(scene) !== null;
+    const wasFound = damageOf(fixture) !== null;
     if (seed % 2 === 0) {
       for (const key of KEYS) write(key);
       compactBack(0);
       simulated.advance(10_000);
-      assert.deepEqual([damageOf(scene), simulated.member.state.store.pendingCompactions], [null, 0], `seed ${seed}`);
+      assert.deepEqual([damageOf(fixture), simulated.member.state.store.pendingCompactions], [null, 0], `seed ${seed}`);
       repairCount += wasFound ? 1 : 0;
     }
     assert.equal(simulated.failure, null, `seed ${seed}`);
     simulated.kill();
     // The salvage corrects the bit, so it also reads whatever the compactions have left in the corrupt block.
-    const salvaged = [...scene.salvage().contents.keys].map(([key, { value }]) => [key, value] as const);
+    const salvaged = [...fixture.salvage().contents.keys].map(([key, { value }]) => [key, value] as const);
     assert.deepEqual(new Map(salvaged), model, `seed ${seed}`);
     if (seed % 2 === 1) continue;
-    if (scene.disk.exists("/data/member/index")) scene.disk.remove("/data/member/index");
+    if (fixture.disk.exists("/data/member/index")) fixture.disk.remove("/data/member/index");
     await simulated.boot();
     assert.deepEqual(
-      KEYS.map((key) => valueAt(scene, key)),
+      KEYS.map((key) => valueAt(fixture, key)),
       KEYS.map((key) => model.get(key)),
       `seed ${seed}`,
     );

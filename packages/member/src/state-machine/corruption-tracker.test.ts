@@ -16,7 +16,7 @@ import {
 } from "@quorate/api/messages";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { StatusCode } from "@quorate/rpc";
-import { behind, install } from "../snapshots/testing/lagging-follower.ts";
+import { install, withLaggingFollower } from "../snapshots/testing/lagging-follower.ts";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { MemberHalted } from "./corruption-tracker.ts";
@@ -30,13 +30,13 @@ const key = (revision: number): Buffer => Buffer.from(`k${revision}`);
 const ALL = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 
 /** A lone member whose keys k2 to k9 were written at those revisions, of which 4 and 5 have rotted since its start. */
-async function rotten(valueBytes = 10): Promise<SimulatedMember> {
+async function corrupted(valueBytes = 10): Promise<SimulatedMember> {
   const simulated = await SimulatedMember.serving();
   for (let revision = 2; revision <= 9; revision++) put(simulated, key(revision), Buffer.alloc(valueBytes, revision));
   assert.equal(simulated.stop(), null);
-  simulated.databases.rotten = { first: 0, last: 0 };
+  simulated.databases.corruptRevisions = { first: 0, last: 0 };
   await simulated.boot();
-  simulated.databases.rotten = { first: 4, last: 5 };
+  simulated.databases.corruptRevisions = { first: 4, last: 5 };
   return simulated;
 }
 
@@ -50,7 +50,7 @@ function statusOf(simulated: SimulatedMember, call: FakeCall): FakeCall["status"
 }
 
 test("reads that need a damaged record end with DATA_LOSS and its revisions, and the others are answered", async () => {
-  const simulated = await rotten();
+  const simulated = await corrupted();
   const calls = [
     simulated.send(`${KV}/Range`, RangeRequest, { key: key(4) }),
     simulated.send(`${KV}/Range`, RangeRequest, ALL),
@@ -69,9 +69,9 @@ test("an election whose leader's key is damaged says DATA_LOSS too", async () =>
   const simulated = await SimulatedMember.serving();
   for (const name of ["a", "b", "e/1"]) put(simulated, Buffer.from(name));
   assert.equal(simulated.stop(), null);
-  simulated.databases.rotten = { first: 0, last: 0 };
+  simulated.databases.corruptRevisions = { first: 0, last: 0 };
   await simulated.boot();
-  simulated.databases.rotten = { first: 4, last: 5 };
+  simulated.databases.corruptRevisions = { first: 4, last: 5 };
   for (const method of ["Leader", "Observe"]) {
     const call = simulated.send(`/v3electionpb.Election/${method}`, LeaderRequest, { name: Buffer.from("e") });
     assert.deepEqual(statusOf(simulated, call), LOST, method);
@@ -79,7 +79,7 @@ test("an election whose leader's key is damaged says DATA_LOSS too", async () =>
 });
 
 test("an answer in pieces is cut off at the damage, and its client is told why when it asks again", async () => {
-  const simulated = await rotten(100_000);
+  const simulated = await corrupted(100_000);
   const first = simulated.send(`${KV}/Range`, RangeRequest, ALL);
   simulated.settle();
   assert.deepEqual([first.isCutOff, first.messages], [true, []]);
@@ -88,7 +88,7 @@ test("an answer in pieces is cut off at the damage, and its client is told why w
 });
 
 test("a write whose answer needs a damaged record says that it was carried out", async () => {
-  const simulated = await rotten();
+  const simulated = await corrupted();
   const call = simulated.send(`${KV}/Put`, PutRequest, { key: key(4), prevKv: true });
   assert.equal(statusOf(simulated, call)?.code, StatusCode.DataLoss);
   assert.match(call.status!.message, /was carried out.*revisions 4 to 5/);
@@ -96,7 +96,7 @@ test("a write whose answer needs a damaged record says that it was carried out",
 });
 
 test("no watcher gets events with a gap: the stream that needs the damage learns why, the others that they should go on", async () => {
-  const simulated = await rotten();
+  const simulated = await corrupted();
   const watch = (createRequest: object) => {
     const stream = simulated.openStream("/etcdserverpb.Watch/Watch");
     stream.send(WatchRequest, { createRequest: { ...ALL, ...createRequest } });
@@ -120,7 +120,7 @@ test("no watcher gets events with a gap: the stream that needs the damage learns
 });
 
 test("a compaction that meets damage is given up, and the member goes on", async () => {
-  const simulated = await rotten();
+  const simulated = await corrupted();
   for (const revision of [8, 9]) {
     const call = simulated.send(`${KV}/Compact`, CompactionRequest, { revision, physical: true });
     assert.deepEqual(statusOf(simulated, call), LOST);
@@ -131,7 +131,7 @@ test("a compaction that meets damage is given up, and the member goes on", async
 
 // covers: AP-08
 test("an entry that needs a damaged record halts the member, and no part of it reaches the database", async () => {
-  const simulated = await rotten();
+  const simulated = await corrupted();
   const flushedIndex = simulated.member.state.backend.flushedIndex;
   const success = [{ requestPut: { key: key(1) } }, { requestPut: { key: key(4), ignoreValue: true } }];
   const call = simulated.send(`${KV}/Txn`, TxnRequest, { success });
@@ -141,7 +141,7 @@ test("an entry that needs a damaged record halts the member, and no part of it r
   assert.equal(simulated.stop(), null);
   assert.equal(simulated.member.state.backend.flushedIndex, flushedIndex);
 
-  simulated.databases.rotten = null;
+  simulated.databases.corruptRevisions = null;
   await simulated.boot();
   const { kvs } = simulated.call(`${KV}/Range`, RangeRequest, { ...ALL, minModRevision: 10 }, RangeResponse);
   assert.deepEqual(
@@ -151,24 +151,24 @@ test("an entry that needs a damaged record halts the member, and no part of it r
 });
 
 test("damage is forgotten with the database that the leader's snapshot replaces, and found anew in the next", async () => {
-  const { cluster, follower } = await behind();
-  const { damage } = follower.member.state;
+  const { cluster, follower } = await withLaggingFollower();
+  const { corruption } = follower.member.state;
   const error = new StorageCorruptError("simulated", 0, "rot");
-  damage.found(error);
+  corruption.found(error);
   install(cluster, follower);
-  assert.equal(damage.text, null);
-  damage.found(error);
-  assert.notEqual(damage.text, null);
+  assert.equal(corruption.text, null);
+  corruption.found(error);
+  assert.notEqual(corruption.text, null);
 });
 
 test("a leader whose damage keeps it from writing a snapshot hands over, and the follower gets one from the next", async () => {
-  const { cluster, follower } = await behind();
+  const { cluster, follower } = await withLaggingFollower();
   const { leader } = cluster;
-  const { backend, damage } = leader.member.state;
+  const { backend, corruption } = leader.member.state;
   backend.storage.writeSnapshot = (_path, done) => {
     const cause = new StorageCorruptError("simulated", 0, "rot");
-    damage.found(cause);
-    cluster.world.nextTurn(() => done(new Error("cannot write", { cause }), null));
+    corruption.found(cause);
+    cluster.platform.nextTurn(() => done(new Error("cannot write", { cause }), null));
     return { cancel: () => {} };
   };
   install(cluster, follower);

@@ -30,17 +30,17 @@ export interface HistoryReader {
 /** So many different places are logged: a dying disk has thousands. */
 const LOGGED_MAX = 100;
 
-export class Damage {
+export class CorruptionTracker {
   readonly readers: Set<HistoryReader> = new Set();
   readonly #log: Log;
-  readonly #tell: (error: StorageCorruptError) => void;
+  readonly #onFirstCorruption: (error: StorageCorruptError) => void;
   readonly #logged = new Set<string>();
   #text: string | null = null;
 
-  /** `tell` is called for the first damage, in the middle of whatever has found it. */
-  constructor(log: Log, tell: (error: StorageCorruptError) => void) {
+  /** `onFirstCorruption` is called for the first damage, in the middle of whatever has found it. */
+  constructor(log: Log, onFirstCorruption: (error: StorageCorruptError) => void) {
     this.#log = log;
-    this.#tell = tell;
+    this.#onFirstCorruption = onFirstCorruption;
   }
 
   /** Says for people where the first damage is; null while none is known. */
@@ -69,8 +69,8 @@ export class Damage {
     const fields = revisions === null ? {} : { "first-revision": revisions.first, "last-revision": revisions.last };
     this.#log.error("the database is damaged", { ...fields, error });
     if (this.#logged.size > 1) return;
-    this.#text = damageText(error);
-    this.#tell(error);
+    this.#text = corruptionMessage(error);
+    this.#onFirstCorruption(error);
   }
 
   /**
@@ -78,7 +78,7 @@ export class Damage {
    * nothing in place of what is damaged. All {@link readers} are ended first, so that none of them gets events with a gap.
    */
   guard(store: Store): WatchSource {
-    const lose = (error: unknown, revision: (damage: StorageCorruptError) => number): void => {
+    const lose = (error: unknown, revision: (corruption: StorageCorruptError) => number): void => {
       if (!(error instanceof StorageCorruptError)) throw error;
       for (const reader of [...this.readers]) reader.historyLost(error, revision(error));
     };
@@ -114,7 +114,7 @@ export class Damage {
 }
 
 /** Names the revisions, and no file: it is for clients too. Health's `damageIn` reads it. */
-export function damageText({ revisions }: StorageCorruptError): string {
+export function corruptionMessage({ revisions }: StorageCorruptError): string {
   const text = "this member's database is damaged";
   if (revisions === null) return text;
   const { first, last } = revisions;

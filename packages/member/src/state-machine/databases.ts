@@ -13,7 +13,7 @@ export interface Databases {
   /** Closes and removes a database that was replaced or never came into use. */
   discard(storage: Storage): void;
   /** From now on `found` is told of damage in any of the databases, whoever meets it, before that is thrown. */
-  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void;
+  onCorruption(found: (storage: Storage, error: StorageCorruptError) => void): void;
   /** A free path for a snapshot file that is to be sent. */
   outgoingPath(): string;
   /** Opens a snapshot file and removes its name, so that the file disappears when it is closed or the process ends. */

@@ -7,17 +7,17 @@ import { BrokenInvariant, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import { SimDisk, systemError } from "@quorate/wal/testing";
-import { IndexFile, type IndexFileWriter } from "./index-checkpoint.ts";
+import { IndexCheckpoint, type IndexCheckpointWriter } from "./index-checkpoint.ts";
 
 const PATH = "/d/index";
 
-class Bench {
+class Fixture {
   readonly disk = new SimDisk({ random: new SeededRandom(1) });
   readonly world = new ManualPlatform();
   readonly storage = new MemoryStorage();
   readonly backend = new Backend({ storage: this.storage });
   readonly store: Store;
-  file: IndexFileWriter;
+  file: IndexCheckpointWriter;
   waiting: (() => void)[] = [];
   releases = 0;
   #index = 0;
@@ -29,12 +29,20 @@ class Bench {
     this.file = this.open();
   }
 
-  get place(): IndexFile {
+  get place(): IndexCheckpoint {
     const { disk, world: timers } = this;
-    return new IndexFile({ disk, path: PATH, timers, log: silentLog, dueRevisions: 50, quietRevisions: 20, slice: 10 });
+    return new IndexCheckpoint({
+      disk,
+      path: PATH,
+      timers,
+      log: silentLog,
+      dueRevisions: 50,
+      quietRevisions: 20,
+      slice: 10,
+    });
   }
 
-  open(): IndexFileWriter {
+  open(): IndexCheckpointWriter {
     return this.place.writerOf(this.store, {
       whenFlushed: (done) => this.waiting.push(done),
       released: () => this.releases++,
@@ -81,109 +89,109 @@ class Bench {
 }
 
 test("the file is written when enough is new, a slice a turn, and put in place when storage has caught up", () => {
-  const bench = new Bench();
-  bench.put(48);
-  bench.file.saveIfDue();
-  assert.equal(bench.disk.exists(`${PATH}.tmp`), false);
-  bench.put(61);
-  bench.file.saveIfDue();
-  assert.equal(bench.world.runTurn(), true);
-  assert.equal(bench.world.runTurn(), true);
-  bench.file.saveIfDue();
-  bench.turns();
-  assert.equal(bench.disk.exists(PATH), false);
-  bench.flush();
-  assert.equal(bench.disk.exists(PATH), true);
-  assert.equal(bench.disk.exists(`${PATH}.tmp`), false);
-  assert.equal(bench.keysOfFile(), 109);
-  bench.put(30);
-  bench.file.saveIfDue();
-  assert.equal(bench.disk.exists(`${PATH}.tmp`), false, "not due again");
+  const fixture = new Fixture();
+  fixture.put(48);
+  fixture.file.saveIfDue();
+  assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
+  fixture.put(61);
+  fixture.file.saveIfDue();
+  assert.equal(fixture.world.runTurn(), true);
+  assert.equal(fixture.world.runTurn(), true);
+  fixture.file.saveIfDue();
+  fixture.turns();
+  assert.equal(fixture.disk.exists(PATH), false);
+  fixture.flush();
+  assert.equal(fixture.disk.exists(PATH), true);
+  assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
+  assert.equal(fixture.keysOfFile(), 109);
+  fixture.put(30);
+  fixture.file.saveIfDue();
+  assert.equal(fixture.disk.exists(`${PATH}.tmp`), false, "not due again");
 });
 
 test("a transaction counts with each key that it changes, because a start reads each", () => {
-  const bench = new Bench();
-  const write = bench.store.begin();
+  const fixture = new Fixture();
+  const write = fixture.store.begin();
   for (let i = 0; i < 50; i++) write.put(Buffer.of(0x6b, i), 0, 2, Buffer.of(), 0, 0, 0n);
   write.commit();
-  bench.file.saveIfDue();
-  assert.equal(bench.disk.exists(`${PATH}.tmp`), true);
+  fixture.file.saveIfDue();
+  assert.equal(fixture.disk.exists(`${PATH}.tmp`), true);
 });
 
 test("a file being written holds compaction back, and says when it no longer does", () => {
-  const bench = new Bench();
-  bench.put(60);
-  bench.file.saveIfDue();
-  bench.store.compact(50);
-  assert.equal(bench.store.compactionStep(1000), false);
-  assert.deepEqual([bench.store.pendingCompactions, bench.releases], [1, 0]);
-  bench.turns();
-  assert.equal(bench.releases, 1);
-  while (bench.store.compactionStep(1000)) {
+  const fixture = new Fixture();
+  fixture.put(60);
+  fixture.file.saveIfDue();
+  fixture.store.compact(50);
+  assert.equal(fixture.store.compactionStep(1000), false);
+  assert.deepEqual([fixture.store.pendingCompactions, fixture.releases], [1, 0]);
+  fixture.turns();
+  assert.equal(fixture.releases, 1);
+  while (fixture.store.compactionStep(1000)) {
     // To the end.
   }
-  assert.equal(bench.store.pendingCompactions, 0);
-  bench.flush();
-  assert.equal(bench.keysOfFile(), 60);
+  assert.equal(fixture.store.pendingCompactions, 0);
+  fixture.flush();
+  assert.equal(fixture.keysOfFile(), 60);
 });
 
 test("a stop gives up the file being written, at any slice, and writes the present one", () => {
   for (let slices = 0; slices < 9; slices++) {
-    const bench = new Bench();
-    bench.put(60);
-    bench.file.saveIfDue();
-    for (let i = 0; i < slices; i++) bench.world.runTurn();
-    bench.put(5);
-    bench.flush();
+    const fixture = new Fixture();
+    fixture.put(60);
+    fixture.file.saveIfDue();
+    for (let i = 0; i < slices; i++) fixture.world.runTurn();
+    fixture.put(5);
+    fixture.flush();
     // The file may have been put in place by that; what was put since is then in a new one.
-    bench.file.saveNow();
-    assert.equal(bench.keysOfFile(), 65, `${slices} slices`);
-    bench.waiting = [];
-    bench.turns();
-    assert.deepEqual(bench.waiting, [], "nothing is asked of a member that has stopped");
-    assert.equal(bench.disk.exists(`${PATH}.tmp`), false);
-    bench.store.compact(bench.store.revision);
-    while (bench.store.compactionStep(1000)) {
+    fixture.file.saveNow();
+    assert.equal(fixture.keysOfFile(), 65, `${slices} slices`);
+    fixture.waiting = [];
+    fixture.turns();
+    assert.deepEqual(fixture.waiting, [], "nothing is asked of a member that has stopped");
+    assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
+    fixture.store.compact(fixture.store.revision);
+    while (fixture.store.compactionStep(1000)) {
       // To the end.
     }
-    assert.equal(bench.store.pendingCompactions, 0, "nothing is held back");
+    assert.equal(fixture.store.pendingCompactions, 0, "nothing is held back");
   }
 });
 
 test("a file that cannot be written, whatever the disk refuses, is no file and no harm", () => {
-  const bench = new Bench();
-  bench.put(60);
-  bench.flush();
+  const fixture = new Fixture();
+  fixture.put(60);
+  fixture.flush();
   let count = 0;
   for (let fail = 0; fail < 20; fail++) {
     count = 0;
-    bench.disk.onCall = (call, path) => (count++ === fail ? systemError("ENOSPC", call, path) : null);
-    bench.file.saveNow();
-    bench.disk.onCall = null;
-    assert.equal(bench.keysOfFile() ?? 60 + fail, 60 + fail);
-    bench.put(1);
-    bench.flush();
-    bench.file.saveNow();
-    assert.equal(bench.keysOfFile(), 61 + fail);
-    bench.disk.remove(PATH);
-    bench.file = bench.open();
+    fixture.disk.onCall = (call, path) => (count++ === fail ? systemError("ENOSPC", call, path) : null);
+    fixture.file.saveNow();
+    fixture.disk.onCall = null;
+    assert.equal(fixture.keysOfFile() ?? 60 + fail, 60 + fail);
+    fixture.put(1);
+    fixture.flush();
+    fixture.file.saveNow();
+    assert.equal(fixture.keysOfFile(), 61 + fail);
+    fixture.disk.remove(PATH);
+    fixture.file = fixture.open();
   }
-  bench.store.compact(bench.store.revision);
-  while (bench.store.compactionStep(1000)) {
+  fixture.store.compact(fixture.store.revision);
+  while (fixture.store.compactionStep(1000)) {
     // To the end.
   }
-  assert.equal(bench.store.pendingCompactions, 0);
+  assert.equal(fixture.store.pendingCompactions, 0);
 });
 
 test("a broken invariant ends the process, also while the file is read or written", () => {
-  const bench = new Bench();
-  bench.put(60);
-  bench.flush();
+  const fixture = new Fixture();
+  fixture.put(60);
+  fixture.flush();
   const isBroken = { name: "BrokenInvariant" };
   let count = 0;
   const failAt = (fail: number): void => {
     count = 0;
-    bench.disk.onCall = () => {
+    fixture.disk.onCall = () => {
       if (count++ === fail) throw new BrokenInvariant("made up");
       return null;
     };
@@ -191,60 +199,60 @@ test("a broken invariant ends the process, also while the file is read or writte
   // The file is looked for, created, written and renamed.
   for (const fail of [1, 2, 3]) {
     failAt(fail);
-    assert.throws(() => bench.file.saveNow(), isBroken);
-    bench.disk.onCall = null;
-    bench.file = bench.open();
+    assert.throws(() => fixture.file.saveNow(), isBroken);
+    fixture.disk.onCall = null;
+    fixture.file = fixture.open();
   }
-  bench.file.saveNow();
+  fixture.file.saveNow();
   failAt(0);
-  assert.throws(() => bench.place.reader()!(16), isBroken);
+  assert.throws(() => fixture.place.reader()!(16), isBroken);
 });
 
 test("a read of more than the file has takes no more memory than the file", () => {
-  const bench = new Bench();
-  bench.put(5);
-  bench.flush();
-  bench.file.saveNow();
-  const bytes = bench.place.reader()!(0x0200_0000);
-  assert.equal(bytes.length, bench.disk.contents(PATH).length);
+  const fixture = new Fixture();
+  fixture.put(5);
+  fixture.flush();
+  fixture.file.saveNow();
+  const bytes = fixture.place.reader()!(0x0200_0000);
+  assert.equal(bytes.length, fixture.disk.contents(PATH).length);
   assert.ok(bytes.buffer.byteLength <= Buffer.poolSize);
 });
 
 property("a damaged file is refused, or gives all keys", (round) => {
-  const bench = new Bench();
-  bench.put(5);
-  bench.flush();
-  bench.file.saveNow();
-  const good = bench.disk.contents(PATH);
+  const fixture = new Fixture();
+  fixture.put(5);
+  fixture.flush();
+  fixture.file.saveNow();
+  const good = fixture.disk.contents(PATH);
   for (const chance of round.cases(200)) {
     const bytes = chance.mutated(good);
-    bench.disk.replace(PATH, bytes);
+    fixture.disk.replace(PATH, bytes);
     const isAsWritten = bytes.subarray(0, good.length).equals(good);
     assert.equal(
-      round.attempt(() => bench.keysOfFile()),
+      round.attempt(() => fixture.keysOfFile()),
       isAsWritten ? 5 : null,
     );
   }
 });
 
 test("a quiet member writes the file long before it is due, and a busy one does not", () => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   const look = () => {
-    bench.file.saveIfQuiet();
-    while (bench.world.runTurn());
-    bench.flush();
-    return bench.releases;
+    fixture.file.saveIfQuiet();
+    while (fixture.world.runTurn());
+    fixture.flush();
+    return fixture.releases;
   };
-  bench.put(18);
+  fixture.put(18);
   assert.equal(look(), 0);
-  bench.put(2);
+  fixture.put(2);
   assert.equal(look(), 1);
-  assert.ok(bench.disk.exists(PATH));
+  assert.ok(fixture.disk.exists(PATH));
   assert.equal(look(), 1);
-  bench.put(600);
+  fixture.put(600);
   assert.equal(look(), 1);
   assert.equal(look(), 2);
   // That is less than a tenth of the keys.
-  bench.put(30);
+  fixture.put(30);
   assert.equal(look(), 2);
 });

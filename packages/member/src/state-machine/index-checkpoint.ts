@@ -8,7 +8,7 @@
 import type { CheckpointReader, Store } from "@quorate/mvcc";
 import { type Disk, type DiskFile, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/platform";
 
-export interface IndexFileOptions {
+export interface IndexCheckpointOptions {
   readonly disk: Disk;
   readonly path: string;
   readonly timers: Timers;
@@ -31,17 +31,17 @@ const SLICE = 20_000;
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
 
-export interface IndexFileOwner {
+export interface IndexCheckpointCallbacks {
   /** Calls back when everything applied so far is durable in storage. */
   whenFlushed(done: () => void): void;
   /** The file that was being written holds no compaction back any more. */
   released(): void;
 }
 
-export class IndexFile {
-  readonly #options: IndexFileOptions;
+export class IndexCheckpoint {
+  readonly #options: IndexCheckpointOptions;
 
-  constructor(options: IndexFileOptions) {
+  constructor(options: IndexCheckpointOptions) {
     this.#options = options;
   }
 
@@ -63,32 +63,32 @@ export class IndexFile {
   }
 
   /** Keeps the file up to date with a store. The store is open, whether it used the file or not. */
-  writerOf(store: Store, owner: IndexFileOwner): IndexFileWriter {
-    return new IndexFileWriter(this.#options, store, owner);
+  writerOf(store: Store, callbacks: IndexCheckpointCallbacks): IndexCheckpointWriter {
+    return new IndexCheckpointWriter(this.#options, store, callbacks);
   }
 }
 
-export class IndexFileWriter {
-  readonly #options: IndexFileOptions;
+export class IndexCheckpointWriter {
+  readonly #options: IndexCheckpointOptions;
   readonly #store: Store;
-  readonly #owner: IndexFileOwner;
+  readonly #callbacks: IndexCheckpointCallbacks;
   /** Revision of the newest file, which may still be written. */
   #savedRevision: number;
   /** How many keys the store had put and deleted by then. */
   #savedChanges: number;
   /** How many it had changed at the last call of {@link saveIfQuiet}, and when that last tried to write. */
-  #lookedChanges: number;
+  #checkedChanges: number;
   #triedChanges = -1;
   /** The file that is being written in slices. */
-  #writing: Writing | null = null;
+  #writing: CheckpointWrite | null = null;
 
-  constructor(options: IndexFileOptions, store: Store, owner: IndexFileOwner) {
+  constructor(options: IndexCheckpointOptions, store: Store, callbacks: IndexCheckpointCallbacks) {
     this.#options = options;
     this.#store = store;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
     this.#savedRevision = options.disk.exists(options.path) ? store.revision : 0;
     this.#savedChanges = this.#changes;
-    this.#lookedChanges = this.#changes;
+    this.#checkedChanges = this.#changes;
   }
 
   get #changes(): number {
@@ -112,7 +112,7 @@ export class IndexFileWriter {
     const wasWriting = this.#writing !== null;
     this.abandon();
     this.#save(this.#options.slice ?? SLICE);
-    if (wasWriting) this.#owner.released();
+    if (wasWriting) this.#callbacks.released();
   }
 
   /**
@@ -122,8 +122,8 @@ export class IndexFileWriter {
   saveIfQuiet(): void {
     const { quietRevisions = QUIET_REVISIONS, slice = SLICE } = this.#options;
     const changes = this.#changes;
-    const isQuiet = changes - this.#lookedChanges < QUIET_CHANGES_MAX;
-    this.#lookedChanges = changes;
+    const isQuiet = changes - this.#checkedChanges < QUIET_CHANGES_MAX;
+    this.#checkedChanges = changes;
     if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.keyCount / 10))
       return;
     // A file that cannot be begun is not tried at every look.
@@ -143,11 +143,11 @@ export class IndexFileWriter {
         this.#options.timers.nextTurn(slice);
         return;
       }
-      this.#owner.released();
-      this.#owner.whenFlushed(() => {
+      this.#callbacks.released();
+      this.#callbacks.whenFlushed(() => {
         if (this.#writing !== writing) return;
         this.#writing = null;
-        writing.putInPlace();
+        writing.publish();
       });
     };
     slice();
@@ -163,7 +163,7 @@ export class IndexFileWriter {
     while (writing.step(Number.MAX_SAFE_INTEGER)) {
       // Until everything is written.
     }
-    writing.putInPlace();
+    writing.publish();
   }
 
   /** Gives up the file that is being written, if there is one. */
@@ -172,10 +172,10 @@ export class IndexFileWriter {
     this.#writing = null;
   }
 
-  #begin(): Writing | null {
+  #begin(): CheckpointWrite | null {
     const { disk, path, log } = this.#options;
     try {
-      const writing = new Writing(disk, path, log);
+      const writing = new CheckpointWrite(disk, path, log);
       if (!writing.begin(this.#store)) return null;
       this.#savedRevision = this.#store.revision;
       this.#savedChanges = this.#changes;
@@ -189,7 +189,7 @@ export class IndexFileWriter {
 }
 
 /** One file being written. */
-class Writing {
+class CheckpointWrite {
   readonly #disk: Disk;
   readonly #path: string;
   readonly #log: Log;
@@ -232,7 +232,7 @@ class Writing {
     return false;
   }
 
-  putInPlace(): void {
+  publish(): void {
     if (this.#failure !== null) {
       this.#log.warn("cannot write the checkpoint of the key index", { path: this.#path, error: this.#failure });
       this.#discard();

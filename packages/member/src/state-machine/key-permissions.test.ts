@@ -4,7 +4,7 @@ import { PermissionType } from "@quorate/api";
 import { Access, AuthStore } from "@quorate/auth";
 import { Lessor } from "@quorate/lease";
 import type { Ascending } from "@quorate/platform";
-import { refusalOfLease, refusalOfPut } from "./key-permissions.ts";
+import { checkLease, checkPut } from "./key-permissions.ts";
 
 const LEASE = 7n;
 const KEYS = ["b", "c", "a"].map((text) => Buffer.from(text));
@@ -49,37 +49,37 @@ class CountingLessor extends Lessor {
 const caller = (user: string) => ({ user, revision: null });
 
 test("a lease is refused to whoever may not do the same to each of its keys", () => {
-  const { guarded } = setUp();
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Write), null, "no key, nothing to refuse");
-  guarded.lessor.attach(LEASE, KEYS[0]!);
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Write), null);
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Read), "PermissionDenied");
-  for (const key of KEYS) guarded.lessor.attach(LEASE, key);
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Write), "PermissionDenied");
-  assert.equal(refusalOfLease(guarded, null, LEASE, Access.Write), "UserEmpty");
-  assert.equal(refusalOfLease(guarded, { user: "some", revision: 1 }, LEASE, Access.Write), "AuthOldRevision");
-  guarded.lessor.detach(LEASE, KEYS[1]!);
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Write), null);
+  const { guarded: state } = setUp();
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), null, "no key, nothing to refuse");
+  state.lessor.attach(LEASE, KEYS[0]!);
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), null);
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Read), "PermissionDenied");
+  for (const key of KEYS) state.lessor.attach(LEASE, key);
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), "PermissionDenied");
+  assert.equal(checkLease(state, null, LEASE, Access.Write), "UserEmpty");
+  assert.equal(checkLease(state, { user: "some", revision: 1 }, LEASE, Access.Write), "AuthOldRevision");
+  state.lessor.detach(LEASE, KEYS[1]!);
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), null);
 });
 
 test("no key of a lease is looked at for an administrator, nor while auth is off", () => {
-  const { guarded, looked } = setUp();
-  for (const key of KEYS) guarded.lessor.attach(LEASE, key);
+  const { guarded: state, looked } = setUp();
+  for (const key of KEYS) state.lessor.attach(LEASE, key);
   const put = { buffer: KEYS[0]!, keyStart: 0, keyEnd: 1, lease: LEASE, prevKv: false };
-  assert.equal(refusalOfPut(guarded, caller("root"), put), null);
-  assert.equal(refusalOfLease(guarded, caller("root"), LEASE, Access.Read), null);
+  assert.equal(checkPut(state, caller("root"), put), null);
+  assert.equal(checkLease(state, caller("root"), LEASE, Access.Read), null);
   assert.equal(looked(), 0);
-  assert.equal(refusalOfPut(guarded, caller("some"), put), "PermissionDenied");
+  assert.equal(checkPut(state, caller("some"), put), "PermissionDenied");
   const before = looked();
   assert.ok(before > 0);
-  guarded.auth.disable();
-  assert.equal(refusalOfPut(guarded, null, put), null);
+  state.auth.disable();
+  assert.equal(checkPut(state, null, put), null);
   assert.equal(looked(), before);
 });
 
 test("who may write ranges with gaps between them is asked once for each, however many keys a lease has", () => {
-  const { guarded, looked } = setUp();
-  const { auth, lessor } = guarded;
+  const { guarded: state, looked } = setUp();
+  const { auth, lessor } = state;
   for (const [key, rangeEnd] of [
     ["d", "e"],
     ["f", ""],
@@ -89,11 +89,11 @@ test("who may write ranges with gaps between them is asked once for each, howeve
   }
   for (let i = 0; i < 10_000; i++) lessor.attach(LEASE, Buffer.from(`${"abd"[i % 3]}${(i * 7) % 10_000}`));
   lessor.attach(LEASE, Buffer.from("f"));
-  const mayWrite = (): boolean => refusalOfLease(guarded, caller("some"), LEASE, Access.Write) === null;
+  const mayWrite = (): boolean => checkLease(state, caller("some"), LEASE, Access.Write) === null;
   assert.equal(mayWrite(), true);
   assert.ok(looked() <= 5, `looked ${looked()} times`);
-  assert.equal(refusalOfLease(guarded, caller("some"), LEASE, Access.Read), "PermissionDenied");
-  assert.equal(refusalOfLease(guarded, { user: "some", revision: 1 }, LEASE, Access.Write), "AuthOldRevision");
+  assert.equal(checkLease(state, caller("some"), LEASE, Access.Read), "PermissionDenied");
+  assert.equal(checkLease(state, { user: "some", revision: 1 }, LEASE, Access.Write), "AuthOldRevision");
   for (const outside of ["Z", "c", "e", "f\0", "g"].map((text) => Buffer.from(text))) {
     lessor.attach(LEASE, outside);
     assert.equal(mayWrite(), false);

@@ -12,7 +12,7 @@ import type { ServerCall } from "@quorate/rpc";
 import { callerOf, hasInvalidToken } from "../interceptors/caller-identity.ts";
 
 /** The applied state that permissions depend on. */
-interface Guarded {
+interface PermissionState {
   readonly auth: AuthStore;
   readonly lessor: Lessor;
 }
@@ -22,57 +22,57 @@ type PutKey = Pick<PutView, "buffer" | "keyStart" | "keyEnd" | "lease" | "prevKv
 type DeletedKeys = Pick<DeleteRangeView, "buffer" | "keyStart" | "keyEnd" | "rangeEndStart" | "rangeEndEnd" | "prevKv">;
 
 /** A put that attaches its key to a lease also needs the permission to write all keys that the lease has, as in etcd. */
-export function refusalOfPut(
-  guarded: Guarded,
+export function checkPut(
+  state: PermissionState,
   caller: Identity | null,
   { buffer, keyStart, keyEnd, lease, prevKv }: PutKey,
 ): ErrorKind | null {
-  const { auth } = guarded;
-  let refused = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, 0, 0);
-  if (refused === null && lease !== 0n) refused = refusalOfLease(guarded, caller, lease, Access.Write);
-  if (refused === null && prevKv) refused = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, 0, 0);
-  return refused;
+  const { auth } = state;
+  let error = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, 0, 0);
+  if (error === null && lease !== 0n) error = checkLease(state, caller, lease, Access.Write);
+  if (error === null && prevKv) error = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, 0, 0);
+  return error;
 }
 
-export function refusalOfDelete(
-  { auth }: Guarded,
+export function checkDelete(
+  { auth }: PermissionState,
   caller: Identity | null,
   { buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd, prevKv }: DeletedKeys,
 ): ErrorKind | null {
-  const refused = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
-  if (refused !== null || !prevKv) return refused;
+  const error = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
+  if (error !== null || !prevKv) return error;
   return auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
 }
 
 /** Checks the compares and both branches, nested transactions included, so that a refusal does not reveal which branch was taken. */
-export function refusalOfTxn(guarded: Guarded, caller: Identity | null, txn: TxnInput): ErrorKind | null {
-  const { auth } = guarded;
-  let refused: ErrorKind | null = null;
+export function checkTxn(state: PermissionState, caller: Identity | null, txn: TxnInput): ErrorKind | null {
+  const { auth } = state;
+  let error: ErrorKind | null = null;
   const mayRead = ({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): boolean => {
-    refused = refusalOfRange(auth, caller, Access.Read, key, rangeEnd);
-    return refused === null;
+    error = checkRange(auth, caller, Access.Read, key, rangeEnd);
+    return error === null;
   };
   walkOps(txn, {
     compare: mayRead,
     range: mayRead,
     put: ({ key, lease, prevKv }) => {
-      refused = refusalOfPut(guarded, caller, { buffer: key, keyStart: 0, keyEnd: key.length, lease, prevKv });
-      return refused === null;
+      error = checkPut(state, caller, { buffer: key, keyStart: 0, keyEnd: key.length, lease, prevKv });
+      return error === null;
     },
     deleteRange: (request) => {
-      refused = refusalOfRange(auth, caller, Access.Write, request.key, request.rangeEnd);
-      return refused === null && (!request.prevKv || mayRead(request));
+      error = checkRange(auth, caller, Access.Write, request.key, request.rangeEnd);
+      return error === null && (!request.prevKv || mayRead(request));
     },
   });
-  return refused;
+  return error;
 }
 
 /**
- * Checks every key of a lease like {@link refusalOfKeys}. Hot with auth on: puts with a lease and keep-alives ask, and a lease may
+ * Checks every key of a lease like {@link checkKeys}. Hot with auth on: puts with a lease and keep-alives ask, and a lease may
  * have a million keys.
  */
-export function refusalOfLease(
-  { auth, lessor }: Guarded,
+export function checkLease(
+  { auth, lessor }: PermissionState,
   caller: Identity | null,
   id: bigint,
   access: Access,
@@ -83,7 +83,7 @@ export function refusalOfLease(
 }
 
 /** Checks the keys of a lease. An administrator passes at whatever auth revision, as in etcd. */
-export function refusalOfKeys(
+export function checkKeys(
   auth: AuthStore,
   caller: Identity | null,
   keys: readonly Uint8Array[],
@@ -91,14 +91,14 @@ export function refusalOfKeys(
 ): ErrorKind | null {
   if (auth.authoriseAdmin(caller) === null) return null;
   for (const key of keys) {
-    const refused = auth.authorise(caller, access, key, 0, key.length, 0, 0);
-    if (refused !== null) return refused;
+    const error = auth.authorise(caller, access, key, 0, key.length, 0, 0);
+    if (error !== null) return error;
   }
   return null;
 }
 
 /** Checks a range whose key and end lie in buffers of their own. */
-export function refusalOfRange(
+export function checkRange(
   auth: AuthStore,
   caller: Identity | null,
   access: Access,
@@ -112,37 +112,32 @@ export function refusalOfRange(
 }
 
 /** For a range. Hot. */
-export function refusalOfRead(auth: AuthStore, call: ServerCall, view: RangeView): ErrorKind | null {
+export function checkRead(auth: AuthStore, call: ServerCall, view: RangeView): ErrorKind | null {
   if (!auth.isEnabled) return null;
   if (hasInvalidToken(call)) return "InvalidAuthToken";
   const { buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd } = view;
   const caller = callerOf(call);
-  const refused = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
-  return refused ?? staleRevisionOf(auth, caller);
+  const error = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
+  return error ?? staleRevisionOf(auth, caller);
 }
 
 /**
  * For a watcher, by the key and range end that the client sent. Call before they are brought into another form: etcd once rewrote
  * the end "\0" first, and let a user with permission for one key watch everything after it.
  */
-export function refusalOfWatch(
-  auth: AuthStore,
-  call: ServerCall,
-  key: Uint8Array,
-  rangeEnd: Uint8Array,
-): ErrorKind | null {
+export function checkWatch(auth: AuthStore, call: ServerCall, key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
   if (!auth.isEnabled) return null;
   if (hasInvalidToken(call)) return "InvalidAuthToken";
-  return refusalOfRange(auth, callerOf(call), Access.Read, key, rangeEnd);
+  return checkRange(auth, callerOf(call), Access.Read, key, rangeEnd);
 }
 
 /** For a transaction that only reads. */
-export function refusalOfReadTxn(guarded: Guarded, call: ServerCall, txn: TxnInput): ErrorKind | null {
-  const { auth } = guarded;
+export function checkReadTxn(state: PermissionState, call: ServerCall, txn: TxnInput): ErrorKind | null {
+  const { auth } = state;
   if (!auth.isEnabled) return null;
   if (hasInvalidToken(call)) return "InvalidAuthToken";
   const caller = callerOf(call);
-  return refusalOfTxn(guarded, caller, txn) ?? staleRevisionOf(auth, caller);
+  return checkTxn(state, caller, txn) ?? staleRevisionOf(auth, caller);
 }
 
 /**

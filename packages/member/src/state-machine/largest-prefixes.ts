@@ -5,49 +5,49 @@
 import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
 import { type PrefixUsage, PrefixUsageScan } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
-import type { Space } from "../proposals/space-quota.ts";
+import type { SpaceQuota } from "../proposals/space-quota.ts";
 import { runSpaceScan, type SpaceScanDeps } from "../responses/space-usage-scan.ts";
 
-export interface HeaviestParts extends SpaceScanDeps {
-  readonly space: Pick<Space, "usage">;
+export interface LargestPrefixesDeps extends SpaceScanDeps {
+  readonly space: Pick<SpaceQuota, "usage">;
 }
 
 const CHANGED_SHARE = 0.05;
 /** A prefix has to fit into a sentence. */
 const TEXT_BYTES_MAX = 120;
 
-export class HeaviestPrefixes {
+export class LargestPrefixes {
   /** Nothing while there is room, or if the weight lies under no prefix in particular. */
   found: NonNullable<SpaceReport["forRoot"]> = {};
-  readonly #parts: HeaviestParts;
+  readonly #deps: LargestPrefixesDeps;
   /** How full the database was when the last walk began. */
-  #weighed: Fullness | null = null;
-  #isWeighing = false;
+  #scannedAt: Fullness | null = null;
+  #isScanning = false;
 
-  constructor(parts: HeaviestParts) {
-    this.#parts = parts;
+  constructor(parts: LargestPrefixesDeps) {
+    this.#deps = parts;
   }
 
   /** Call about twice a second. */
   check(): void {
-    if (this.#isWeighing) return;
-    const { space, state } = this.#parts;
+    if (this.#isScanning) return;
+    const { space, state } = this.#deps;
     const now = fullnessOf(space.usage);
-    const before = this.#weighed;
+    const before = this.#scannedAt;
     if (Math.max(now.live, now.history) < NEARLY_FULL) {
       if (before !== null) this.found = {};
-      this.#weighed = null;
+      this.#scannedAt = null;
       return;
     }
     if (before !== null && Math.abs(now.live - before.live) + Math.abs(now.history - before.history) < CHANGED_SHARE)
       return;
     const walk = new PrefixUsageScan(state.store, NO_BYTES, state.store.revision);
-    this.#isWeighing = true;
-    runSpaceScan(this.#parts, walk, null, (obstacle) => {
-      this.#isWeighing = false;
-      if (obstacle !== null) return;
+    this.#isScanning = true;
+    runSpaceScan(this.#deps, walk, null, (error) => {
+      this.#isScanning = false;
+      if (error !== null) return;
       const { total, parts } = walk.finish();
-      this.#weighed = now;
+      this.#scannedAt = now;
       const live = heaviestOf(parts, "liveBytes", total.liveBytes);
       const history = heaviestOf(parts, "historyBytes", total.historyBytes);
       this.found = { ...(live && { live }), ...(history && { history }) };

@@ -28,7 +28,7 @@ import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const KEYS = 300;
 /** So many of them are applied in each turn. */
-const PACE = { applyPace: 8 };
+const BUDGET = { applyPace: 8 };
 const FIRST = Buffer.from("k");
 const END = Buffer.from("l");
 const LEASE = 7n;
@@ -36,7 +36,7 @@ const SETTINGS = { maxTxnOps: 1000 };
 
 async function filled(options: { seed?: number; lease?: bigint } = {}): Promise<SimulatedMember> {
   const simulated = new SimulatedMember({ seed: options.seed ?? 1, settings: SETTINGS });
-  await simulated.boot(PACE);
+  await simulated.boot(BUDGET);
   if (options.lease !== undefined) {
     simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: options.lease, TTL: 1000 });
     simulated.settle();
@@ -70,7 +70,7 @@ function deleteAll(simulated: SimulatedMember): FakeCall {
 function turnsUntil(simulated: SimulatedMember, call: FakeCall, between: () => void): number {
   let turns = 0;
   for (; call.status === null; turns++) {
-    simulated.happen(turns % 3);
+    simulated.runOneEvent(turns % 3);
     if (call.status === null) between();
     assert.ok(turns < 10_000, "the call is answered");
   }
@@ -86,7 +86,7 @@ test("a delete of many keys lets others through, and they see all keys until the
     assert.equal(simulated.member.state.store.keyCount, KEYS);
     assert.equal(simulated.member.state.store.revision, revision);
   });
-  assert.ok(turns >= KEYS / PACE.applyPace, `${turns} turns for ${KEYS} keys`);
+  assert.ok(turns >= KEYS / BUDGET.applyPace, `${turns} turns for ${KEYS} keys`);
   assert.equal(DeleteRangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length).deleted, KEYS);
   assert.equal(count(simulated), 0);
   assert.equal(simulated.member.state.store.keyCount, 0);
@@ -96,11 +96,11 @@ test("a delete of many keys lets others through, and they see all keys until the
 test("what comes behind a delete of many keys is answered when it is done, however long that takes", async () => {
   const simulated = await filled();
   const call = deleteAll(simulated);
-  for (let step = 0; !simulated.member.state.store.isWriting; step++) simulated.happen(step % 3);
+  for (let step = 0; !simulated.member.state.store.isWriting; step++) simulated.runOneEvent(step % 3);
   const read = simulated.send("/etcdserverpb.KV/Range", RangeRequest, { key: FIRST, rangeEnd: END });
   const written = simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k"), value: FIRST });
   // Each turn takes a second: longer in all than anybody waits for a leader.
-  turnsUntil(simulated, call, () => simulated.world.fireNext(simulated.world.nowMs + 1000));
+  turnsUntil(simulated, call, () => simulated.platform.fireNext(simulated.platform.nowMs + 1000));
   simulated.settle();
   assert.deepEqual([call.status?.code, read.status?.code, written.status?.code], [0, 0, 0]);
   assert.equal(RangeResponse.decode(read.messages[0]!, 0, read.messages[0]!.length).count, 0);
@@ -116,14 +116,14 @@ test("a member that is crashed, killed or stopped in the midst of a delete has a
     const { revision } = simulated.member.state.store;
     const call = deleteAll(simulated);
     if (random.below(2) === 0) simulated.send("/etcdserverpb.KV/Compact", CompactionRequest, { revision });
-    for (let step = random.below(120); step > 0; step--) simulated.happen(random.below(4));
+    for (let step = random.below(120); step > 0; step--) simulated.runOneEvent(random.below(4));
     const wasAnswered = call.status !== null;
     if (!wasAnswered) assert.equal(count(simulated), KEYS, `seed ${seed}`);
     const how = random.below(3);
     if (how === 0) simulated.crash();
     else if (how === 1) simulated.kill();
     else assert.equal(simulated.stop(), null);
-    await simulated.boot(PACE);
+    await simulated.boot(BUDGET);
     const left = count(simulated);
     assert.equal(simulated.member.state.store.revision, left === 0 ? revision + 1 : revision, `seed ${seed}`);
     assert.ok(left === 0 || (left === KEYS && !wasAnswered), `seed ${seed}: ${left} keys are left`);
@@ -135,7 +135,7 @@ test("a member that is crashed, killed or stopped in the midst of a delete has a
 test("a lease with many keys is there with all of them, or gone with all of them", async () => {
   const simulated = await filled({ lease: LEASE });
   const revoke = simulated.send("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID: LEASE });
-  simulated.happen(1);
+  simulated.runOneEvent(1);
   const asked: FakeCall[] = [];
   const turns = turnsUntil(simulated, revoke, () => {
     assert.equal(count(simulated), KEYS);
@@ -144,7 +144,7 @@ test("a lease with many keys is there with all of them, or gone with all of them
     if (asked.length < 30)
       asked.push(simulated.send("/etcdserverpb.Lease/LeaseTimeToLive", LeaseTimeToLiveRequest, request));
   });
-  assert.ok(turns >= KEYS / PACE.applyPace, `${turns} turns for ${KEYS} keys`);
+  assert.ok(turns >= KEYS / BUDGET.applyPace, `${turns} turns for ${KEYS} keys`);
   assert.equal(count(simulated), 0);
   assert.equal(simulated.member.state.lessor.exists(LEASE), false);
   simulated.settle();
@@ -157,7 +157,7 @@ test("a lease with many keys is there with all of them, or gone with all of them
 
 test("of lists of many users a turn applies no more than one", async () => {
   const simulated = new SimulatedMember();
-  await simulated.boot(PACE);
+  await simulated.boot(BUDGET);
   for (let i = 0; i < 10; i++) {
     const user = { name: `u${i}`, options: { noPassword: true } };
     simulated.send("/etcdserverpb.Auth/UserAdd", AuthUserAddRequest, user);
@@ -176,7 +176,7 @@ const HOLDERS = 40;
 /** Users who all hold a role. */
 async function withRole(seed: number): Promise<SimulatedMember> {
   const simulated = new SimulatedMember({ seed });
-  await simulated.boot(PACE);
+  await simulated.boot(BUDGET);
   simulated.send("/etcdserverpb.Auth/RoleAdd", AuthRoleAddRequest, { name: "r" });
   for (let i = 0; i < HOLDERS; i++) {
     const name = `u${i}`;
@@ -196,11 +196,11 @@ test("a role is deleted over many turns, and a member that ends in the midst has
     const simulated = await withRole(seed);
     const { revision } = simulated.member.state.auth;
     const call = simulated.send("/etcdserverpb.Auth/RoleDelete", AuthRoleDeleteRequest, { role: "r" });
-    for (let step = random.below(24); step > 0; step--) simulated.happen(random.below(3));
+    for (let step = random.below(24); step > 0; step--) simulated.runOneEvent(random.below(3));
     const wasAnswered = call.status !== null;
     if (random.below(2) === 0) simulated.crash();
     else assert.equal(simulated.stop(), null);
-    await simulated.boot(PACE);
+    await simulated.boot(BUDGET);
     const { auth } = simulated.member.state;
     const names = Array.from({ length: HOLDERS }, (_, i) => `u${i}`);
     const holders = names.filter((name) => auth.rolesOf(name)!.length > 0).length;
@@ -214,7 +214,7 @@ test("a role is deleted over many turns, and a member that ends in the midst has
 
 test("of changes to a role with many permissions a turn applies a few", async () => {
   const simulated = new SimulatedMember();
-  await simulated.boot(PACE);
+  await simulated.boot(BUDGET);
   simulated.send("/etcdserverpb.Auth/RoleAdd", AuthRoleAddRequest, { name: "r" });
   const grant = (i: number): FakeCall => {
     const perm = { key: Buffer.alloc(2000, i), permType: 2 };
@@ -233,7 +233,7 @@ test("of changes to a role with many permissions a turn applies a few", async ()
 
 test("of long values a turn stores, keeps or answers a few, however short the requests", async () => {
   const simulated = new SimulatedMember();
-  await simulated.boot(PACE);
+  await simulated.boot(BUDGET);
   const key = FIRST;
   const value = Buffer.alloc(100_000);
   const put = (request: object): FakeCall => simulated.send("/etcdserverpb.KV/Put", PutRequest, { key, ...request });

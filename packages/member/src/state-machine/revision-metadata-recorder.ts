@@ -6,10 +6,10 @@ import { compareBytes, NO_BYTES } from "@quorate/platform";
 /** Longer names of users are cut. */
 const TEXT_BYTES_MAX = 128;
 
-export class Stamper {
+export class RevisionMetadataRecorder {
   readonly #stamps: RevisionMetadataTable;
-  readonly #user = new RecentText();
-  readonly #address = new RecentText();
+  readonly #user = new CachedText();
+  readonly #address = new CachedText();
 
   constructor(stamps: RevisionMetadataTable) {
     this.#stamps = stamps;
@@ -35,7 +35,7 @@ function requestOf(op: RaftOp): RevisionRequestKind {
 }
 
 /** Decodes a text only if it differs from the one before: writes come in runs from one client. */
-class RecentText {
+class CachedText {
   #bytes: Uint8Array = NO_BYTES;
   #text = "";
 

@@ -22,82 +22,82 @@ import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
 import { type Backend, type StorageCorruptError, type StorageFullError, type Store, WatchHub } from "@quorate/mvcc";
-import { Pace } from "@quorate/platform";
+import { WorkBudget } from "@quorate/platform";
 import type { ConfState, Entry, HardState, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
-import type { StoredLog } from "../consensus/raft-log-storage.ts";
-import type { LogWriter } from "../consensus/wal-writer.ts";
+import type { RaftLogStorage } from "../consensus/raft-log-storage.ts";
+import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { AlarmOrigin, Alarms } from "./alarms.ts";
 import type { AppliedState } from "./applied-state.ts";
-import { Applier, type ApplierOwner } from "./applier.ts";
+import { Applier, type ApplierCallbacks } from "./applier.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
-import { DamageCheck } from "./corruption-recheck.ts";
-import { Damage } from "./corruption-tracker.ts";
+import { CorruptionRecheck } from "./corruption-recheck.ts";
+import { CorruptionTracker } from "./corruption-tracker.ts";
 import type { Databases } from "./databases.ts";
-import type { IndexFile } from "./index-checkpoint.ts";
+import type { IndexCheckpoint } from "./index-checkpoint.ts";
 import { WriteBehind, type WriteBehindOptions } from "./write-behind.ts";
 
-export interface StateMachineParts {
+export interface StateMachineDeps {
   readonly wal: Wal;
-  readonly logStorage: StoredLog;
-  readonly logWriter: LogWriter;
+  readonly logStorage: RaftLogStorage;
+  readonly walWriter: WalWriter;
   readonly databases: Databases;
-  readonly indexFile: IndexFile;
+  readonly indexCheckpoint: IndexCheckpoint;
   readonly counters: MemberCounters;
 }
 
 export type StateMachineOptions = Pick<
   MemberOptions,
-  "applyPace" | "compactionBatchLimit" | "compactionSleepMs" | "log" | "maxLearners" | "slowApplyMs" | "watchLimits"
+  "applyBudget" | "compactionBatchLimit" | "compactionSleepMs" | "log" | "maxLearners" | "slowApplyMs" | "watchLimits"
 > &
   WriteBehindOptions;
 
 /** Told what the entries say (ApplierOwner), and asked for what storage and log need. */
-export interface StateMachineOwner extends ApplierOwner {
+export interface StateMachineCallbacks extends ApplierCallbacks {
   /** The hard state to write with a mark in the log. */
-  hardStateForMark(): HardState;
+  hardStateForMarker(): HardState;
   /** Followers still need the entries after this index, so they stay in memory; Infinity if none does. */
   neededIndex(): number;
   /** This member leads, and has not heard from some other lately: more entries stay in memory then. */
-  isFollowerAway(): boolean;
+  isFollowerInactive(): boolean;
   /** A flush has ended, and those who waited for it were called. */
   flushed(): void;
   /** Bytes of entries that may enter the WAL at a time; finite if a volume has little room. */
   windowBytes(): number;
   /** False while the volume has no space to spare for the checkpoint of the key index. */
-  hasRoomForCaches(): boolean;
+  hasSpaceForCaches(): boolean;
   /** The volume had no space for a flush. Returns true if some was freed. */
   flushRejected(error: StorageFullError): boolean;
   /** Storage or log could not be written; the process must end. */
   failed(error: Error): void;
-  /** See {@link Damage}. */
-  damaged(error: StorageCorruptError): void;
+  /** See {@link CorruptionTracker}. */
+  corruptionFound(error: StorageCorruptError): void;
   /** A snapshot has taken the place of a database that was known to be damaged, or a compaction has dropped all corrupt records. */
-  damageGone(): void;
+  corruptionCleared(): void;
 }
 
 /** Called with null when the compactions are carried out and durable, with an error if their store was replaced or is damaged. */
 export type CompactedDone = (error: "LeaderChanged" | StorageCorruptError | null) => void;
 
-const APPLY_PACE = 4096;
+const APPLY_BUDGET = 4096;
 
 /**
  * After this long without a write, storage ends its thread. That comes well before the member rests, because V8 keeps a thread's
  * memory for some seconds.
  */
-const STORAGE_REST_AFTER_MS = 4000;
+const STORAGE_IDLE_AFTER_MS = 4000;
 /** After this long without a write, the process may release the memory that only writes need. */
-const REST_AFTER_MS = 10_000;
+const IDLE_AFTER_MS = 10_000;
 
 export class StateMachine {
   readonly hub: WatchHub;
-  readonly damage: Damage;
-  readonly #parts: StateMachineParts;
+  readonly corruption: CorruptionTracker;
+  readonly #deps: StateMachineDeps;
   readonly #options: StateMachineOptions;
-  readonly #owner: StateMachineOwner;
+  readonly #callbacks: StateMachineCallbacks;
   readonly #compactionWaits = new Set<CompactedDone>();
   /** This and the next three are replaced together when a snapshot is installed. */
   #state: AppliedState;
@@ -105,33 +105,38 @@ export class StateMachine {
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
   /** What the last compaction that got stuck has met; null if none did. */
-  #obstacle: StorageCorruptError | null = null;
+  #compactionError: StorageCorruptError | null = null;
   /** Null unless a corrupt database is being read once more. */
-  #damageCheck: DamageCheck | null = null;
+  #corruptionRecheck: CorruptionRecheck | null = null;
   /** Time of the flush after which the member last rested. */
-  #restedSinceMs = -1;
+  #idleSinceMs = -1;
   #isStopped = false;
   /** A snapshot is being installed, and the old state is not written any more. */
   #isAbandoned = false;
-  readonly #pace = new Pace(0);
+  readonly #budget = new WorkBudget(0);
   /** Time that earlier turns have spent on the entry that is applied in part. */
-  #underWayMs = 0;
+  #inProgressMs = 0;
 
   /** `state` is the state at the start. It is let go when a snapshot replaces it. */
-  constructor(state: AppliedState, parts: StateMachineParts, options: StateMachineOptions, owner: StateMachineOwner) {
-    this.#parts = parts;
+  constructor(
+    state: AppliedState,
+    deps: StateMachineDeps,
+    options: StateMachineOptions,
+    callbacks: StateMachineCallbacks,
+  ) {
+    this.#deps = deps;
     this.#options = options;
-    this.#owner = owner;
-    this.damage = new Damage(options.log, (error) => owner.damaged(error));
-    parts.databases.watchDamage((storage, error) => {
+    this.#callbacks = callbacks;
+    this.corruption = new CorruptionTracker(options.log, (error) => callbacks.corruptionFound(error));
+    deps.databases.onCorruption((storage, error) => {
       if (storage !== this.backend.storage) return;
       // A check may have passed this place already.
-      this.#damageCheck?.cancel();
+      this.#corruptionRecheck?.cancel();
       // With a checkpoint of the key index the next start need not read the corrupt records.
-      if (this.damage.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
-      this.damage.found(error);
+      if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
+      this.corruption.found(error);
     });
-    this.hub = new WatchHub({ ...options.watchLimits, source: this.damage.guard(state.store) });
+    this.hub = new WatchHub({ ...options.watchLimits, source: this.corruption.guard(state.store) });
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);
@@ -184,8 +189,8 @@ export class StateMachine {
   }
 
   /** Storage is too far behind: the log should take nothing more until the owner's `flushed` is called. */
-  get isStorageBehind(): boolean {
-    return this.#writeBehind.isBehind;
+  get isStorageLagging(): boolean {
+    return this.#writeBehind.isLagging;
   }
 
   /** The volume had no space for the last flush, so the applied state waits in memory. */
@@ -203,19 +208,19 @@ export class StateMachine {
    * applied by now. The next call goes on from there, within an entry if necessary. Every entry must come once, in order.
    */
   apply(entries: readonly Entry[], first: number): number {
-    const { clock, applyPace = APPLY_PACE } = this.#options;
+    const { clock, applyBudget: applyPace = APPLY_BUDGET } = this.#options;
     const startedMs = clock.monotonicMs();
     const applier = this.#applier;
-    const pace = this.#pace;
-    pace.left = applyPace;
+    const budget = this.#budget;
+    budget.left = applyPace;
     let entryBytes = 0;
     let next = first;
-    while (next < entries.length && pace.left > 0) {
+    while (next < entries.length && budget.left > 0) {
       const entry = entries[next]!;
-      if (!(applier.isUnderWay ? applier.goOn() : applier.apply(entry))) break;
+      if (!(applier.isInProgress ? applier.resume() : applier.apply(entry))) break;
       entryBytes += entry.data.length;
       next++;
-      pace.left--;
+      budget.left--;
     }
     this.#noteTime(clock.monotonicMs() - startedMs, next - first);
     if (next > first) this.#writeBehind.applied(entryBytes);
@@ -224,11 +229,11 @@ export class StateMachine {
   }
 
   #noteTime(sliceMs: number, entries: number): void {
-    const tookMs = this.#underWayMs + sliceMs;
-    this.#underWayMs = this.#applier.isUnderWay ? tookMs : 0;
+    const tookMs = this.#inProgressMs + sliceMs;
+    this.#inProgressMs = this.#applier.isInProgress ? tookMs : 0;
     const { slowApplyMs, log } = this.#options;
     if (entries === 0) return;
-    const { counters } = this.#parts;
+    const { counters } = this.#deps;
     counters.applied.passed(tookMs / entries);
     if (tookMs <= slowApplyMs * entries) return;
     counters.slowApplies++;
@@ -239,7 +244,7 @@ export class StateMachine {
   followClusterVersion(): void {
     const { storageVersion, membership } = this.#state;
     const { clusterVersion, downgradeTarget } = membership;
-    if (clusterVersion === null || this.#isAbandoned || this.#isStopped || this.#applier.isUnderWay) return;
+    if (clusterVersion === null || this.#isAbandoned || this.#isStopped || this.#applier.isInProgress) return;
     const { log } = this.#options;
     if (!storageVersion.follow(clusterVersion, log)) return;
     if (downgradeTarget !== null) {
@@ -250,7 +255,7 @@ export class StateMachine {
 
   /** Stores the origin of a NOSPACE alarm whose row states none. Does nothing while an entry is applied in part. */
   labelAlarm(memberId: bigint, origin: AlarmOrigin): void {
-    if (this.#isAbandoned || this.#isStopped || this.#applier.isUnderWay) return;
+    if (this.#isAbandoned || this.#isStopped || this.#applier.isInProgress) return;
     const { alarms, backend } = this.#state;
     alarms.activate({ memberId, alarm: AlarmType.NOSPACE }, origin);
     backend.applied(backend.appliedIndex, backend.appliedTerm);
@@ -264,7 +269,7 @@ export class StateMachine {
 
   /** Calls back when every compaction accepted so far is carried out and flushed, or its store has been replaced. */
   whenCompacted(done: CompactedDone): void {
-    if (this.store.isCompactionStuck) return done(this.#obstacle);
+    if (this.store.isCompactionStuck) return done(this.#compactionError);
     this.#compactionWaits.add(done);
     this.store.whenCompacted({
       compacted: () => {
@@ -274,12 +279,12 @@ export class StateMachine {
   }
 
   /** If the database is known to be corrupt, reads all of it, and forgets the corruption if it is gone. */
-  recheckDamage(): void {
-    if (this.damage.text === null || this.#isStopped || this.#isAbandoned) return;
-    this.#damageCheck?.cancel();
-    this.#damageCheck = new DamageCheck(this.backend.storage, this.#options.timers, () => {
+  recheckCorruption(): void {
+    if (this.corruption.text === null || this.#isStopped || this.#isAbandoned) return;
+    this.#corruptionRecheck?.cancel();
+    this.#corruptionRecheck = new CorruptionRecheck(this.backend.storage, this.#options.timers, () => {
       this.#options.log.info("the database is intact again");
-      if (this.damage.forget()) this.#owner.damageGone();
+      if (this.corruption.forget()) this.#callbacks.corruptionCleared();
     });
   }
 
@@ -298,21 +303,21 @@ export class StateMachine {
    * Call about twice a second. Does what can wait for a quiet moment, and lets storage release memory after a while without writes. Returns
    * true, once each time, if the process should do so too.
    */
-  rest(nowMs: number): boolean {
+  releaseIdleMemory(nowMs: number): boolean {
     this.#writeBehind.useSpareTime();
     const { lastFlushMs } = this.#writeBehind;
-    if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_REST_AFTER_MS) return false;
+    if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_IDLE_AFTER_MS) return false;
     // Storage that is still giving space back does not rest, so it is asked again each time.
     this.backend.storage.releaseIdleResources();
-    if (lastFlushMs === this.#restedSinceMs || nowMs - lastFlushMs <= REST_AFTER_MS) return false;
-    this.#restedSinceMs = lastFlushMs;
+    if (lastFlushMs === this.#idleSinceMs || nowMs - lastFlushMs <= IDLE_AFTER_MS) return false;
+    this.#idleSinceMs = lastFlushMs;
     return true;
   }
 
   /** Stops writing this state, because a snapshot is about to replace it or it cannot go on. {@link replace} or {@link drop} follows. */
   abandon(): void {
     this.#isAbandoned = true;
-    this.#damageCheck?.cancel();
+    this.#corruptionRecheck?.cancel();
     this.#writeBehind.abandon();
     this.#compaction.stop();
   }
@@ -327,16 +332,16 @@ export class StateMachine {
     const replaced = this.#writeBehind;
     old.lessor.demote();
     this.#isAbandoned = false;
-    this.#obstacle = null;
-    if (this.damage.forget()) this.#owner.damageGone();
-    this.#underWayMs = 0;
+    this.#compactionError = null;
+    if (this.corruption.forget()) this.#callbacks.corruptionCleared();
+    this.#inProgressMs = 0;
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);
     this.#applier = this.#applierOf(state, term);
     this.#follow(state);
-    this.hub.restored(this.damage.guard(state.store));
-    const { logStorage, databases } = this.#parts;
+    this.hub.restored(this.corruption.guard(state.store));
+    const { logStorage, databases } = this.#deps;
     logStorage.flushed({ index: index(state.backend.appliedIndex), term, confState: state.confState });
     for (const done of this.#compactionWaits) done("LeaderChanged");
     this.#compactionWaits.clear();
@@ -348,7 +353,7 @@ export class StateMachine {
   /** Stops compactions. {@link close} follows. */
   stop(): void {
     this.#isStopped = true;
-    this.#damageCheck?.cancel();
+    this.#corruptionRecheck?.cancel();
     this.#compaction.stop();
   }
 
@@ -360,41 +365,41 @@ export class StateMachine {
   /** Closes log and storage as a killed process leaves them. The log must be idle. */
   drop(done: (error: Error | null) => void): void {
     this.abandon();
-    this.#parts.wal.close();
+    this.#deps.wal.close();
     this.backend.storage.close(done);
   }
 
   #writeBehindOf({ backend, store }: AppliedState): WriteBehind {
-    const { wal, logStorage, logWriter, counters } = this.#parts;
-    const indexFile = this.#parts.indexFile.writerOf(store, {
+    const { wal, logStorage, walWriter, counters } = this.#deps;
+    const indexCheckpoint = this.#deps.indexCheckpoint.writerOf(store, {
       whenFlushed: (done) => this.whenFlushed(done),
       released: () => this.#compaction.run(),
     });
-    return new WriteBehind({ backend, wal, logStorage, indexFile, logWriter }, this.#options, {
+    return new WriteBehind({ backend, wal, logStorage, indexCheckpoint, walWriter }, this.#options, {
       confState: () => this.#state.confState,
-      hardStateForMark: () => this.#owner.hardStateForMark(),
-      neededIndex: () => this.#owner.neededIndex(),
-      isFollowerAway: () => this.#owner.isFollowerAway(),
-      windowBytes: () => this.#owner.windowBytes(),
-      hasRoomForCaches: () => this.#owner.hasRoomForCaches(),
-      rejected: (error) => this.#owner.flushRejected(error),
+      hardStateForMarker: () => this.#callbacks.hardStateForMarker(),
+      neededIndex: () => this.#callbacks.neededIndex(),
+      isFollowerInactive: () => this.#callbacks.isFollowerInactive(),
+      windowBytes: () => this.#callbacks.windowBytes(),
+      hasSpaceForCaches: () => this.#callbacks.hasSpaceForCaches(),
+      rejected: (error) => this.#callbacks.flushRejected(error),
       flushed: (tookMs, metadata) => {
         logStorage.flushed(metadata);
         counters.flushSeconds.observe(tookMs / 1000);
         counters.flushes.observe(tookMs);
-        this.#owner.flushed();
+        this.#callbacks.flushed();
       },
-      marked: (encodeMs, tookMs) => {
+      markerWritten: (encodeMs, tookMs) => {
         counters.snapshotMarkerEncodeSeconds.observe(encodeMs / 1000);
         counters.snapshotMarkerSeconds.observe(tookMs / 1000);
       },
-      failed: (error) => this.#owner.failed(error),
+      failed: (error) => this.#callbacks.failed(error),
     });
   }
 
   #compactionOf({ store }: AppliedState): CompactionDriver {
     const { compactionBatchLimit, compactionSleepMs, timers, log } = this.#options;
-    const { compaction } = this.#parts.counters;
+    const { compaction } = this.#deps.counters;
     compaction.abandon();
     return new CompactionDriver(store, {
       batchLimit: compactionBatchLimit,
@@ -402,23 +407,23 @@ export class StateMachine {
       timers,
       log,
       times: compaction,
-      hasRoom: () => this.#writeBehind.takesDrops && !this.#applier.isUnderWay,
+      mayContinue: () => this.#writeBehind.acceptsDrops && !this.#applier.isInProgress,
       stepped: () => this.#writeBehind.applied(0),
       stuck: (error) => {
-        this.#obstacle = error;
+        this.#compactionError = error;
         for (const done of this.#compactionWaits) done(error);
         this.#compactionWaits.clear();
         // A start does not use a checkpoint from before the compacted revision.
         this.#writeBehind.saveIndex();
       },
       finished: () => {
-        if (this.damage.text !== null) this.whenFlushed(() => this.recheckDamage());
+        if (this.corruption.text !== null) this.whenFlushed(() => this.recheckCorruption());
       },
     });
   }
 
   #applierOf(state: AppliedState, term: number): Applier {
-    return new Applier(state, this.#options.maxLearners, term, this.#pace, this.#parts.counters, this.#owner);
+    return new Applier(state, this.#options.maxLearners, term, this.#budget, this.#deps.counters, this.#callbacks);
   }
 
   #follow({ store, auth }: AppliedState): void {

@@ -7,7 +7,7 @@ import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
 import { configOf } from "../../../server/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
-import { WriteBehind, type WriteBehindParts } from "./write-behind.ts";
+import { WriteBehind, type WriteBehindDeps } from "./write-behind.ts";
 
 /** Far more than one commit should have. */
 const TOO_MANY = 140_000;
@@ -22,24 +22,30 @@ beforeEach(() => {
   world = new ManualPlatform();
   storage = new MemoryStorage();
   backend = new Backend({ storage });
-  const logWriter = { markedIndex: 0, mark: () => {} };
+  const walWriter = { markedIndex: 0, mark: () => {} };
   const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
-  const parts = { backend, logWriter, logStorage, wal: null, indexFile: { saveIfDue: () => {}, abandon: () => {} } };
+  const parts = {
+    backend,
+    logWriter: walWriter,
+    logStorage,
+    wal: null,
+    indexFile: { saveIfDue: () => {}, abandon: () => {} },
+  };
   const { flushIntervalMs, flushOperations } = configOf(new Map(), true);
   const options = { flushIntervalMs, flushOperations, snapshotCount: 1e6, snapshotCatchupEntries: 5000 };
   writeBehind = new WriteBehind(
-    parts as unknown as WriteBehindParts,
+    parts as unknown as WriteBehindDeps,
     { ...options, clock: world, timers: world },
     {
       confState: () => EMPTY_CONF_STATE,
-      hardStateForMark: (): HardState => assert.fail("nothing is marked here"),
+      hardStateForMarker: (): HardState => assert.fail("nothing is marked here"),
       neededIndex: () => Number.POSITIVE_INFINITY,
-      isFollowerAway: () => false,
+      isFollowerInactive: () => false,
       windowBytes: () => Number.POSITIVE_INFINITY,
-      hasRoomForCaches: () => true,
+      hasSpaceForCaches: () => true,
       rejected: (error) => assert.fail(error),
       flushed: () => {},
-      marked: () => {},
+      markerWritten: () => {},
       failed: (error) => assert.fail(error),
     },
   );
@@ -47,7 +53,7 @@ beforeEach(() => {
 
 test("who writes many keys of small tables is held back before a batch grows large", () => {
   let written = 0;
-  for (; written < TOO_MANY && !writeBehind.isBehind; written++) {
+  for (; written < TOO_MANY && !writeBehind.isLagging; written++) {
     const key = Buffer.alloc(4);
     key.writeUInt32BE(written);
     backend.put("lease", key, key);
@@ -58,19 +64,19 @@ test("who writes many keys of small tables is held back before a batch grows lar
   while (storage.step()) {
     // All that is under way, and what follows it.
   }
-  assert.equal(writeBehind.isBehind, false);
+  assert.equal(writeBehind.isLagging, false);
 });
 
 test("an entry that deletes millions of keys makes nobody wait until it is flushed; what others write still does", () => {
   const value = Buffer.alloc(64 * 1024);
   let sub = 0;
   while (backend.unflushedBytes < 200 * 1024 * 1024) backend.append(2, sub++, true, value, 0, 700);
-  assert.equal(writeBehind.isBehind, false, "while it is applied");
+  assert.equal(writeBehind.isLagging, false, "while it is applied");
   backend.applied(1, 1);
   writeBehind.applied(10);
-  assert.equal(writeBehind.isBehind, false, "while it is flushed");
+  assert.equal(writeBehind.isLagging, false, "while it is flushed");
   let main = 3;
-  for (; !writeBehind.isBehind; main++) {
+  for (; !writeBehind.isLagging; main++) {
     backend.append(main, 0, false, value, 0, value.length);
     backend.applied(main, 1);
   }
@@ -78,7 +84,7 @@ test("an entry that deletes millions of keys makes nobody wait until it is flush
   while (storage.step() || world.fireNext(world.nowMs + 1000)) {
     // All that is under way, and what follows it.
   }
-  assert.deepEqual([writeBehind.isBehind, backend.largeEntryBytes], [false, 0]);
+  assert.deepEqual([writeBehind.isLagging, backend.largeEntryBytes], [false, 0]);
 });
 
 test("who writes little makes the database commit once a second, beside the log's hundred syncs", () => {
@@ -129,7 +135,7 @@ test("the more is written, the larger a compaction's slices and the shorter its 
   const options = { batchLimit: 1000, sleepMs: 10, timers: world, log: silentLog, times: new CompactionTimes(world) };
   new CompactionDriver(store as unknown as Store, {
     ...options,
-    hasRoom: () => true,
+    mayContinue: () => true,
     stepped: () => {},
     stuck: assert.ifError,
     finished: () => {},
@@ -171,7 +177,7 @@ test("a compaction waits for storage to take what it has dropped, and then goes 
     timers: world,
     log: silentLog,
     times: new CompactionTimes(world),
-    hasRoom: () => writeBehind.takesDrops,
+    mayContinue: () => writeBehind.acceptsDrops,
     stepped: () => writeBehind.applied(0),
     stuck: assert.ifError,
     finished: () => {},

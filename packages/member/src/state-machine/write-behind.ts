@@ -27,42 +27,42 @@ import {
   type Term,
 } from "@quorate/raft";
 import type { SnapshotMark, Wal } from "@quorate/wal";
-import type { LogWriter } from "../consensus/wal-writer.ts";
+import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { confStateJson } from "./applied-state.ts";
-import type { IndexFileWriter } from "./index-checkpoint.ts";
+import type { IndexCheckpointWriter } from "./index-checkpoint.ts";
 
 export type WriteBehindOptions = Pick<
   MemberOptions,
   "clock" | "flushIntervalMs" | "flushOperations" | "snapshotCatchupEntries" | "snapshotCount" | "timers"
 >;
 
-export interface WriteBehindParts {
+export interface WriteBehindDeps {
   readonly backend: Backend;
-  readonly logWriter: LogWriter;
+  readonly walWriter: WalWriter;
   readonly logStorage: MemoryLogStorage;
   readonly wal: Wal;
-  readonly indexFile: IndexFileWriter;
+  readonly indexCheckpoint: IndexCheckpointWriter;
 }
 
-export interface WriteBehindOwner {
+export interface WriteBehindCallbacks {
   /** The configuration in force at the applied index. */
   confState(): ConfState;
   /** The hard state to write with a mark in the log. */
-  hardStateForMark(): HardState;
+  hardStateForMarker(): HardState;
   /** Followers still need the entries after this index; Infinity if none does. */
   neededIndex(): number;
   /** This member leads, and has not heard from some other lately. */
-  isFollowerAway(): boolean;
+  isFollowerInactive(): boolean;
   /** Bytes of entries that may enter the log at a time. If that is finite, the log is flushed and released as early as possible. */
   windowBytes(): number;
-  hasRoomForCaches(): boolean;
+  hasSpaceForCaches(): boolean;
   /** The volume had no space for a flush. Returns true if some was freed, so that the next one should begin at once. */
   rejected(error: StorageFullError): boolean;
-  /** A flush has ended: storage is durable up to `mark.index`. */
-  flushed(tookMs: number, mark: SnapshotMetadata): void;
+  /** A flush has ended: storage is durable up to `marker.index`. */
+  flushed(tookMs: number, marker: SnapshotMetadata): void;
   /** A mark in the log is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was durable. */
-  marked(encodeMs: number, tookMs: number): void;
+  markerWritten(encodeMs: number, tookMs: number): void;
   failed(error: Error): void;
 }
 
@@ -73,18 +73,18 @@ const FLUSH_BYTES = 16 * 1024 * 1024;
  * memory, the log's size on disk, and the time that a commit holds the loop: changed keys of small tables and dropped records are
  * handed to storage, and entered into its catalog, in one turn each.
  */
-const BEHIND_BYTES = 64 * 1024 * 1024;
-const BEHIND_CHANGES = 24_000;
-const BEHIND_DROPS = 48_000;
+const LAG_BYTES = 64 * 1024 * 1024;
+const LAG_CHANGES = 24_000;
+const LAG_DROPS = 48_000;
 /** The limit while the volume is full. It is above what a member can have gathered by then, so that a compaction gets in. */
-const FULL_BEHIND_BYTES = 512 * 1024 * 1024;
+const FULL_LAG_BYTES = 512 * 1024 * 1024;
 /** On a volume with little room the log takes nothing more while so many windows of entries are not flushed. */
-const BEHIND_WINDOWS = 2;
+const LAG_WINDOWS = 2;
 /**
  * Entry bytes after which the log gets a mark, whatever their count: the log's size on disk and what a start has to read again
  * must not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush releases a segment.
  */
-const MARK_BYTES = 8 * 1024 * 1024;
+const MARKER_BYTES = 8 * 1024 * 1024;
 /** Entry bytes that stay in memory for a follower that is a little behind when this member becomes its leader. */
 const TAIL_BYTES = 8 * 1024 * 1024;
 /** Entry bytes that a leader keeps in memory while a follower is away. */
@@ -95,9 +95,9 @@ const NEEDED_BYTES = 256 * 1024 * 1024;
 const COMPACT_LOG_ENTRIES = 2500;
 
 export class WriteBehind {
-  readonly #parts: WriteBehindParts;
+  readonly #deps: WriteBehindDeps;
   readonly #options: WriteBehindOptions;
-  readonly #owner: WriteBehindOwner;
+  readonly #callbacks: WriteBehindCallbacks;
   #timer: Timer | null = null;
   /** Callers for the next flush: one for each request under way, and a few parts of this member. */
   #waiters: (() => void)[] = [];
@@ -109,19 +109,19 @@ export class WriteBehind {
   /** Bytes of the entries applied since the last mark. */
   #unmarkedBytes = 0;
   /** Bytes of the entries that were applied since the last flush began, and of those in the flush under way. */
-  #gatheredBytes = 0;
+  #accumulatedBytes = 0;
   #flushingBytes = 0;
   #isFull = false;
   #isClosing = false;
   #isAbandoned = false;
   /** Set while closing waits for a flush, which may be rejected. */
-  #goOnClosing: (() => void) | null = null;
+  #resumeClosing: (() => void) | null = null;
 
-  constructor(parts: WriteBehindParts, options: WriteBehindOptions, owner: WriteBehindOwner) {
-    this.#parts = parts;
+  constructor(deps: WriteBehindDeps, options: WriteBehindOptions, callbacks: WriteBehindCallbacks) {
+    this.#deps = deps;
     this.#options = options;
-    this.#owner = owner;
-    this.#flushedConfState = owner.confState();
+    this.#callbacks = callbacks;
+    this.#flushedConfState = callbacks.confState();
   }
 
   /** Monotonic time at which the last flush began; 0 before the first. */
@@ -135,30 +135,30 @@ export class WriteBehind {
   }
 
   /** Storage is too far behind the applied state. */
-  get isBehind(): boolean {
-    const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#parts.backend;
-    if (this.#isFull) return unflushedBytes > FULL_BEHIND_BYTES;
-    if (this.#gatheredBytes + this.#flushingBytes > BEHIND_WINDOWS * this.#owner.windowBytes()) return true;
-    return unflushedBytes - largeEntryBytes > BEHIND_BYTES || unflushedChanges > BEHIND_CHANGES;
+  get isLagging(): boolean {
+    const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#deps.backend;
+    if (this.#isFull) return unflushedBytes > FULL_LAG_BYTES;
+    if (this.#accumulatedBytes + this.#flushingBytes > LAG_WINDOWS * this.#callbacks.windowBytes()) return true;
+    return unflushedBytes - largeEntryBytes > LAG_BYTES || unflushedChanges > LAG_CHANGES;
   }
 
   /** True if the next flush has room for what a slice of a compaction removes. */
-  get takesDrops(): boolean {
-    return this.#isFull || this.#parts.backend.pendingDrops <= BEHIND_DROPS;
+  get acceptsDrops(): boolean {
+    return this.#isFull || this.#deps.backend.pendingDrops <= LAG_DROPS;
   }
 
   /** Call when entries with this many bytes were applied, or the state has changed otherwise. Flushes at once if much has gathered. */
   applied(entryBytes: number): void {
-    const { backend } = this.#parts;
+    const { backend } = this.#deps;
     this.#unmarkedBytes += entryBytes;
-    this.#gatheredBytes += entryBytes;
+    this.#accumulatedBytes += entryBytes;
     const isMuch = backend.unflushedCount >= this.#options.flushOperations || backend.unflushedBytes >= FLUSH_BYTES;
     if (!this.#isFull && (isMuch || this.#hasWindow())) this.#flush();
     else this.#flushLater();
   }
 
   #hasWindow(): boolean {
-    return this.#gatheredBytes >= this.#owner.windowBytes();
+    return this.#accumulatedBytes >= this.#callbacks.windowBytes();
   }
 
   #flushLater(): void {
@@ -178,15 +178,15 @@ export class WriteBehind {
   /** Call about twice a second. */
   useSpareTime(): void {
     if (this.#isClosing) return;
-    if (this.#owner.hasRoomForCaches()) this.#parts.indexFile.saveIfQuiet();
-    if (this.#mayReleaseEarly()) this.#cutLog();
+    if (this.#callbacks.hasSpaceForCaches()) this.#deps.indexCheckpoint.saveIfQuiet();
+    if (this.#mayReleaseEarly()) this.#truncateLog();
     // The window may have become smaller than what has gathered.
     if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
   /** Begins to write the checkpoint of the key index, however little has changed. */
   saveIndex(): void {
-    if (!this.#isClosing) this.#parts.indexFile.save();
+    if (!this.#isClosing) this.#deps.indexCheckpoint.save();
   }
 
   /** Stops flushing and marking, because another state takes this one's place. Waiting callers go on waiting. */
@@ -194,7 +194,7 @@ export class WriteBehind {
     this.#isAbandoned = true;
     this.#isClosing = true;
     this.#timer?.cancel();
-    this.#parts.indexFile.abandon();
+    this.#deps.indexCheckpoint.abandon();
   }
 
   /** Hands over the callers that wait for a flush, once an installed snapshot has made it unnecessary. */
@@ -206,109 +206,110 @@ export class WriteBehind {
   close(done: (error: Error | null) => void): void {
     this.#isClosing = true;
     this.#timer?.cancel();
-    this.#parts.logWriter.whenIdle(() => this.#flushLast(done));
+    this.#deps.walWriter.whenIdle(() => this.#flushLast(done));
   }
 
   #flush(): void {
-    const { backend } = this.#parts;
+    const { backend } = this.#deps;
     if (backend.isFlushing || this.#isAbandoned) return;
     this.#flushing = this.#waiters;
     this.#waiters = [];
     const startedMs = this.#options.clock.monotonicMs();
     this.#startedMs = startedMs;
-    const confState = this.#owner.confState();
-    this.#flushingBytes = this.#gatheredBytes;
-    this.#gatheredBytes = 0;
+    const confState = this.#callbacks.confState();
+    this.#flushingBytes = this.#accumulatedBytes;
+    this.#accumulatedBytes = 0;
     backend.flush((error) => {
       if (this.#isAbandoned) return;
       if (error instanceof StorageFullError) return this.#rejected(error);
       if (error !== null) {
-        this.#owner.failed(error);
+        this.#callbacks.failed(error);
         return;
       }
       this.#isFull = false;
       this.#flushingBytes = 0;
       this.#flushedConfState = confState;
       for (const done of this.#flushing.splice(0)) done();
-      this.#cutLog();
+      this.#truncateLog();
       if (this.#waiters.length > 0 || (this.#hasWindow() && !this.#isClosing)) this.#flush();
       // The timer may have fired while the disk worked. The next flush can't wait for the next entry, which may never come: a
       // follower may need a snapshot, and consensus may be waiting for room.
       else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();
-      this.#owner.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
+      this.#callbacks.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
     });
   }
 
   #rejected(error: StorageFullError): void {
     this.#isFull = true;
-    this.#gatheredBytes += this.#flushingBytes;
+    this.#accumulatedBytes += this.#flushingBytes;
     this.#flushingBytes = 0;
     this.#waiters.unshift(...this.#flushing.splice(0));
-    if (this.#isClosing) return this.#goOnClosing?.();
-    if (this.#owner.rejected(error)) this.#flush();
+    if (this.#isClosing) return this.#resumeClosing?.();
+    if (this.#callbacks.rejected(error)) this.#flush();
     else this.#flushLater();
-    if (this.#mayReleaseEarly()) this.#cutLog();
+    if (this.#mayReleaseEarly()) this.#truncateLog();
   }
 
   #flushedMetadata(): SnapshotMetadata {
-    const { flushedIndex, flushedTerm } = this.#parts.backend;
+    const { flushedIndex, flushedTerm } = this.#deps.backend;
     return { index: index(flushedIndex), term: flushedTerm as Term, confState: this.#flushedConfState };
   }
 
   #flushLast(done: (error: Error | null) => void): void {
-    const { backend, logWriter } = this.#parts;
+    const { backend, walWriter } = this.#deps;
     if (backend.isFlushing) {
-      const goOn = (): void => {
-        if (this.#goOnClosing !== goOn) return;
-        this.#goOnClosing = null;
+      const resume = (): void => {
+        if (this.#resumeClosing !== resume) return;
+        this.#resumeClosing = null;
         this.#flushLast(done);
       };
-      this.#goOnClosing = goOn;
-      this.#waiters.push(goOn);
+      this.#resumeClosing = resume;
+      this.#waiters.push(resume);
       return;
     }
-    const confState = this.#owner.confState();
+    const confState = this.#callbacks.confState();
     backend.flush((error) => {
       // The log has everything that the database lacks.
-      if (error instanceof StorageFullError) return this.#parts.logWriter.whenIdle(() => this.#closeParts(done, false));
+      if (error instanceof StorageFullError) return this.#deps.walWriter.whenIdle(() => this.#closeFiles(done, false));
       if (error !== null) {
         done(error);
         return;
       }
       this.#flushedConfState = confState;
-      logWriter.mark(this.#mark(), this.#owner.hardStateForMark(), () => this.#closeParts(done, true));
+      walWriter.marker(this.#marker(), this.#callbacks.hardStateForMarker(), () => this.#closeFiles(done, true));
     });
   }
 
-  #closeParts(done: (error: Error | null) => void, isFlushed: boolean): void {
-    const { indexFile, wal, backend } = this.#parts;
-    if (isFlushed && this.#owner.hasRoomForCaches()) indexFile.saveNow();
-    else indexFile.abandon();
+  #closeFiles(done: (error: Error | null) => void, isFlushed: boolean): void {
+    const { indexCheckpoint, wal, backend } = this.#deps;
+    if (isFlushed && this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveNow();
+    else indexCheckpoint.abandon();
     wal.close();
     backend.storage.close(done);
   }
 
-  #cutLog(): void {
-    const { backend, logWriter, indexFile } = this.#parts;
-    this.#forgetEntries();
+  #truncateLog(): void {
+    const { backend, walWriter, indexCheckpoint } = this.#deps;
+    this.#trimMemoryLog();
     const isDue =
-      backend.flushedIndex - logWriter.markedIndex >= this.#options.snapshotCount || this.#unmarkedBytes >= MARK_BYTES;
+      backend.flushedIndex - walWriter.markerIndex >= this.#options.snapshotCount ||
+      this.#unmarkedBytes >= MARKER_BYTES;
     if (this.#isClosing || !(isDue || this.#mayReleaseEarly())) return;
     this.#unmarkedBytes = 0;
     const { clock } = this.#options;
     const startedMs = clock.monotonicMs();
-    const mark = this.#mark();
+    const marker = this.#marker();
     const encodeMs = clock.monotonicMs() - startedMs;
-    logWriter.mark(mark, this.#owner.hardStateForMark(), () => {
-      this.#owner.marked(encodeMs, clock.monotonicMs() - startedMs);
+    walWriter.marker(marker, this.#callbacks.hardStateForMarker(), () => {
+      this.#callbacks.markerWritten(encodeMs, clock.monotonicMs() - startedMs);
     });
-    if (this.#owner.hasRoomForCaches()) indexFile.saveIfDue();
+    if (this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveIfDue();
   }
 
   /** On a volume with little room: a mark would free a segment. */
   #mayReleaseEarly(): boolean {
-    const { backend, logWriter, wal } = this.#parts;
-    if (!Number.isFinite(this.#owner.windowBytes()) || backend.flushedIndex <= logWriter.markedIndex) return false;
+    const { backend, walWriter, wal } = this.#deps;
+    if (!Number.isFinite(this.#callbacks.windowBytes()) || backend.flushedIndex <= walWriter.markerIndex) return false;
     return wal.canRelease(backend.flushedIndex);
   }
 
@@ -316,14 +317,14 @@ export class WriteBehind {
    * Removes flushed entries from the log in memory. Some stay for followers that were away for a moment, limited by count and by
    * bytes. For followers that are being sent entries more may stay, up to a limit that protects this member's memory.
    */
-  #forgetEntries(): void {
-    const { backend, logStorage } = this.#parts;
+  #trimMemoryLog(): void {
+    const { backend, logStorage } = this.#deps;
     let keepFrom = backend.flushedIndex - this.#options.snapshotCatchupEntries;
-    const keptBytes = this.#owner.isFollowerAway() ? CATCH_UP_BYTES : TAIL_BYTES;
+    const keptBytes = this.#callbacks.isFollowerInactive() ? CATCH_UP_BYTES : TAIL_BYTES;
     if (logStorage.sizeBytes > keptBytes) {
       keepFrom = Math.max(keepFrom, Math.min(backend.flushedIndex, logStorage.indexBefore(keptBytes / 2)));
     }
-    if (logStorage.sizeBytes <= NEEDED_BYTES) keepFrom = Math.min(keepFrom, this.#owner.neededIndex());
+    if (logStorage.sizeBytes <= NEEDED_BYTES) keepFrom = Math.min(keepFrom, this.#callbacks.neededIndex());
     const count = keepFrom - logStorage.firstIndex();
     const due = Math.max(1, Math.min(COMPACT_LOG_ENTRIES, this.#options.snapshotCatchupEntries));
     if (count >= due || (count > 0 && logStorage.sizeBytes > keptBytes)) {
@@ -331,7 +332,7 @@ export class WriteBehind {
     }
   }
 
-  #mark(): SnapshotMark {
+  #marker(): SnapshotMark {
     const { index, term, confState } = this.#flushedMetadata();
     return { index, term, confState: Buffer.from(confStateJson(confState)) };
   }

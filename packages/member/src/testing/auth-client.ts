@@ -37,7 +37,7 @@ export interface Grant {
 }
 
 /** A client of one member's Auth service. Methods throw an Error with the message if a call fails. */
-export class Users {
+export class AuthClient {
   readonly #member: Callable;
   /** The token that goes with each call; null: none. */
   token: string | null;

@@ -1,20 +1,20 @@
 /** For tests of other rooms and the simulator: a simulated machine with a member, and calls without a connection. */
 
-export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
+export type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 export type { Member } from "../member.ts";
-export type { LineLimits, WatchLimits } from "../member-options.ts";
+export type { ReplicationStreamLimits, WatchLimits } from "../member-options.ts";
 export type {
   FetchedDatabase,
   ReplicationStream,
   ReplicationStreamListener,
   UpstreamLink,
 } from "../observer/replication-stream.ts";
-export { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
+export { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 export type { Bootstrap } from "../startup/bootstrap.ts";
 export type { MemberParts, RaftLimits } from "../startup/open-member.ts";
 export { FakeCall } from "./fake-call.ts";
-export { type Carry, MemoryLine } from "./memory-replication-stream.ts";
+export { type Deliver, MemoryReplicationStream } from "./memory-replication-stream.ts";
 export {
   FakeStream,
   identityOf,

@@ -3,25 +3,28 @@ import type { Timers } from "@quorate/platform";
 import type { ReplicationStream, ReplicationStreamListener } from "../observer/replication-stream.ts";
 
 /** Calls `arrive` later, after those that it was given before, or from some moment on never. `sizeBytes` have to travel. */
-export type Carry = (arrive: () => void, sizeBytes: number) => void;
+export type Deliver = (arrive: () => void, sizeBytes: number) => void;
 
-export class MemoryLine implements ReplicationStream {
+export class MemoryReplicationStream implements ReplicationStream {
   /** Null until the member has taken the line, and once this end is closed. */
   owner: ReplicationStreamListener | null = null;
   waitingBytes = 0;
-  readonly #carry: Carry;
-  #other: MemoryLine = this;
+  readonly #deliver: Deliver;
+  #other: MemoryReplicationStream = this;
   #unflushed: Uint8Array[] = [];
   #isClosed = false;
 
-  private constructor(carry: Carry) {
-    this.#carry = carry;
+  private constructor(deliver: Deliver) {
+    this.#deliver = deliver;
   }
 
   /** `there` carries what the observer sends, `back` what the member sends. */
-  static pair(there: Carry, back: Carry): { readonly ofObserver: MemoryLine; readonly ofMember: MemoryLine } {
-    const ofObserver = new MemoryLine(there);
-    const ofMember = new MemoryLine(back);
+  static pair(
+    there: Deliver,
+    back: Deliver,
+  ): { readonly ofObserver: MemoryReplicationStream; readonly ofMember: MemoryReplicationStream } {
+    const ofObserver = new MemoryReplicationStream(there);
+    const ofMember = new MemoryReplicationStream(back);
     ofObserver.#other = ofMember;
     ofMember.#other = ofObserver;
     return { ofObserver, ofMember };
@@ -43,7 +46,7 @@ export class MemoryLine implements ReplicationStream {
         this.#other.owner?.received(frame);
       }
     };
-    this.#carry(
+    this.#deliver(
       arrive,
       frames.reduce((sum, { length }) => sum + length, 0),
     );
@@ -54,14 +57,14 @@ export class MemoryLine implements ReplicationStream {
     this.#isClosed = true;
     this.owner = null;
     this.#unflushed = [];
-    this.#carry(() => this.#other.owner?.closed("the other end has closed it"), 0);
+    this.#deliver(() => this.#other.owner?.closed("the other end has closed it"), 0);
   }
 }
 
 const STEP_MS = 100;
 
-/** Passes on to `carry` so many bytes in a second, and calls `arriving` whenever some have come. */
-export function slowly(carry: Carry, bytesPerSecond: number, timers: Timers, arriving: () => void): Carry {
+/** Passes on to `deliver` so many bytes in a second, and calls `arriving` whenever some have come. */
+export function throttled(deliver: Deliver, bytesPerSecond: number, timers: Timers, arriving: () => void): Deliver {
   const waiting: { readonly arrive: () => void; leftBytes: number }[] = [];
   const step = (): void => {
     arriving();
@@ -69,7 +72,7 @@ export function slowly(carry: Carry, bytesPerSecond: number, timers: Timers, arr
       const first = waiting[0]!;
       first.leftBytes -= bytes;
       bytes = -first.leftBytes;
-      if (bytes >= 0) carry(waiting.shift()!.arrive, 0);
+      if (bytes >= 0) deliver(waiting.shift()!.arrive, 0);
     }
     if (waiting.length > 0) timers.after(STEP_MS, step);
   };

@@ -10,16 +10,16 @@ import { memberIdOf } from "@quorate/membership";
 import { assert, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Message, NO_NODE } from "@quorate/raft";
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
-import type { AskHash } from "../corruption/hashes.ts";
-import type { Outward } from "../member.ts";
+import type { FetchHash } from "../corruption/hashes.ts";
+import type { PeerDeps } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { UpstreamLink } from "../observer/replication-stream.ts";
-import { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
+import { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 import type { Bootstrap } from "../startup/bootstrap.ts";
-import { MemoryLine, slowly } from "./memory-replication-stream.ts";
+import { MemoryReplicationStream, throttled } from "./memory-replication-stream.ts";
 import {
   identityOf,
   type MachineSettings,
@@ -30,9 +30,9 @@ import {
 
 /** A machine of the cluster, and how it is connected. */
 export class ClusterMachine extends SimulatedMachine {
-  owner: PeerNetworkOwner | null = null;
+  networkCallbacks: PeerNetworkCallbacks | null = null;
   requests: PeerRequests | null = null;
-  isCutOff = false;
+  isPartitioned = false;
   /** The version that the member tells the leader. */
   serverVersion = "3.7.1";
   /** Since when the others can reach it. */
@@ -40,7 +40,7 @@ export class ClusterMachine extends SimulatedMachine {
   /** An observer's lines to these members carry nothing. */
   readonly unreached: Set<ClusterMachine> = new Set();
   /** Its next lines as an observer bring it no more than this, each. */
-  lineBytesPerSecond: number = Number.POSITIVE_INFINITY;
+  streamBytesPerSecond: number = Number.POSITIVE_INFINITY;
   /** As {@link UpstreamLink.seeds}. */
   seeds: readonly string[] = [];
   /** How many databases it has fetched as an observer. */
@@ -52,7 +52,7 @@ export class ClusterMachine extends SimulatedMachine {
 }
 
 export class SimulatedCluster {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly machines: ClusterMachine[] = [];
   /** The longest time that a message of raft takes; each takes a random part of it. 0: until the next turn. */
   latencyMs = 0;
@@ -122,7 +122,7 @@ export class SimulatedCluster {
 
   /** The leader, among machines that are not cut off. */
   get leader(): ClusterMachine {
-    const leader = this.machines.find((each) => !each.isCutOff && each.member.consensus.isLeader);
+    const leader = this.machines.find((each) => !each.isPartitioned && each.member.consensus.isLeader);
     assert(leader !== undefined, "somebody leads");
     return leader;
   }
@@ -131,13 +131,13 @@ export class SimulatedCluster {
     return this.machines.filter(({ member }) => !member.consensus.isLeader && !member.isObserver);
   }
 
-  cutOff(machine: ClusterMachine): void {
-    machine.isCutOff = true;
+  partition(machine: ClusterMachine): void {
+    machine.isPartitioned = true;
   }
 
   reconnect(machine: ClusterMachine): void {
-    machine.isCutOff = false;
-    machine.connectedSinceMs = this.world.nowMs;
+    machine.isPartitioned = false;
+    machine.connectedSinceMs = this.platform.nowMs;
   }
 
   /** Calls a method, settles, and decodes its one answer. Throws "code: text" if the call failed, or if it still waits. */
@@ -158,7 +158,7 @@ export class SimulatedCluster {
   /** Runs everything that needs no time to pass, on all machines. */
   settle(): void {
     for (let i = 0; i < 100_000; i++) {
-      let isBusy = this.world.runTurn();
+      let isBusy = this.platform.runTurn();
       for (const { disk, databases } of this.machines) {
         if (disk.pendingCount > 0) {
           disk.runPending(1);
@@ -173,15 +173,15 @@ export class SimulatedCluster {
 
   /** Lets time pass, and settles after each timer. */
   advance(ms: number): void {
-    const untilMs = this.world.nowMs + ms;
-    while (this.world.fireNext(untilMs)) this.settle();
+    const untilMs = this.platform.nowMs + ms;
+    while (this.platform.fireNext(untilMs)) this.settle();
     this.settle();
   }
 
   /** How the corruption checks of a machine ask the others. */
-  askHashOf(machine: ClusterMachine): AskHash {
+  hashFetcherOf(machine: ClusterMachine): FetchHash {
     return ({ id }, _clusterId, revision, done) =>
-      this.world.nextTurn(() => {
+      this.platform.nextTurn(() => {
         const reached = this.#reached(machine, id);
         if (reached === null) done({ kind: "unreachable", message: "cut off" });
         else reached.requests!.hashKv(revision, done);
@@ -194,16 +194,16 @@ export class SimulatedCluster {
       settings: { name, ...this.#settings, ...settings },
       ...this.#sizes,
     });
-    machine.connectedSinceMs = this.world.nowMs;
+    machine.connectedSinceMs = this.platform.nowMs;
     let isOpen = false;
     const opening = machine
       .openOver({
-        clock: this.world,
-        timers: this.world,
+        clock: this.platform,
+        timers: this.platform,
         identity,
         leaderLink: this.#linkOf(machine),
         memberOptions: this.#memberOptions,
-        outward: this.#outwardOf(machine),
+        peerDeps: this.#peerDepsOf(machine),
       })
       .finally(() => {
         isOpen = true;
@@ -215,28 +215,33 @@ export class SimulatedCluster {
     await opening;
     const { readingMs } = this;
     if (readingMs > 0 && identity.kind === "observer") {
-      const { databases } = machine.parts;
+      const { databases } = machine.opened;
       const receive = databases.receive.bind(databases);
-      databases.receive = (...given) => void this.world.after(readingMs, () => receive(...given));
+      databases.receive = (...given) => void this.platform.after(readingMs, () => receive(...given));
     }
     machine.requests = peerRequestsOf(machine.member);
     this.machines.push(machine);
     machine.member.start();
     const { corruptCheckMs, compactHashCheckMs } = machine.settings;
-    const askHash = this.askHashOf(machine);
-    new CorruptionMonitor(machine.member, { corruptCheckMs, compactHashCheckMs, askHash, log: silentLog }).start();
+    const askHash = this.hashFetcherOf(machine);
+    new CorruptionMonitor(machine.member, {
+      corruptCheckMs,
+      compactHashCheckMs,
+      fetchHash: askHash,
+      log: silentLog,
+    }).start();
     this.settle();
     return machine;
   }
 
-  #outwardOf(machine: ClusterMachine): Outward {
+  #peerDepsOf(machine: ClusterMachine): PeerDeps {
     return {
       network: (owner) => {
-        machine.owner = owner;
+        machine.networkCallbacks = owner;
         return this.#networkOf(machine);
       },
-      askVersions: (members, done) => {
-        this.world.nextTurn(() => done(members.map(({ id }) => this.#reached(machine, id)?.serverVersion ?? null)));
+      fetchVersions: (members, done) => {
+        this.platform.nextTurn(() => done(members.map(({ id }) => this.#reached(machine, id)?.serverVersion ?? null)));
       },
       upstream: this.#upstreamOf(machine),
     };
@@ -254,33 +259,36 @@ export class SimulatedCluster {
       },
       dial: (urls, owner) => {
         let isBroken = false;
-        const carry = (arrive: () => void): void =>
-          this.world.nextTurn(() => {
+        const deliver = (arrive: () => void): void =>
+          this.platform.nextTurn(() => {
             isBroken ||= reachedAt(urls) === null;
             if (!isBroken) arrive();
           });
-        const rate = observer.lineBytesPerSecond;
+        const rate = observer.streamBytesPerSecond;
         const back = Number.isFinite(rate)
-          ? slowly(carry, rate, this.world, () => ofObserver.owner?.arriving())
-          : carry;
-        const { ofObserver, ofMember }: ReturnType<typeof MemoryLine.pair> = MemoryLine.pair(carry, back);
+          ? throttled(deliver, rate, this.platform, () => ofObserver.owner?.arriving())
+          : deliver;
+        const { ofObserver, ofMember }: ReturnType<typeof MemoryReplicationStream.pair> = MemoryReplicationStream.pair(
+          deliver,
+          back,
+        );
         ofObserver.owner = owner;
-        this.world.nextTurn(() => {
-          const feeds = reachedAt(urls)?.member.feeds;
+        this.platform.nextTurn(() => {
+          const feeds = reachedAt(urls)?.member.observerStreams;
           if (feeds?.hasRoom === true) ofMember.owner = feeds.accept(ofMember);
           else ofObserver.owner?.closed("connection refused");
         });
         return ofObserver;
       },
       fetchDatabase: (urls, leastIndex, done) => {
-        this.world.nextTurn(() => {
-          const giver = reachedAt(urls);
-          if (giver === null) return done(new Error("connection refused"));
-          giver.requests!.database({ memberId: NO_NODE, leastIndex, form: "files" }, (outcome) => {
+        this.platform.nextTurn(() => {
+          const donor = reachedAt(urls);
+          if (donor === null) return done(new Error("connection refused"));
+          donor.requests!.database({ memberId: NO_NODE, leastIndex, form: "files" }, (outcome) => {
             if (outcome.kind !== "given") return done(new Error(outcome.kind));
             observer.fetchCount++;
             const { metadata } = outcome.snapshot!.message.snapshot!;
-            done({ path: this.#copy(outcome.snapshot!, giver, observer), metadata });
+            done({ path: this.#copy(outcome.snapshot!, donor, observer), metadata });
           });
         });
         return () => {};
@@ -301,8 +309,8 @@ export class SimulatedCluster {
     return {
       send: (message) => {
         const arrive = (): void => this.#deliver(machine, message);
-        if (this.latencyMs === 0) this.world.nextTurn(arrive);
-        else this.world.after(1 + this.#latency.below(this.latencyMs), arrive);
+        if (this.latencyMs === 0) this.platform.nextTurn(arrive);
+        else this.platform.after(1 + this.#latency.below(this.latencyMs), arrive);
       },
       flush: () => {},
       addPeer: () => {},
@@ -319,18 +327,18 @@ export class SimulatedCluster {
   #deliver(from: ClusterMachine, message: Message): void {
     const to = this.#reached(from, message.to);
     if (to === null || this.isLost(message)) {
-      from.owner!.reportUnreachable(message.to);
-      if (message.snapshot !== null) from.owner!.reportSnapshot(message.to, "failed");
-    } else if (to.owner!.isRemoved(from.id)) from.owner!.removedFromCluster(to.id);
+      from.networkCallbacks!.reportUnreachable(message.to);
+      if (message.snapshot !== null) from.networkCallbacks!.reportSnapshot(message.to, "failed");
+    } else if (to.networkCallbacks!.isRemoved(from.id)) from.networkCallbacks!.removedFromCluster(to.id);
     else if (message.snapshot !== null) this.#deliverSnapshot(from, to, message);
-    else to.owner!.step(message);
+    else to.networkCallbacks!.step(message);
   }
 
   #deliverSnapshot(from: ClusterMachine, to: ClusterMachine, message: Message): void {
-    from.owner!.openSnapshot(message, (error, snapshot) => {
-      if (error !== null || snapshot === null) return from.owner!.reportSnapshot(to.id, "failed");
-      to.owner!.receiveSnapshot(snapshot.message, this.#copy(snapshot, from, to), (useless) => {
-        from.owner!.reportSnapshot(to.id, useless === null ? "finished" : "failed");
+    from.networkCallbacks!.openSnapshot(message, (error, snapshot) => {
+      if (error !== null || snapshot === null) return from.networkCallbacks!.reportSnapshot(to.id, "failed");
+      to.networkCallbacks!.receiveSnapshot(snapshot.message, this.#copy(snapshot, from, to), (useless) => {
+        from.networkCallbacks!.reportSnapshot(to.id, useless === null ? "finished" : "failed");
       });
     });
   }
@@ -341,14 +349,14 @@ export class SimulatedCluster {
       done: (outcome: Outcome | { kind: "failed"; message: string }) => void,
       question: (requests: PeerRequests) => void,
     ): void =>
-      this.world.nextTurn(() => {
+      this.platform.nextTurn(() => {
         const asked = this.machines.find((each) => urls.includes(peerUrlOf(each.settings.name)));
         const reached = asked === undefined ? null : this.#reached(machine, asked.id);
         if (reached === null) done({ kind: "failed", message: "unreachable" });
         else question(reached.requests!);
       });
     return {
-      leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader) => renewInTurn(leader, ids, done)),
+      leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader) => renewInOrder(leader, ids, done)),
       leaseTimeToLive: (urls, id, withKeys, done) =>
         ask(urls, done, (leader) => leader.leaseTimeToLive(id, withKeys, done)),
       promote: (urls, id, token, done) => ask(urls, done, (leader) => leader.promote(id, token, done)),
@@ -358,7 +366,7 @@ export class SimulatedCluster {
   /** null if there is no such machine, or one of the two is cut off. */
   #reached(from: ClusterMachine, id: bigint): ClusterMachine | null {
     const other = this.machines.find((each) => each.id === id);
-    return other === undefined || other.isCutOff || from.isCutOff ? null : other;
+    return other === undefined || other.isPartitioned || from.isPartitioned ? null : other;
   }
 }
 

@@ -19,11 +19,11 @@ type Schedule = (run: () => void) => void;
 
 export class SimulatedDatabases implements Databases {
   /** The free space that the disk reports to the member. */
-  roomBytes: number = Number.POSITIVE_INFINITY;
+  reportedFreeBytes: number = Number.POSITIVE_INFINITY;
   /** The records of these revisions cannot be read from the databases that were opened at the start; null: all can. */
-  rotten: { readonly first: number; readonly last: number } | null = null;
+  corruptRevisions: { readonly first: number; readonly last: number } | null = null;
   /** By the directory of a database, how often its writer has been asked for a step of giving space back. */
-  readonly tidyingSteps: Map<string, number> = new Map();
+  readonly reclaimSteps: Map<string, number> = new Map();
   readonly #disk: SimDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
@@ -59,7 +59,7 @@ export class SimulatedDatabases implements Databases {
     }
     this.#set = this.setAt(this.#directory, this.#schedule);
     const storages = this.#set.open();
-    if (this.rotten !== null) for (const storage of storages) this.#rot(storage);
+    if (this.corruptRevisions !== null) for (const storage of storages) this.#injectCorruption(storage);
     return storages;
   }
 
@@ -88,9 +88,9 @@ export class SimulatedDatabases implements Databases {
     this.#set!.discard(storage);
   }
 
-  watchDamage(found: (storage: Storage, error: StorageCorruptError) => void): void {
+  onCorruption(found: (storage: Storage, error: StorageCorruptError) => void): void {
     this.#found = found;
-    this.#set!.watchDamage(found);
+    this.#set!.onCorruption(found);
   }
 
   outgoingPath(): string {
@@ -118,7 +118,7 @@ export class SimulatedDatabases implements Databases {
   }
 
   freeBytes(): number {
-    return Math.min(this.roomBytes, this.#disk.freeBytes);
+    return Math.min(this.reportedFreeBytes, this.#disk.freeBytes);
   }
 
   /** What the writer of the database with this path is busy with; null if with nothing, or if the path is in none. */
@@ -158,8 +158,8 @@ export class SimulatedDatabases implements Databases {
       return {
         send: (request, answered) => {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
-          const steps = this.tidyingSteps.get(setup.directory) ?? 0;
-          if (request.kind !== "commit") this.tidyingSteps.set(setup.directory, steps + 1);
+          const steps = this.reclaimSteps.get(setup.directory) ?? 0;
+          if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
           // A task is one step here. In a thread it reads for long, and tidying would take its files away.
           assert(request.kind === "commit" || !copied.has(setup.directory), "no space is given back under a snapshot");
           ask(request, (answer) => {
@@ -173,10 +173,10 @@ export class SimulatedDatabases implements Databases {
     return { ...machine, startTask, startWriter };
   }
 
-  /** Has the storage throw for the revisions that are {@link rotten} at the time of a read. */
-  #rot(storage: Storage): void {
+  /** Has the storage throw for the revisions that are {@link corruptRevisions} at the time of a read. */
+  #injectCorruption(storage: Storage): void {
     const check = (main: number): void => {
-      const { rotten } = this;
+      const { corruptRevisions: rotten } = this;
       if (rotten === null || main < rotten.first || main > rotten.last) return;
       const error = new StorageCorruptError("simulated", 0, "rot", rotten);
       this.#found(storage, error);

@@ -19,22 +19,22 @@ import { VERSIONS } from "../../../membership/src/versions.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.ts";
 import { Counter } from "../counters/instruments.ts";
-import { Member, type MemberOwner, type Outward } from "../member.ts";
+import { Member, type MemberCallbacks, type PeerDeps } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
 import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
 import type { PasswordHasher } from "../services/auth/passwords.ts";
 import { allMethods } from "../services/methods.ts";
-import type { Bootstrap, LogIdentity } from "../startup/bootstrap.ts";
-import type { Forcing, Survivor } from "../startup/force-new-cluster.ts";
+import type { Bootstrap, WalIdentity } from "../startup/bootstrap.ts";
+import type { ForceNewClusterPlan, Survivor } from "../startup/force-new-cluster.ts";
 import {
-  createLog,
+  createWal,
   type MemberParts,
-  type OpeningSettings,
   openMember,
   type Platform,
   type RaftLimits,
+  type StartupSettings,
 } from "../startup/open-member.ts";
-import { makeRoomForStart } from "../volumes/reserve-file.ts";
+import { freeSpaceForStart } from "../volumes/reserve-file.ts";
 import { FakeCall } from "./fake-call.ts";
 import { SimulatedDatabases } from "./simulated-databases.ts";
 
@@ -59,7 +59,7 @@ export interface SimulatedMachineOptions {
   /** Default: that of a real member. */
   readonly recordMemory?: RecordMemory;
   /** Default: that of a real member. */
-  readonly checkpointPace?: Platform["checkpointPace"];
+  readonly checkpointSchedule?: Platform["checkpointSchedule"];
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
@@ -77,11 +77,11 @@ export interface ProcessPlatform {
   /** Gets the parts before the member is built from them. */
   readonly opened?: (parts: MemberParts) => void;
   /** Hears when corruption is found in the database, and when it is gone. */
-  readonly owner?: Pick<MemberOwner, "damaged" | "damageGone">;
+  readonly callbacks?: Pick<MemberCallbacks, "corruptionFound" | "corruptionCleared">;
   /** The identity of a member without a log. Default: a member of the new cluster that the settings describe. */
   readonly identity?: Bootstrap;
   /** Finds the identity out instead. `stored` is what a log without entries says; null if there is no log. */
-  readonly discover?: (stored: LogIdentity | null) => Promise<Bootstrap>;
+  readonly discover?: (stored: WalIdentity | null) => Promise<Bootstrap>;
   /** How services reach the leader. Default: not at all. */
   readonly leaderLink?: LeaderLink;
   /** Replace options that follow from the settings. */
@@ -89,9 +89,9 @@ export interface ProcessPlatform {
   /** The members that --force-new-cluster finds running. Default: none. */
   readonly survivors?: readonly Survivor[];
   /** Called before --force-new-cluster changes the log. Default: nothing. */
-  readonly onForcing?: (forcing: Forcing) => void;
+  readonly onForcing?: (forcing: ForceNewClusterPlan) => void;
   /** How the member reaches others. Default: there are none. */
-  readonly outward?: Partial<Outward>;
+  readonly peerDeps?: Partial<PeerDeps>;
 }
 
 export class SimulatedMachine {
@@ -103,9 +103,9 @@ export class SimulatedMachine {
   readonly #random: Random;
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
-  readonly #sizes: Pick<Platform, "checkpointPace" | "recordMemory">;
+  readonly #sizes: Pick<Platform, "checkpointSchedule" | "recordMemory">;
   /** What the latest run of the process has opened; null until the first one. */
-  #opened: { readonly member: Member; readonly parts: MemberParts } | null = null;
+  #opened: { readonly member: Member; readonly opened: MemberParts } | null = null;
   /** The error for which the member wants the process to end. */
   failure: Error | null = null;
   isReady = false;
@@ -120,7 +120,7 @@ export class SimulatedMachine {
     this.#random = options.random;
     this.#segmentBytes = options.segmentBytes ?? 2 * 1024 * 1024;
     this.#raftLimits = options.raftLimits ?? {};
-    this.#sizes = { checkpointPace: options.checkpointPace, recordMemory: options.recordMemory };
+    this.#sizes = { checkpointSchedule: options.checkpointSchedule, recordMemory: options.recordMemory };
     this.disk = new SimDisk({
       random: options.random,
       ...(options.defer === undefined ? {} : { defer: options.defer }),
@@ -142,9 +142,9 @@ export class SimulatedMachine {
   }
 
   /** The parts that {@link member} is built from. */
-  get parts(): MemberParts {
+  get opened(): MemberParts {
     assert(this.#opened !== null, "the machine's member has been opened");
-    return this.#opened.parts;
+    return this.#opened.opened;
   }
 
   /** The database in use. */
@@ -152,7 +152,7 @@ export class SimulatedMachine {
     return this.member.state.backend.storage;
   }
 
-  worldOf(process: ProcessPlatform): Platform {
+  platformOf(process: ProcessPlatform): Platform {
     const log = process.log ?? silentLog;
     return {
       disk: this.disk,
@@ -173,21 +173,21 @@ export class SimulatedMachine {
    */
   async openOver(process: ProcessPlatform): Promise<Member | null> {
     const run = ++this.#run;
-    const world = this.worldOf(process);
-    const identify = (stored: LogIdentity | null): Promise<Bootstrap> =>
+    const platform = this.platformOf(process);
+    const identify = (stored: WalIdentity | null): Promise<Bootstrap> =>
       process.discover?.(stored) ?? Promise.resolve(process.identity ?? this.identity);
     const directory = this.settings.walDirectory;
     const created = Wal.exists({ disk: this.disk, directory }) ? null : await identify(null);
-    if (created !== null) createLog(created, directory, world);
+    if (created !== null) createWal(created, directory, platform);
     this.failure = null;
     this.isReady = false;
-    makeRoomForStart(this.disk, MEMBER_DIRECTORY, world.log);
-    const parts = await openMember({
+    freeSpaceForStart(this.disk, MEMBER_DIRECTORY, platform.log);
+    const opened = await openMember({
       settings: this.settings,
       storages: this.databases.open(process.schedule),
       databases: this.databases,
       memberDirectory: MEMBER_DIRECTORY,
-      world,
+      platform,
       created,
       serverVersion: process.memberOptions?.serverVersion,
       identify,
@@ -195,24 +195,24 @@ export class SimulatedMachine {
       onForcing: process.onForcing,
     });
     if (run !== this.#run) return null;
-    process.opened?.(parts);
-    const tokens = new SimpleTokens({ clock: world.clock, random: this.#random, ttlMs: TOKEN_TTL_MS });
+    process.opened?.(opened);
+    const tokens = new SimpleTokens({ clock: platform.clock, random: this.#random, ttlMs: TOKEN_TTL_MS });
     const options: MemberOptions = {
       ...this.settings,
       serverVersion: VERSIONS.etcd,
       tokens,
-      refusalToIssue: "AuthFailed",
+      tokenIssueError: "AuthFailed",
       passwords: plainPasswords,
       trustsCertificateNames: false,
-      ...world,
+      ...platform,
       ...process.memberOptions,
     };
     const member = new Member(
-      parts,
+      opened,
       options,
-      { ...ALONE, ...process.outward },
+      { ...NO_PEERS, ...process.peerDeps },
       {
-        ...process.owner,
+        ...process.callbacks,
         flush: () => {},
         failed: (error) => {
           if (run === this.#run) this.failure ??= error;
@@ -223,10 +223,10 @@ export class SimulatedMachine {
         removed: () => {
           if (run === this.#run) this.isRemoved = true;
         },
-        resting: () => {},
+        idle: () => {},
       },
     );
-    this.#opened = { member, parts };
+    this.#opened = { member, opened };
     this.methods = new Map(
       allMethods(member, {
         leaderLink: process.leaderLink ?? NO_LEADER_LINK,
@@ -324,7 +324,7 @@ export function identityOf(name: string, cluster: Readonly<Record<string, string
 }
 
 /** A member without others. */
-const ALONE: Outward = {
+const NO_PEERS: PeerDeps = {
   network: (): PeerNetwork => ({
     send: () => {},
     flush: () => {},
@@ -334,7 +334,7 @@ const ALONE: Outward = {
     activeSinceMs: () => null,
     stop: () => {},
   }),
-  askVersions: () => {},
+  fetchVersions: () => {},
 };
 
 /**
@@ -342,7 +342,7 @@ const ALONE: Outward = {
  * (server/src/config/config.test.ts compares them).
  */
 export type MachineSettings = MemberSettings &
-  OpeningSettings &
+  StartupSettings &
   Pick<CorruptionMonitorOptions, "corruptCheckMs" | "compactHashCheckMs">;
 
 export const DEFAULT_SETTINGS: MachineSettings = {
@@ -383,13 +383,13 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   compactHashCheckMs: 0,
 };
 
-const MARK = "plain:";
+const PREFIX = "plain:";
 
 /** Passwords without bcrypt, for tests and the simulator: a "hash" is the password with a prefix. */
 export const plainPasswords: PasswordHasher = {
-  hash: (password, _call, done) => done(Buffer.from(`${MARK}${password}`)),
+  hash: (password, _call, done) => done(Buffer.from(`${PREFIX}${password}`)),
   verify: ({ hash, password }, done) => {
-    done(Buffer.from(hash).toString() === `${MARK}${password}` ? "right" : "wrong");
+    done(Buffer.from(hash).toString() === `${PREFIX}${password}` ? "right" : "wrong");
   },
   dropUser: () => {},
 };

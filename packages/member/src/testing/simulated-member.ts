@@ -24,7 +24,7 @@ export interface SimulatedMemberOptions extends MachineSizes {
 }
 
 export class SimulatedMember extends SimulatedMachine {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
 
   constructor(options: SimulatedMemberOptions = {}) {
     super({ ...options, random: new SeededRandom(options.seed ?? 1) });
@@ -38,12 +38,12 @@ export class SimulatedMember extends SimulatedMachine {
   }
 
   get directories(): Platform {
-    return this.worldOf({ clock: this.world, timers: this.world });
+    return this.platformOf({ clock: this.platform, timers: this.platform });
   }
 
   /** Opens the member as {@link openOver} does. `memberOptions` replace those that follow from the settings. */
   async open(memberOptions: Partial<MemberOptions> = {}): Promise<void> {
-    const opening = this.openOver({ clock: this.world, timers: this.world, memberOptions });
+    const opening = this.openOver({ clock: this.platform, timers: this.platform, memberOptions });
     let isOpen = false;
     const opened = opening.finally(() => {
       isOpen = true;
@@ -67,7 +67,7 @@ export class SimulatedMember extends SimulatedMachine {
   /** Runs turns and completes writes and commits until everything left waits for a timer. */
   settle(): void {
     for (let i = 0; i < 10_000; i++) {
-      let isBusy = this.world.runTurn();
+      let isBusy = this.platform.runTurn();
       if (this.disk.pendingCount > 0) {
         this.disk.runPending(1);
         isBusy = true;
@@ -88,16 +88,16 @@ export class SimulatedMember extends SimulatedMachine {
   }
 
   runTurns(): void {
-    while (this.world.runTurn()) {
+    while (this.platform.runTurn()) {
       // Work that a turn puts off runs in the next one.
     }
   }
 
   /** Lets one thing happen, by `choice`: a turn, the end of a write, a step of the storage, or a timer. */
-  happen(choice: number): void {
+  runOneEvent(choice: number): void {
     switch (choice % 4) {
       case 0:
-        this.world.runTurn();
+        this.platform.runTurn();
         return;
       case 1:
         this.disk.runPending(1);
@@ -106,32 +106,32 @@ export class SimulatedMember extends SimulatedMachine {
         this.databases.step();
         return;
       default:
-        this.world.fireNext(this.world.nowMs + 60);
+        this.platform.fireNext(this.platform.nowMs + 60);
     }
   }
 
   /** Lets time pass, and settles after each timer. */
   advance(ms: number): void {
-    const untilMs = this.world.nowMs + ms;
-    while (this.world.fireNext(untilMs)) this.settle();
+    const untilMs = this.platform.nowMs + ms;
+    while (this.platform.fireNext(untilMs)) this.settle();
     this.settle();
   }
 
   /** Lets time pass, but completes no work of disk and storage. */
   advanceStalled(ms: number): void {
-    const untilMs = this.world.nowMs + ms;
-    while (this.world.fireNext(untilMs)) this.runTurns();
+    const untilMs = this.platform.nowMs + ms;
+    while (this.platform.fireNext(untilMs)) this.runTurns();
   }
 
   /** {@link boot} starts the member again. */
   override crash(): void {
     super.crash();
-    this.world.forget();
+    this.platform.forget();
   }
 
   override kill(): void {
     super.kill();
-    this.world.forget();
+    this.platform.forget();
   }
 
   /** Stops the member in order. Returns its error; null: none. */
@@ -143,7 +143,7 @@ export class SimulatedMember extends SimulatedMachine {
     this.settle();
     const result = ended as { readonly error: Error | null } | null;
     assert(result !== null, "a stop comes to its end");
-    this.world.forget();
+    this.platform.forget();
     return result.error;
   }
 

@@ -17,7 +17,7 @@ import {
 } from "@quorate/api/messages";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import { LocalCall, LocalMethods } from "../services/locks/in-process-calls.ts";
-import { Users } from "../testing/auth-client.ts";
+import { AuthClient } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { HEAVY_HITTER_WINDOW_MS } from "./heavy-hitters.ts";
@@ -38,7 +38,7 @@ function clientAt(address: string, program: string, token?: string): FakeCall {
 /** A member whose calls are observed as the server observes them. */
 async function observed() {
   const member = new SimulatedMember();
-  const clock = member.world;
+  const clock = member.platform;
   const traffic = new Traffic(clock);
   await member.boot({ traffic });
   const hooks: RpcHooks = {
@@ -117,7 +117,7 @@ test("a watch counts while it lasts, under the prefix of each watcher, and takes
 
 test("users who share a connection are told apart, and a lock counts for the user of its lease", async () => {
   const { member, ask, row } = await observed();
-  const users = new Users(member);
+  const users = new AuthClient(member);
   users.add("ann");
   users.addRole("all", [{ key: "a", rangeEnd: "z", permType: PermissionType.READWRITE }]);
   users.grant("ann", "all");

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
-import { type Holdings, reportsOf } from "./disk-headroom.ts";
+import { type DiskUsage, reportsOf } from "./disk-headroom.ts";
 
 const MIB = 1024 * 1024;
-const EMPTY: Holdings = {
+const EMPTY: DiskUsage = {
   databaseBytes: 0,
   unflushedBytes: 0,
   walBytes: 16 * MIB,
@@ -16,8 +16,8 @@ function volume(freeMebibytes: number, more: Partial<VolumeSpace> = {}): VolumeS
   return { ...UNLIMITED_VOLUME, totalBytes: 10_240 * MIB, freeBytes: freeMebibytes * MIB, ...more };
 }
 
-function roomOf(data: VolumeSpace, holdings: Partial<Holdings> = {}): number {
-  return reportsOf(data, null, { ...EMPTY, ...holdings })[0]!.roomBytes / MIB;
+function roomOf(data: VolumeSpace, usage: Partial<DiskUsage> = {}): number {
+  return reportsOf(data, null, { ...EMPTY, ...usage })[0]!.roomBytes / MIB;
 }
 
 test("the margin is 64 MiB with the WAL for a small database, and 184 MiB for the largest", () => {

@@ -13,7 +13,7 @@ import type { VolumeReport } from "@quorate/health";
 import type { VolumeSpace } from "@quorate/platform";
 
 /** What a member has on its volumes at one moment, in bytes. */
-export interface Holdings {
+export interface DiskUsage {
   readonly databaseBytes: number;
   /** Applied, and not in the database's files yet. */
   readonly unflushedBytes: number;
@@ -38,14 +38,14 @@ const DISARM_UNITS = 2;
 /** The alarm is raised with fewer inodes than this, and ends with twice as many. */
 const INODES_MIN = 16;
 
-export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<Holdings, "segmentBytes">): number {
+export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<DiskUsage, "segmentBytes">): number {
   return Math.min(UNIT_BYTES, segmentBytes, Math.floor(totalBytes / UNITS_PER_VOLUME_MIN));
 }
 
 /** The most that rewriting one file of the database needs, which is the size that the reserve file should have. */
-export function rewriteBytesOf(space: VolumeSpace, holdings: Holdings): number {
-  const unitBytes = unitBytesOf(space, holdings);
-  const fileBytes = Math.floor(holdings.databaseBytes * FILE_SHARE);
+export function rewriteBytesOf(space: VolumeSpace, usage: DiskUsage): number {
+  const unitBytes = unitBytesOf(space, usage);
+  const fileBytes = Math.floor(usage.databaseBytes * FILE_SHARE);
   return Math.min(Math.max(fileBytes, FILE_UNITS_MIN * unitBytes), FILE_UNITS_MAX * unitBytes);
 }
 
@@ -55,14 +55,14 @@ export function entryBytesIn(roomBytes: number): number {
 }
 
 /** `wal` is null if the WAL lies on the volume of the data directory. Figures are infinite for a volume without a size. */
-export function reportsOf(data: VolumeSpace, wal: VolumeSpace | null, holdings: Holdings): VolumeReport[] {
-  const walGrowthBytes = Math.max(0, WAL_SEGMENTS * holdings.segmentBytes - holdings.walBytes);
-  const marginBytes = rewriteBytesOf(data, holdings) + SLACK_UNITS * unitBytesOf(data, holdings);
-  const neededBytes = holdings.unflushedBytes + marginBytes - holdings.reserveFileBytes;
-  if (wal === null) return [reportOf("data", data, neededBytes + walGrowthBytes, holdings)];
+export function reportsOf(data: VolumeSpace, wal: VolumeSpace | null, usage: DiskUsage): VolumeReport[] {
+  const walGrowthBytes = Math.max(0, WAL_SEGMENTS * usage.segmentBytes - usage.walBytes);
+  const marginBytes = rewriteBytesOf(data, usage) + SLACK_UNITS * unitBytesOf(data, usage);
+  const neededBytes = usage.unflushedBytes + marginBytes - usage.reserveFileBytes;
+  if (wal === null) return [reportOf("data", data, neededBytes + walGrowthBytes, usage)];
   return [
-    reportOf("data", data, neededBytes, holdings),
-    reportOf("wal", wal, walGrowthBytes + unitBytesOf(wal, holdings), holdings),
+    reportOf("data", data, neededBytes, usage),
+    reportOf("wal", wal, walGrowthBytes + unitBytesOf(wal, usage), usage),
   ];
 }
 
@@ -70,12 +70,12 @@ function reportOf(
   holds: VolumeReport["holds"],
   space: VolumeSpace,
   neededBytes: number,
-  holdings: Holdings,
+  usage: DiskUsage,
 ): VolumeReport {
   const { totalBytes, freeBytes, freeInodes } = space;
   const roomBytes = freeBytes - neededBytes;
-  const missingBytes = Math.max(0, DISARM_UNITS * unitBytesOf(space, holdings) - roomBytes);
-  const databaseBytes = holds === "data" ? holdings.databaseBytes + holdings.unflushedBytes : 0;
+  const missingBytes = Math.max(0, DISARM_UNITS * unitBytesOf(space, usage) - roomBytes);
+  const databaseBytes = holds === "data" ? usage.databaseBytes + usage.unflushedBytes : 0;
   const report = { holds, totalBytes, freeBytes, databaseBytes, roomBytes, missingBytes };
   if (freeInodes >= 2 * INODES_MIN) return report;
   return {

@@ -13,12 +13,12 @@ const PIECE_SHARE = 1 / 4;
  * Gives up a piece of the reserve file if the volume has less free than that piece. Call before the databases and the WAL are opened: both write
  * their last bytes again, which needs space on a file system that copies on write. A failure is left to the opening to report.
  */
-export function makeRoomForStart(disk: Disk, memberDirectory: string, log: Log): void {
+export function freeSpaceForStart(disk: Disk, memberDirectory: string, log: Log): void {
   const reserve = new ReserveFile(disk, memberDirectory, log);
   if (reserve.sizeBytes === 0) return;
   try {
     if (disk.spaceOf(memberDirectory).writableBytes < Math.max(reserve.sizeBytes * PIECE_SHARE, SLICE_BYTES))
-      reserve.giveUpPiece(SLICE_BYTES);
+      reserve.releasePiece(SLICE_BYTES);
   } catch (error) {
     throwIfBroken(error);
   }
@@ -38,7 +38,7 @@ export class ReserveFile {
     this.#disk = disk;
     this.#path = `${memberDirectory}/reserve`;
     this.#log = log;
-    this.look();
+    this.refresh();
   }
 
   get sizeBytes(): number {
@@ -46,7 +46,7 @@ export class ReserveFile {
   }
 
   /** Reads the size from the disk again: an operator may have deleted the file. */
-  look(): void {
+  refresh(): void {
     if (this.#growing !== null) return;
     this.#sizeBytes = 0;
     if (!this.#disk.exists(this.#path)) return;
@@ -59,7 +59,7 @@ export class ReserveFile {
   growTo(sizeBytes: number): void {
     this.#wantedBytes = sizeBytes;
     if (this.#growing !== null || sizeBytes <= this.#sizeBytes) return;
-    this.look();
+    this.refresh();
     this.#attempt(() => {
       this.#growing = this.#disk.open(this.#path, this.#disk.exists(this.#path) ? "write" : "create");
       this.#writeSlice(this.#growing, incompressible(Math.min(SLICE_BYTES, sizeBytes)));
@@ -67,8 +67,8 @@ export class ReserveFile {
   }
 
   /** Frees a quarter of the file, and at least `leastBytes`. False if there is nothing to give. */
-  giveUpPiece(leastBytes: number): boolean {
-    this.look();
+  releasePiece(leastBytes: number): boolean {
+    this.refresh();
     const before = this.#sizeBytes;
     this.shrinkTo(Math.max(0, before - Math.ceil(Math.max(before * PIECE_SHARE, leastBytes))));
     return this.#sizeBytes < before;
@@ -79,7 +79,7 @@ export class ReserveFile {
     if (this.#growing !== null || sizeBytes >= this.#sizeBytes) return;
     if (sizeBytes > 0) this.#withFile((file) => file.truncate(sizeBytes));
     else this.#attempt(() => this.#disk.remove(this.#path));
-    this.look();
+    this.refresh();
   }
 
   #writeSlice(file: DiskFile, slice: Uint8Array): void {

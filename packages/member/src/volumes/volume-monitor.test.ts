@@ -316,13 +316,13 @@ test("clients that keep trying under the alarm do not fill the WAL", async () =>
   const { cluster, small } = await withSmallFollower();
   fillUp(small);
   cluster.advance(1000);
-  const { writtenBytes } = small.parts.wal;
+  const { writtenBytes } = small.opened.wal;
   const writer = new Writer(cluster);
   for (let i = 0; i < 20; i++) {
     assert.equal(writer.burst(cluster.leader, 10), 10);
     cluster.advance(100);
   }
-  assert.ok(small.parts.wal.writtenBytes - writtenBytes < MIB / 2);
+  assert.ok(small.opened.wal.writtenBytes - writtenBytes < MIB / 2);
 });
 
 test("once the full member is down and its alarm disarmed, the others go on; it comes back without ending", async () => {
@@ -330,7 +330,7 @@ test("once the full member is down and its alarm disarmed, the others go on; it 
   fillUp(small);
   cluster.advance(1000);
   assert.deepEqual(alarmsOf(cluster.leader), [small.id]);
-  cluster.cutOff(small);
+  cluster.partition(small);
   cluster.advance(2000);
   const disarm = { action: AlarmAction.DEACTIVATE, memberID: small.id, alarm: AlarmType.NOSPACE };
   cluster.leader.send("/etcdserverpb.Maintenance/Alarm", AlarmRequest, disarm);

@@ -17,17 +17,17 @@ import { type Clock, type Disk, isNoSpace, type Log, throwIfBroken, type VolumeS
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { entryBytesIn, type Holdings, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./disk-headroom.ts";
+import { type DiskUsage, entryBytesIn, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./disk-headroom.ts";
 import { ReserveFile } from "./reserve-file.ts";
 
 /** Where a member's files lie. */
-export interface VolumePlaces {
+export interface VolumePaths {
   readonly disk: Disk;
   readonly memberDirectory: string;
   readonly walDirectory: string;
 }
 
-export interface VolumesParts extends VolumePlaces {
+export interface VolumeMonitorDeps extends VolumePaths {
   readonly wal: Wal;
   readonly state: Pick<StateMachine, "backend" | "isStorageFull" | "store">;
   /** Called after each measurement but the first. */
@@ -35,33 +35,33 @@ export interface VolumesParts extends VolumePlaces {
 }
 
 /** What the member's state was when a measurement began. */
-interface Moment extends Holdings {
+interface UsageSample extends DiskUsage {
   readonly appliedIndex: number;
   readonly walWrittenBytes: number;
 }
 
-export const LOW_ROOM_BYTES: number = 1024 ** 3;
+export const LOW_HEADROOM_BYTES: number = 1024 ** 3;
 /** More than an unlimited WAL can take: entries that are not committed, those that are not flushed, and its spare segments. */
-const SHORT_ROOM_BYTES = 512 * 1024 * 1024;
+const SHORT_HEADROOM_BYTES = 512 * 1024 * 1024;
 const WINDOWS_PER_SEGMENT = 4;
-const MEASUREMENTS_PER_ROOM = 8;
+const MEASUREMENTS_PER_HEADROOM = 8;
 /** A defragmentation may rewrite the whole database, which is not worth it for a smaller share of it. */
 const RECLAIMED_SHARE_MIN = 0.01;
 const RECLAIM_RETRY_MS = 10_000;
 
-export class Volumes {
+export class VolumeMonitor {
   /** Bytes of entries that may enter the WAL at a time. Infinite unless a volume has little room. */
   windowBytes: number = Number.POSITIVE_INFINITY;
   /** What the entries after {@link measuredIndex} may add before the alarm is due; negative if it is. */
-  roomBytes: number = Number.POSITIVE_INFINITY;
+  headroomBytes: number = Number.POSITIVE_INFINITY;
   measuredIndex = 0;
-  readonly #parts: VolumesParts;
+  readonly #deps: VolumeMonitorDeps;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #reserve: ReserveFile;
   #reports: readonly VolumeReport[] = [];
   #unitBytes = 0;
-  #isWalApart = false;
+  #isWalSeparate = false;
   /** The WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full. */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
@@ -75,11 +75,11 @@ export class Volumes {
   #hasFailed = false;
   #isStopped = false;
 
-  constructor(parts: VolumesParts, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
-    this.#parts = parts;
+  constructor(deps: VolumeMonitorDeps, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+    this.#deps = deps;
     this.#clock = clock;
     this.#log = log;
-    this.#reserve = new ReserveFile(parts.disk, parts.memberDirectory, log);
+    this.#reserve = new ReserveFile(deps.disk, deps.memberDirectory, log);
   }
 
   /** The volumes that have a size, as last measured. */
@@ -88,30 +88,30 @@ export class Volumes {
   }
 
   /** So much is free that an alarm may end. */
-  get hasRoomAgain(): boolean {
-    return !this.#parts.state.isStorageFull && this.#reports.every(({ missingBytes }) => missingBytes === 0);
+  get hasEnoughSpace(): boolean {
+    return !this.#deps.state.isStorageFull && this.#reports.every(({ missingBytes }) => missingBytes === 0);
   }
 
   /** Bytes that the WAL can still take at all. */
-  get walRoomBytes(): number {
+  get walFreeBytes(): number {
     if (this.#walFullAtBytes === Number.POSITIVE_INFINITY) return this.#walFullAtBytes;
-    const { wal } = this.#parts;
+    const { wal } = this.#deps;
     // Spare segments may have been given to the database since the measurement.
     return Math.min(this.#walFullAtBytes - wal.writtenBytes, this.#walGrowthBytes + wal.preparedBytes);
   }
 
   /** Measures once on the event loop, and makes room for the first entries if there is none. Call before the WAL is written, with its newest mark. */
-  start(markedIndex: number): void {
-    const { disk, memberDirectory, walDirectory, wal } = this.#parts;
-    const measure = (): void => this.#take(this.#moment(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
+  start(markerIndex: number): void {
+    const { disk, memberDirectory, walDirectory, wal } = this.#deps;
+    const measure = (): void => this.#take(this.#sample(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
     try {
       measure();
       // A crash may have come between a mark and the release of its segments, whose space may be all that the volume has.
-      if (Number.isFinite(this.windowBytes) && wal.canRelease(markedIndex)) wal.release(index(markedIndex));
+      if (Number.isFinite(this.windowBytes) && wal.canRelease(markerIndex)) wal.release(index(markerIndex));
       // A WAL that was opened does not know of its holes, so only free space is sure to take an entry.
       const isFull =
-        !this.#isWalApart && disk.spaceOf(walDirectory).writableBytes < this.#unitBytes / WINDOWS_PER_SEGMENT;
-      if (isFull && this.#giveUpSpace()) measure();
+        !this.#isWalSeparate && disk.spaceOf(walDirectory).writableBytes < this.#unitBytes / WINDOWS_PER_SEGMENT;
+      if (isFull && this.#releaseSpace()) measure();
     } catch (error) {
       throwIfBroken(error);
       this.#failed(error);
@@ -125,25 +125,25 @@ export class Volumes {
 
   /** Hot: call after each turn. */
   turnEnded(): void {
-    if (this.#parts.wal.writtenBytes >= this.#dueAtBytes) this.measure();
+    if (this.#deps.wal.writtenBytes >= this.#dueAtBytes) this.measure();
   }
 
   /** Call about twice a second. */
   measure(): void {
     if (this.#isMeasuring || this.#isStopped) return;
-    const { disk, memberDirectory, walDirectory } = this.#parts;
-    const moment = this.#moment();
+    const { disk, memberDirectory, walDirectory } = this.#deps;
+    const sample = this.#sample();
     const ended = (error: Error | null, data: VolumeSpace | null, wal: VolumeSpace | null): void => {
       this.#isMeasuring = false;
       if (this.#isStopped) return;
       if (data === null || wal === null) return this.#failed(error);
-      this.#take(moment, data, wal);
+      this.#take(sample, data, wal);
       this.#reclaim();
-      this.#parts.measured();
+      this.#deps.measured();
     };
     this.#isMeasuring = true;
     disk.spaceInBackground(memberDirectory, (error, data) => {
-      if (data === null || !this.#isWalApart) return ended(error, data, data);
+      if (data === null || !this.#isWalSeparate) return ended(error, data, data);
       disk.spaceInBackground(walDirectory, (failure, wal) => ended(failure, data, wal));
     });
   }
@@ -151,25 +151,25 @@ export class Volumes {
   /** Call when the database has rejected a commit. Returns true if space was freed, so that it is worth trying again at once. */
   commitRejected(error: StorageFullError): boolean {
     if (error.code === "EDQUOT" && !Number.isFinite(this.#quotaBytes))
-      this.#quotaBytes = this.#ownBytes(this.#moment());
-    this.roomBytes = Math.min(this.roomBytes, -1);
-    const isFreed = this.#giveUpSpace();
+      this.#quotaBytes = this.#ownBytes(this.#sample());
+    this.headroomBytes = Math.min(this.headroomBytes, -1);
+    const isFreed = this.#releaseSpace();
     this.measure();
     return isFreed;
   }
 
   /** As Storage.defragment, with the space of the reserve file if that is needed. */
   defragment(done: (error: Error | null) => void): void {
-    const { storage } = this.#parts.state.backend;
+    const { storage } = this.#deps.state.backend;
     storage.defragment((error) => {
-      const mayRetry = isNoSpace(error) && !this.#isStopped && storage === this.#parts.state.backend.storage;
-      if (mayRetry && this.#reserve.giveUpPiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) this.defragment(done);
+      const mayRetry = isNoSpace(error) && !this.#isStopped && storage === this.#deps.state.backend.storage;
+      if (mayRetry && this.#reserve.releasePiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) this.defragment(done);
       else done(error);
     });
   }
 
-  #moment(): Moment {
-    const { wal, state } = this.#parts;
+  #sample(): UsageSample {
+    const { wal, state } = this.#deps;
     const { backend } = state;
     return {
       appliedIndex: backend.appliedIndex,
@@ -182,17 +182,17 @@ export class Volumes {
     };
   }
 
-  #ownBytes({ databaseBytes, walBytes, reserveFileBytes }: Holdings): number {
-    return databaseBytes + reserveFileBytes + (this.#isWalApart ? 0 : walBytes);
+  #ownBytes({ databaseBytes, walBytes, reserveFileBytes }: DiskUsage): number {
+    return databaseBytes + reserveFileBytes + (this.#isWalSeparate ? 0 : walBytes);
   }
 
   /** Takes the result of a measurement, and adapts the WAL and the reserve file to it. */
-  #take(moment: Moment, measured: VolumeSpace, measuredWal: VolumeSpace): void {
-    this.#isWalApart = measuredWal.device !== measured.device;
-    const data = this.#withinQuota(measured, moment);
-    const wal = this.#isWalApart ? measuredWal : data;
-    const [ofData, ofWal] = reportsOf(data, this.#isWalApart ? wal : null, moment) as [VolumeReport, VolumeReport?];
-    const { isStorageFull } = this.#parts.state;
+  #take(sample: UsageSample, measured: VolumeSpace, measuredWal: VolumeSpace): void {
+    this.#isWalSeparate = measuredWal.device !== measured.device;
+    const data = this.#withinQuota(measured, sample);
+    const wal = this.#isWalSeparate ? measuredWal : data;
+    const [ofData, ofWal] = reportsOf(data, this.#isWalSeparate ? wal : null, sample) as [VolumeReport, VolumeReport?];
+    const { isStorageFull } = this.#deps.state;
     const reports: VolumeReport[] = [
       {
         ...ofData,
@@ -202,56 +202,57 @@ export class Volumes {
     ];
     if (ofWal !== undefined) reports.push(ofWal);
     this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
-    const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
+    const leastBytes = Math.min(...reports.map(({ roomBytes: headroomBytes }) => headroomBytes));
     // Entries use up the room of the database's volume only: the WAL stays within its segments.
-    this.roomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
-    this.measuredIndex = moment.appliedIndex;
-    this.#unitBytes = unitBytesOf(data, moment);
-    this.#dueAtBytes = moment.walWrittenBytes + Math.max(leastBytes / MEASUREMENTS_PER_ROOM, this.#unitBytes / 4);
-    this.#adaptWal(wal, leastBytes < SHORT_ROOM_BYTES);
-    this.#adaptReserve(rewriteBytesOf(data, moment), ofData.roomBytes);
+    this.headroomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
+    this.measuredIndex = sample.appliedIndex;
+    this.#unitBytes = unitBytesOf(data, sample);
+    this.#dueAtBytes = sample.walWrittenBytes + Math.max(leastBytes / MEASUREMENTS_PER_HEADROOM, this.#unitBytes / 4);
+    this.#adaptWal(wal, leastBytes < SHORT_HEADROOM_BYTES);
+    this.#adaptReserve(rewriteBytesOf(data, sample), ofData.roomBytes);
   }
 
-  #withinQuota(space: VolumeSpace, holdings: Holdings): VolumeSpace {
-    const freeBytes = Math.max(0, this.#quotaBytes - this.#ownBytes(holdings));
+  #withinQuota(space: VolumeSpace, usage: DiskUsage): VolumeSpace {
+    const freeBytes = Math.max(0, this.#quotaBytes - this.#ownBytes(usage));
     if (freeBytes >= space.freeBytes) return space;
     return { ...space, totalBytes: this.#quotaBytes, freeBytes, writableBytes: freeBytes };
   }
 
   #adaptWal({ writableBytes }: VolumeSpace, isShort: boolean): void {
-    const { wal, state } = this.#parts;
+    const { wal, state } = this.#deps;
     const wasShort = Number.isFinite(this.windowBytes);
     this.windowBytes = isShort ? wal.segmentBytes / WINDOWS_PER_SEGMENT : Number.POSITIVE_INFINITY;
     if (isShort) {
-      const isYielding = state.isStorageFull && !this.#isWalApart && this.#reserve.sizeBytes === 0;
+      const isYielding = state.isStorageFull && !this.#isWalSeparate && this.#reserve.sizeBytes === 0;
       const prepares = !isYielding && writableBytes > wal.segmentBytes + this.#unitBytes;
       wal.keepSpares({ count: isYielding ? 0 : WAL_SEGMENTS - 1, prepares });
     } else if (wasShort) {
       wal.keepSpares(null);
     }
     // The next commit takes its share first, and the WAL grows by whole segments.
-    const leftBytes = writableBytes - (this.#isWalApart || state.isStorageFull ? 0 : state.backend.unflushedBytes);
+    const leftBytes = writableBytes - (this.#isWalSeparate || state.isStorageFull ? 0 : state.backend.unflushedBytes);
     this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
-    const roomBytes = this.#walGrowthBytes + wal.preparedBytes;
-    this.#walFullAtBytes = isShort ? wal.writtenBytes + roomBytes : Number.POSITIVE_INFINITY;
-    if (!this.#isWalApart && roomBytes < this.windowBytes && isShort) this.#reserve.giveUpPiece(this.windowBytes);
+    const headroomBytes = this.#walGrowthBytes + wal.preparedBytes;
+    this.#walFullAtBytes = isShort ? wal.writtenBytes + headroomBytes : Number.POSITIVE_INFINITY;
+    if (!this.#isWalSeparate && headroomBytes < this.windowBytes && isShort)
+      this.#reserve.releasePiece(this.windowBytes);
   }
 
-  #adaptReserve(wantedBytes: number, roomBytes: number): void {
+  #adaptReserve(wantedBytes: number, headroomBytes: number): void {
     const reserve = this.#reserve;
-    if (reserve.sizeBytes > 0 && !this.hasRoomAgain) reserve.look();
+    if (reserve.sizeBytes > 0 && !this.hasEnoughSpace) reserve.refresh();
     if (reserve.sizeBytes > 2 * wantedBytes) reserve.shrinkTo(wantedBytes);
-    const mayGrow = roomBytes < LOW_ROOM_BYTES && this.hasRoomAgain && !this.#isReclaiming;
+    const mayGrow = headroomBytes < LOW_HEADROOM_BYTES && this.hasEnoughSpace && !this.#isReclaiming;
     // It grows in steps, and not with every commit.
     if (!mayGrow) reserve.growTo(0);
     else if (wantedBytes - reserve.sizeBytes >= this.#unitBytes / 4) reserve.growTo(wantedBytes);
   }
 
   /** Frees a piece of the reserve file, or else the WAL's spare segments. False if neither has anything. */
-  #giveUpSpace(): boolean {
-    if (this.#reserve.giveUpPiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) return true;
-    if (this.#isWalApart) return false;
-    const { wal } = this.#parts;
+  #releaseSpace(): boolean {
+    if (this.#reserve.releasePiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) return true;
+    if (this.#isWalSeparate) return false;
+    const { wal } = this.#deps;
     const beforeBytes = wal.sizeBytes;
     wal.keepSpares({ count: 0, prepares: false });
     return wal.sizeBytes < beforeBytes;
@@ -259,7 +260,7 @@ export class Volumes {
 
   /** Begins a defragmentation if space is missing and compacted records take some. */
   #reclaim(): void {
-    const { backend, store } = this.#parts.state;
+    const { backend, store } = this.#deps.state;
     const isNeeded = this.#reports.some(({ holds, missingBytes }) => holds === "data" && missingBytes > 0);
     if (!isNeeded || this.#isReclaiming || store.pendingCompactions > 0) return;
     const { storage } = backend;

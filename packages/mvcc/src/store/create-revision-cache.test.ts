@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Pace } from "@quorate/platform";
+import { WorkBudget } from "@quorate/platform";
 import { Rng } from "../backend/testing/records.ts";
 import type { RangeInput } from "./requests.ts";
 import { decodeAll, deleteRange, op, put, range, TestStore, txn } from "./testing/harness.ts";
@@ -136,7 +136,7 @@ for (const isKnown of [true, false]) {
   test(`while a queue is being deleted others see all of it, ${isKnown ? "known" : "not known"} before`, () => {
     const { it, keys } = queueOf(2000);
     if (isKnown) learn(it, "l/");
-    const pace = new Pace(500);
+    const pace = new WorkBudget(500);
     const deletion = it.store.pacedDeleteRange(deleteRange("l/", "l0"), false, pace);
     while (deletion.next().done !== true) {
       for (let i = 0; i < 5; i++) assert.equal(ask(it, oldest("l/")).key, keys[0]);

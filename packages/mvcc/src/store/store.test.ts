@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SortTarget } from "@quorate/api";
-import { Pace, type Paced } from "@quorate/platform";
+import { type SlicedWork, WorkBudget } from "@quorate/platform";
 import { property } from "@quorate/platform/testing";
 import { RecordSpan } from "../backend/storage.ts";
 import type { RangeResult } from "./range.ts";
@@ -261,10 +261,10 @@ function run(seed: number, steps: number): void {
     listener = listenTo(it, naive);
   };
   /** A write in slices. Half of it must not be seen by reads in between, a hash, a checkpoint, or after a crash. */
-  const slowly = <T>(begin: (store: Store, pace: Pace) => Paced<T>): T => {
+  const slowly = <T>(begin: (store: Store, pace: WorkBudget) => SlicedWork<T>): T => {
     for (;;) {
       it.flush();
-      const pace = new Pace(0);
+      const pace = new WorkBudget(0);
       const work = begin(it.store, pace);
       for (let isCrashed = false; !isCrashed; ) {
         pace.left = 1 + chance.below(4);

@@ -21,7 +21,14 @@
  *  - compactRevision ≤ any revision that can be read ≤ revision.
  */
 
-import { assert, endlessPace, finish, type Log, type Pace, type Paced } from "@quorate/platform";
+import {
+  assert,
+  type Log,
+  runToCompletion,
+  type SlicedWork,
+  unlimitedBudget,
+  type WorkBudget,
+} from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";
@@ -164,20 +171,20 @@ export class Store {
   }
 
   /** {@link put} at a pace, as {@link pacedDeleteRange}, for values longer than LONG_VALUE_BYTES. */
-  pacedPut(put: PutInput, respond: boolean, pace: Pace): Paced<PutResult> {
+  pacedPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
     return this.#executor.pacedPut(put, respond, pace);
   }
 
   deleteRange(deleteRange: DeleteRangeInput, respond = true): DeleteRangeResult {
-    const pace = endlessPace();
-    return finish(this.#executor.deleteRange(deleteRange, respond, pace), pace);
+    const pace = unlimitedBudget();
+    return runToCompletion(this.#executor.deleteRange(deleteRange, respond, pace), pace);
   }
 
   /**
    * {@link deleteRange} at a pace. Between two steps others may read, at the revision before; nothing else may be
    * written, sealed or compacted. The caller drives it to its end, or abandons it together with the whole store.
    */
-  pacedDeleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: Pace): Paced<DeleteRangeResult> {
+  pacedDeleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: WorkBudget): SlicedWork<DeleteRangeResult> {
     return this.#executor.deleteRange(deleteRange, respond, pace);
   }
 
@@ -194,7 +201,7 @@ export class Store {
    * {@link txn} at a pace, as {@link pacedDeleteRange}, for any txn that is not `isShortTxn`. Throws before its first
    * change.
    */
-  pacedTxn(txn: TxnInput, respond: boolean, pace: Pace): Paced<TxnResult> {
+  pacedTxn(txn: TxnInput, respond: boolean, pace: WorkBudget): SlicedWork<TxnResult> {
     return this.#executor.pacedTxn(txn, respond, pace);
   }
 

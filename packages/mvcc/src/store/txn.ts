@@ -13,7 +13,7 @@
  */
 
 import { CompareTarget } from "@quorate/api";
-import { assert, endlessPace, finish, type Pace, type Paced } from "@quorate/platform";
+import { assert, runToCompletion, type SlicedWork, unlimitedBudget, type WorkBudget } from "@quorate/platform";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { CompareScan } from "./compare.ts";
@@ -73,7 +73,7 @@ export class Executor {
     return result;
   }
 
-  *deleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: Pace): Paced<DeleteRangeResult> {
+  *deleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: WorkBudget): SlicedWork<DeleteRangeResult> {
     this.#write.open();
     const result = yield* this.#executeDeleteRange(deleteRange, respond, pace);
     this.#write.commit();
@@ -81,7 +81,7 @@ export class Executor {
   }
 
   /** A put at a pace, for values longer than LONG_VALUE_BYTES. Throws as {@link txn}, before its first change. */
-  *pacedPut(put: PutInput, respond: boolean, pace: Pace): Paced<PutResult> {
+  *pacedPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
     this.#checkPut(put);
     this.#write.open();
     const result = yield* this.#executeLongPut(put, respond, pace);
@@ -95,8 +95,8 @@ export class Executor {
    */
   txn(txn: TxnInput, respond: boolean): TxnResult {
     if (!isShortTxn(txn)) {
-      const pace = endlessPace();
-      return finish(this.pacedTxn(txn, respond, pace), pace);
+      const pace = unlimitedBudget();
+      return runToCompletion(this.pacedTxn(txn, respond, pace), pace);
     }
     this.#state.counts.txns++;
     const succeeded = txn.compare.every((compare) => this.#holdsNow(compare));
@@ -112,7 +112,7 @@ export class Executor {
   }
 
   /** {@link txn} at a pace. Throws before its first change. */
-  *pacedTxn(txn: TxnInput, respond: boolean, pace: Pace): Paced<TxnResult> {
+  *pacedTxn(txn: TxnInput, respond: boolean, pace: WorkBudget): SlicedWork<TxnResult> {
     this.#state.counts.txns++;
     const plan = yield* this.#plan(txn, pace);
     this.#checkSteps(plan.steps);
@@ -125,7 +125,7 @@ export class Executor {
    * Chooses the branches: evaluates the compares of the txn and of those nested in the chosen branches, before anything
    * is written.
    */
-  *#plan(txn: TxnInput, pace: Pace): Paced<Plan> {
+  *#plan(txn: TxnInput, pace: WorkBudget): SlicedWork<Plan> {
     const succeeded = yield* this.#allHold(txn.compare, pace);
     const steps: Step[] = [];
     const outer: { readonly ops: readonly OpInput[]; readonly at: number }[] = [];
@@ -150,12 +150,12 @@ export class Executor {
     }
   }
 
-  *#allHold(compares: readonly CompareInput[], pace: Pace): Paced<boolean> {
+  *#allHold(compares: readonly CompareInput[], pace: WorkBudget): SlicedWork<boolean> {
     for (const compare of compares) if (!(yield* this.#holds(compare, pace))) return false;
     return true;
   }
 
-  *#holds(compare: CompareInput, pace: Pace): Paced<boolean> {
+  *#holds(compare: CompareInput, pace: WorkBudget): SlicedWork<boolean> {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
     while (scan.step(pace.left * VISITS_PER_KEY)) yield;
     pace.left = scan.left / VISITS_PER_KEY;
@@ -198,7 +198,7 @@ export class Executor {
     return slot === NONE || !index.isLive(slot) ? NONE : index.newest(slot);
   }
 
-  *#executeSteps(steps: readonly Step[], respond: boolean, pace: Pace): Paced<OpResult[]> {
+  *#executeSteps(steps: readonly Step[], respond: boolean, pace: WorkBudget): SlicedWork<OpResult[]> {
     const outer: { readonly succeeded: boolean; readonly responses: OpResult[] }[] = [];
     let responses: OpResult[] = [];
     for (const step of steps) {
@@ -222,7 +222,7 @@ export class Executor {
     return responses;
   }
 
-  *#executeOp(op: PlainOp, respond: boolean, pace: Pace): Paced<OpResult> {
+  *#executeOp(op: PlainOp, respond: boolean, pace: WorkBudget): SlicedWork<OpResult> {
     if (op.kind === "range" && respond) {
       return { ...NO_RESULT, responseRange: yield* this.#executeRange(op.request, pace) };
     }
@@ -232,7 +232,7 @@ export class Executor {
   }
 
   /** Nothing is compacted while the transaction is open, so the revision needs no pin. */
-  *#executeRange(range: RangeInput, pace: Pace): Paced<RangeResult> {
+  *#executeRange(range: RangeInput, pace: WorkBudget): SlicedWork<RangeResult> {
     const { revision } = this.#write;
     const scan = new RangeScan(this.#state, revision, readRevision(this.#state, revision, range.revision), range);
     while (scan.step(pace.left * VISITS_PER_KEY)) yield;
@@ -260,7 +260,7 @@ export class Executor {
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
   }
 
-  *#executeLongPut(put: PutInput, respond: boolean, pace: Pace): Paced<PutResult> {
+  *#executeLongPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
     const { node, value, lease } = this.#resolve(put);
     yield* this.#write.pacedPut(put.key, value, lease, pace);
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
@@ -307,7 +307,11 @@ export class Executor {
     return { revision: this.#write.revision, deleted, prevKvs: prevKv && respond ? this.#listOf(node) : null };
   }
 
-  *#executeDeleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: Pace): Paced<DeleteRangeResult> {
+  *#executeDeleteRange(
+    deleteRange: DeleteRangeInput,
+    respond: boolean,
+    pace: WorkBudget,
+  ): SlicedWork<DeleteRangeResult> {
     const { key, rangeEnd } = deleteRange;
     const previous = deleteRange.prevKv && respond ? new NodeList() : null;
     const deleted = yield* this.#write.deleteRange(key, rangeEnd, previous, pace);

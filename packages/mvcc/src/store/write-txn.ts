@@ -12,7 +12,7 @@
  *
  * Hot: bench/store.ts. One object per store, reused; a put allocates nothing unless a lease is involved.
  */
-import { assert, type Pace, type Paced } from "@quorate/platform";
+import { assert, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
@@ -168,7 +168,7 @@ export class WriteTxn {
    * {@link put} at a pace, for a value that may be very long. Key and value stay borrowed until it ends. Nobody sees
    * the record before it is complete: its revision is not committed, and nothing is sealed meanwhile.
    */
-  *pacedPut(key: Uint8Array, value: Uint8Array, lease: bigint, pace: Pace): Paced<void> {
+  *pacedPut(key: Uint8Array, value: Uint8Array, lease: bigint, pace: WorkBudget): SlicedWork<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
     const valueTarget: ValueTarget = { buffer: value, start: 0 };
     this.#put(key, 0, key.length, value, 0, value.length, lease, valueTarget);
@@ -266,7 +266,7 @@ export class WriteTxn {
    * Deletes the keys of a range in ascending order; returns how many there were. The nodes they had go to `previous`,
    * if given. `key` and `rangeEnd` stay borrowed to the end.
    */
-  *deleteRange(key: Uint8Array, rangeEnd: Uint8Array, previous: NodeList | null, pace: Pace): Paced<number> {
+  *deleteRange(key: Uint8Array, rangeEnd: Uint8Array, previous: NodeList | null, pace: WorkBudget): SlicedWork<number> {
     assert(this.#isOpen, "a delete is within a transaction");
     const { index } = this.#state;
     if (isSingleKey(rangeEnd)) {
@@ -372,7 +372,7 @@ class DeleteRangeScan extends RangeWalk {
   readonly slots: NodeList = new NodeList();
 
   /** Finds as many keys as the pace leaves time to delete, and takes that time from it; false if there are no more. */
-  step(pace: Pace): boolean {
+  step(pace: WorkBudget): boolean {
     this.slots.clear();
     this.allow(pace.left * DELETED_KEY);
     const isPaused = this.walk();

@@ -19,7 +19,7 @@
  * Callers: the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
  * `restored` is called when the installation of a snapshot has replaced the store.
  */
-import { assert, Refusal } from "@quorate/platform";
+import { assert, Rejection } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
 import {
   REMOVE_RANGE_WORK,
@@ -352,7 +352,7 @@ function freeId(stream: WatchStream): bigint {
  *
  * The range ends at or before its start, so that nothing could ever match.
  */
-export class EmptyWatcherRangeError extends Refusal {
+export class EmptyWatcherRangeError extends Rejection {
   readonly kind = "EmptyWatcherRange";
   constructor() {
     super("watch create: the range's end is not above its start");
@@ -361,7 +361,7 @@ export class EmptyWatcherRangeError extends Refusal {
 }
 
 /** The id asked for belongs to another watcher of the stream. */
-export class DuplicateWatchIdError extends Refusal {
+export class DuplicateWatchIdError extends Rejection {
   readonly kind = "DuplicateWatchId";
   constructor(id: bigint) {
     super(`watch create: id ${id} is taken on this stream`);
@@ -370,7 +370,7 @@ export class DuplicateWatchIdError extends Refusal {
 }
 
 /** The member has as many watchers as it may have. */
-export class TooManyWatchersError extends Refusal {
+export class TooManyWatchersError extends Rejection {
   readonly kind = "TooManyWatchers";
   constructor(limit: number) {
     super(`watch create: the member has ${limit} watchers, which is as many as it keeps`);

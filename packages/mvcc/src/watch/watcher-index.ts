@@ -2,7 +2,7 @@
  * Finds the watch groups that a changed key matches: by a map for single keys and a tree for ranges. Either costs
  * nothing while it is empty.
  */
-import { SpreadMap } from "@quorate/platform";
+import { ShardedMap } from "@quorate/platform";
 import { IntervalTree } from "./interval-tree.ts";
 import { KeyView, keyText } from "./key-bytes.ts";
 import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type WatchBudget } from "./limits.ts";
@@ -11,7 +11,7 @@ import type { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import { WatchGroup } from "./watcher.ts";
 
 export class WatcherIndex {
-  readonly #keys = new SpreadMap<string, WatchGroup>();
+  readonly #keys = new ShardedMap<string, WatchGroup>();
   readonly #ranges = new IntervalTree<WatchGroup>();
   readonly #filter: WatchedKeyBloomFilter | null;
 

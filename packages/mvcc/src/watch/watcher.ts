@@ -18,7 +18,7 @@
  * never moves back. It moves forward only by a delivery, or past changes that the watcher does not match: otherwise a
  * slow watcher would lose events without an error.
  */
-import { SpreadMap } from "@quorate/platform";
+import { ShardedMap } from "@quorate/platform";
 import type { FoundEvents } from "./event-batch.ts";
 import type { SharedEvents } from "./shared-events.ts";
 
@@ -107,7 +107,7 @@ export interface WatchSink {
 
 export class WatchStream implements Linked<WatchStream> {
   readonly sink: WatchSink;
-  readonly watchers: SpreadMap<bigint, Watcher> = new SpreadMap();
+  readonly watchers: ShardedMap<bigint, Watcher> = new ShardedMap();
   /** Watchers that are behind, in the order in which they are served; a served one goes to the end. */
   readonly unsynced: LinkedList<Watcher> = new LinkedList();
   /** Synced watchers that may not have begun: they started in the future when they were created, and may still. */

@@ -16,7 +16,7 @@ const EDGE_WORDS: readonly string[] = [
 const RUN_MAX = 24;
 const SHOWN_BYTES_MAX = 1000;
 
-export class Chance extends SeededRandom {
+export class FuzzRandom extends SeededRandom {
   readonly seed: number;
   #input: Buffer | string | null = null;
 
@@ -47,7 +47,7 @@ export class Chance extends SeededRandom {
   overwritten(original: Uint8Array): Buffer {
     const bytes = Buffer.from(original);
     for (let left = this.#editCount(); left > 0; left--) {
-      const at = this.#placeIn(bytes);
+      const at = this.#offsetIn(bytes);
       this.#piece(bytes, at).copy(bytes, at);
     }
     this.#input = bytes;
@@ -58,7 +58,7 @@ export class Chance extends SeededRandom {
   mutated(original: Uint8Array): Buffer {
     let bytes: Buffer = Buffer.from(original);
     for (let left = this.#editCount(); left > 0; left--) {
-      const at = this.#placeIn(bytes);
+      const at = this.#offsetIn(bytes);
       const how = this.below(10);
       if (how === 0) bytes = bytes.subarray(0, at);
       else if (how === 1) bytes = Buffer.concat([bytes.subarray(0, at), bytes.subarray(at + 1 + this.below(RUN_MAX))]);
@@ -95,7 +95,7 @@ export class Chance extends SeededRandom {
   }
 
   /** Files have long runs of zeros that nobody reads, so places close to other bytes are preferred. */
-  #placeIn(bytes: Buffer): number {
+  #offsetIn(bytes: Buffer): number {
     for (let triesLeft = 50; ; triesLeft--) {
       const at = this.below(bytes.length);
       if (triesLeft === 0 || bytes.subarray(Math.max(0, at - 8), at + 8).some((byte) => byte !== 0)) return at;
@@ -116,7 +116,7 @@ export class Chance extends SeededRandom {
       case 4:
         return this.bytes(1 + this.below(4));
       default: {
-        const from = this.#placeIn(bytes);
+        const from = this.#offsetIn(bytes);
         return Buffer.from(bytes.subarray(from, from + 1 + this.below(RUN_MAX)));
       }
     }

@@ -1,3 +1,3 @@
 /** What the property tests of all packages share. */
-export type { Chance } from "./fuzz-random.ts";
+export type { FuzzRandom } from "./fuzz-random.ts";
 export { property, type Round, type RoundReport } from "./property.ts";

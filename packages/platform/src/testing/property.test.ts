@@ -5,7 +5,7 @@ import { Round } from "./property.ts";
 const GOOD = Buffer.from("some valid input");
 
 test("a round's seed decides its cases, and the next round has others", () => {
-  const inputsOf = (seed: number): Buffer[] => [...new Round(seed).cases(20)].map((chance) => chance.mutated(GOOD));
+  const inputsOf = (seed: number): Buffer[] => [...new Round(seed).cases(20)].map((random) => random.mutated(GOOD));
   assert.deepEqual(inputsOf(5), inputsOf(5));
   assert.notDeepEqual(inputsOf(5), inputsOf(6));
 });

@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import { test } from "node:test";
 import { getHeapStatistics } from "node:v8";
-import { Chance } from "./fuzz-random.ts";
+import { FuzzRandom } from "./fuzz-random.ts";
 
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1);
 const FILE_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
@@ -27,7 +27,7 @@ export interface RoundReport {
 }
 
 /** A class of errors, or for a parser that has none of its own a pattern of "name: message". */
-type Refusal = (abstract new (...parameters: never[]) => Error) | RegExp;
+type Rejection = (abstract new (...parameters: never[]) => Error) | RegExp;
 
 let propertyCount = 0;
 
@@ -55,17 +55,17 @@ export class Round {
   readonly seed: number;
   caseCount = 0;
   refusalCount = 0;
-  #current: Chance | null = null;
+  #current: FuzzRandom | null = null;
 
   constructor(seed: number) {
     this.seed = seed;
   }
 
   /** The chance of each case. Round 1 has the seeds 1 to `count`, and each later round the next ones. */
-  *cases(count: number): Generator<Chance> {
+  *cases(count: number): Generator<FuzzRandom> {
     for (let i = 1; i <= count; i++) {
       this.caseCount++;
-      this.#current = new Chance(((this.seed - 1) * count + i) >>> 0);
+      this.#current = new FuzzRandom(((this.seed - 1) * count + i) >>> 0);
       yield this.#current;
     }
     this.#current = null;
@@ -81,15 +81,15 @@ export class Round {
    * What `read` returns, or undefined if it refuses its input with one of these errors. Throws any other error, and fails if the
    * reader has taken buffers out of all proportion. Buffers that were collected before it returned escape that check.
    */
-  attempt<Value>(read: () => Value, ...refusals: readonly Refusal[]): Value | undefined {
+  attempt<Value>(read: () => Value, ...rejections: readonly Rejection[]): Value | undefined {
     const beforeBytes = getHeapStatistics().external_memory;
     let value: Value | undefined;
     try {
       value = read();
     } catch (error) {
-      const fits = (refusal: Refusal): boolean =>
-        refusal instanceof RegExp ? refusal.test(String(error)) : error instanceof refusal;
-      if (!refusals.some(fits)) throw error;
+      const fits = (rejection: Rejection): boolean =>
+        rejection instanceof RegExp ? rejection.test(String(error)) : error instanceof rejection;
+      if (!rejections.some(fits)) throw error;
       this.refusalCount++;
     }
     const allocatedBytes = getHeapStatistics().external_memory - beforeBytes;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Chance, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { TextScene } from "../testing/wire-peer.ts";
 
 const HOST = "Host: a\r\n";
@@ -170,7 +170,7 @@ test("headers are found by their names in lower case, and several of a name are 
 });
 
 property("any row of requests is read alike, however its bytes are cut", (round) => {
-  const request = (random: Chance, i: number): { wire: string; seen: string } => {
+  const request = (random: FuzzRandom, i: number): { wire: string; seen: string } => {
     const body = random.list(random.below(40), () => "ab\r\n0:"[random.below(6)]!).join("");
     const start = `POST /${i} HTTP/1.1\r\n${HOST}`;
     const seen = `/${i} ${body}`;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type Chance, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { testMethods } from "../testing/services.ts";
 import { frame, message, requestFields, WirePeer } from "../testing/wire-peer.ts";
@@ -22,7 +22,7 @@ function echoOf(pieces: readonly Buffer[]): { data: Buffer; status: string | und
   };
 }
 
-function someMessages(chance: Chance): { bodies: Buffer[]; wire: Buffer } {
+function someMessages(chance: FuzzRandom): { bodies: Buffer[]; wire: Buffer } {
   const bodies = chance.list(1 + chance.below(3), () => chance.bytes(chance.pick([0, 1, 5, 40])));
   const framed = bodies.map((body) => (chance.oneIn(3) ? message(gzipSync(body), 1) : message(body)));
   return { bodies, wire: Buffer.concat(framed) };

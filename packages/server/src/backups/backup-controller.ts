@@ -13,7 +13,7 @@ import { rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
-import { askAll, type BackupListing, type MemberView } from "@quorate/member";
+import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
@@ -216,7 +216,7 @@ export class BackupDuty {
     const { config, member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
-    const { answers } = await askAll(others, (other) => client.report(other, membership.clusterId, ANSWER_MS));
+    const { answers } = await fanOut(others, (other) => client.report(other, membership.clusterId, ANSWER_MS));
     const candidates = [...answers.values()].flatMap((answer) => {
       if (answer.kind !== "reported") return [];
       const { id, backups } = answer.report;
@@ -339,7 +339,7 @@ export class BackupDuty {
     if (isLearner) return "it is a learner";
     if (consensus.leader === NO_NODE) return "it knows no leader";
     if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is behind";
-    if (state.damage.text !== null) return "its database is damaged";
+    if (state.corruption.text !== null) return "its database is damaged";
     const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
     return isCorrupt ? "its data differ from the others'" : null;
   }

@@ -2,7 +2,7 @@
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
-import type { Bootstrap, LogIdentity, Platform } from "@quorate/member";
+import type { Bootstrap, Platform, WalIdentity } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { machineNames } from "../system/dns.ts";
@@ -10,7 +10,7 @@ import { openRegistry } from "./v3-discovery-client.ts";
 
 /** Finds out, while the log has no entries, who the others are; and which member this is, unless the log is there and says so. */
 export function discover(
-  stored: LogIdentity | null,
+  stored: WalIdentity | null,
   config: Config,
   world: Platform,
   client: PeerClient,

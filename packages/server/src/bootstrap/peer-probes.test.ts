@@ -112,7 +112,7 @@ test("a member that has joined while this one was away is found where it says it
 test("an address that somebody else has now, or nobody, has no survivor", async () => {
   const url = await silentPort();
   assert.deepEqual(await found(url, { kind: "answered", clusterId: 8n, members: [] }), []);
-  assert.deepEqual(await found(url, { ...UNREACHABLE, isStranger: true }), []);
+  assert.deepEqual(await found(url, { ...UNREACHABLE, isOtherService: true }), []);
   assert.deepEqual(await found(url, UNREACHABLE, { ownUrls: [url] }), []);
   for (const server of servers.splice(0)) await new Promise((resolve) => server.close(resolve));
   assert.deepEqual(await found(url, UNREACHABLE), []);

@@ -1,6 +1,6 @@
 /** Whatever an operator writes, in a file, a flag or a variable, becomes a configuration or a complaint of ours. */
 import assert from "node:assert/strict";
-import { type Chance, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { type Config, configOf } from "./config.ts";
 import { settingsOf, textOf } from "./config-file.ts";
 import { environmentName, FLAGS, type Flag, type FlagKind } from "./flags.ts";
@@ -39,7 +39,7 @@ const VALUES: Readonly<Record<FlagKind, readonly string[]>> = {
   list: ["a,b", "*"],
 };
 
-function someSettings(chance: Chance): [Flag, string][] {
+function someSettings(chance: FuzzRandom): [Flag, string][] {
   return chance.list(1 + chance.below(3), () => {
     const flag = chance.pick(FLAGS);
     const value = chance.pick([flag.default, ...VALUES[flag.kind]]);

@@ -6,7 +6,7 @@
 
 import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
-import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, Platform } from "@quorate/member";
+import type { AutoCompaction, MemberOptions, MemberSettings, Platform, StartupSettings } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
 import { type BuiltInCaConfig, OBSERVER_NAME, withAddress } from "./address-flag.ts";
@@ -29,7 +29,7 @@ import { asConfigError, ConfigError, isTrue, type Settings, SettingValues } from
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
 
-export interface Config extends MemberSettings, OpeningSettings, Addresses, BootstrapConfig {
+export interface Config extends MemberSettings, StartupSettings, Addresses, BootstrapConfig {
   readonly dataDirectory: string;
   readonly strictReconfigCheck: boolean;
   /** A known lease is renewed without waiting until all committed entries are applied. */
@@ -110,7 +110,7 @@ export function memberOptionsOf(
   return {
     ...config,
     ...credentials,
-    refusalToIssue: refusalToIssue(config.authToken),
+    tokenIssueError: refusalToIssue(config.authToken),
     trustsCertificateNames: config.tls.usesCommonNames,
     serverVersion: VERSIONS.etcd,
     clock,

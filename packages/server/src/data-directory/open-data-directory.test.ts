@@ -26,7 +26,7 @@ import { type DiskFile, type Log, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
 import type { Bootstrap } from "../../../member/src/startup/bootstrap.ts";
-import { createLog, type Platform } from "../../../member/src/startup/open-member.ts";
+import { createWal, type Platform } from "../../../member/src/startup/open-member.ts";
 import { identityOf } from "../../../member/src/testing/simulated-machine.ts";
 import { type Config, configOf } from "../config/config.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -265,7 +265,7 @@ test("a start that ended with an empty log goes on as the member that the log na
   const world = worldOf(new NodeDisk());
   const identity = configuredIdentity(config);
   mkdirSync(config.walDirectory, { recursive: true });
-  createLog(identity, config.walDirectory, world);
+  createWal(identity, config.walDirectory, world);
   const opened = (found: Bootstrap): Promise<OpenedMember> =>
     openDataDirectory(config, world, (stored) => {
       const { kind, memberId, clusterId } = identity;

@@ -33,17 +33,17 @@ import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/li
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import {
   type Bootstrap,
-  createLog,
+  createWal,
   DataDirectoryError,
   databasesIn,
   type FindSurvivors,
-  type Forcing,
-  type LogIdentity,
+  type ForceNewClusterPlan,
+  freeSpaceForStart,
+  MemberIdFile,
   type MemberParts,
-  makeRoomForStart,
-  OwnerFile,
   openMember,
   type Platform,
+  type WalIdentity,
 } from "@quorate/member";
 import type { Disk, DiskFile, Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
@@ -76,7 +76,7 @@ export function snapshotDirectoryOf(config: Config): string {
 export async function openDataDirectory(
   config: Config,
   world: Platform,
-  discover: (stored: LogIdentity | null) => Promise<Bootstrap>,
+  discover: (stored: WalIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},
 ): Promise<OpenedMember> {
@@ -86,7 +86,7 @@ export async function openDataDirectory(
   makePrivate(memberDirectory, world);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
-    makeRoomForStart(world.disk, memberDirectory, world.log);
+    freeSpaceForStart(world.disk, memberDirectory, world.log);
     const machine = storageMachine(config.isSynced, world.disk);
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), world.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
@@ -103,8 +103,8 @@ export async function openDataDirectory(
     let created: Bootstrap | null = null;
     if (!hasLog()) {
       created = await discover(null);
-      new OwnerFile({ disk: world.disk, directory: memberDirectory, log: world.log }).remove();
-      createLog(created, config.walDirectory, world);
+      new MemberIdFile({ disk: world.disk, directory: memberDirectory, log: world.log }).remove();
+      createWal(created, config.walDirectory, world);
     }
     const leftover = etcdLeftover({ memberDirectory, walDirectory: config.walDirectory, disk: world.disk });
     if (leftover !== null) {
@@ -115,7 +115,7 @@ export async function openDataDirectory(
     await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, world, created, findSurvivors };
-    const onForcing = (forcing: Forcing): void =>
+    const onForcing = (forcing: ForceNewClusterPlan): void =>
       recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, world);
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {

@@ -1,13 +1,13 @@
 /** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
 
 import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle";
-import { shellWord } from "@quorate/platform";
+import { shellQuote } from "@quorate/platform";
 import { NodeDisk } from "../system/disk.ts";
 
 /** As it is typed in a shell. */
 export function rescueCommandFor(place: MemberPaths): string {
-  const wal = hasWalElsewhere(place) ? ` --wal-dir ${shellWord(place.walDirectory)}` : "";
-  return `quorate cluster rescue --data-dir ${shellWord(place.dataDirectory)}${wal}`;
+  const wal = hasWalElsewhere(place) ? ` --wal-dir ${shellQuote(place.walDirectory)}` : "";
+  return `quorate cluster rescue --data-dir ${shellQuote(place.dataDirectory)}${wal}`;
 }
 
 /** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */

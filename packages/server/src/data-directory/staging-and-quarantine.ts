@@ -2,7 +2,7 @@
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
-import type { LogIdentity, Platform } from "@quorate/member";
+import type { Platform, WalIdentity } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -43,7 +43,7 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /** As lifecycle's, on the machine's disk. */
-export function buildFollower(dataDirectory: string, identity: Omit<LogIdentity, "kind">, world: Platform): string {
+export function buildFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, world: Platform): string {
   return lifecycle.buildFollower(dataDirectory, identity, filesOf(world), world);
 }
 

@@ -1,7 +1,7 @@
 /** Makes the report of a whole cluster at one member or observer, which asks the members at their peer ports: for its log, and for clients. */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
-import { askAll, type MemberView } from "@quorate/member";
+import { fanOut, type MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import type { Clock } from "@quorate/platform";
 import type { ReportOutcome } from "../peers/peer-client.ts";
@@ -37,7 +37,7 @@ export async function collectClusterReport(
   clock: Clock,
 ): Promise<ClusterReport> {
   const { member } = sources;
-  const { answers } = await askAll(member.state.membership.members(), (each) => ask(each, sources, limitMs, clock));
+  const { answers } = await fanOut(member.state.membership.members(), (each) => ask(each, sources, limitMs, clock));
   const { alarms, store } = member.state;
   return {
     askedId: idText(member.id),

@@ -18,7 +18,7 @@ import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
 import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
-import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
+import { type Bootstrap, BootstrapError, type Member, type WalIdentity } from "@quorate/member";
 import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
@@ -144,7 +144,7 @@ export class AuthorityDuties {
   }
 
   /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
-  async enter(stored: LogIdentity | null, name: string): Promise<Bootstrap | null> {
+  async enter(stored: WalIdentity | null, name: string): Promise<Bootstrap | null> {
     const { invitation } = this.#authority;
     const entry = planEntry(stored, invitation);
     if (entry === "bootstrap") {

@@ -14,7 +14,7 @@ const PUT = "/etcdserverpb.KV/Put";
 /** Everything has happened once that series appear with. */
 async function scrape(isExtensive: boolean): Promise<string> {
   const simulated = await SimulatedMember.serving();
-  const { member, world } = simulated;
+  const { member, platform: world } = simulated;
   const metrics = new ServerMetrics(isExtensive, 300, world, silentLog);
   const rpc = { connectionCount: 0, streamCount: 0 } as RpcServer;
   metrics.watch(member, { rpc, limiters: [], features: featuresOf(parseFeatureGates("")) });

@@ -235,7 +235,10 @@ function rangeSeries({
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state" | "upstream" | "volumes">;
+type ServedMember = Pick<
+  MemberView,
+  "counters" | "walWriter" | "options" | "spaceQuota" | "state" | "upstream" | "volumes"
+>;
 
 /** Metrics about the disk: the log, the database, and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
@@ -283,22 +286,22 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "gauge",
     "quorate_live_bytes",
     "What counts against the quota: live keys and their values, leases and users.",
-    () => member.space.usage.liveBytes,
+    () => member.spaceQuota.usage.liveBytes,
   );
   registry.sampled(
     "gauge",
     "quorate_history_bytes",
     "Earlier revisions, which a compaction would free.",
-    () => member.space.usage.historyBytes,
+    () => member.spaceQuota.usage.historyBytes,
   );
   registry.sampled(
     "gauge",
     "quorate_history_limit_bytes",
     "The limit of the history; negative: none.",
-    () => member.space.usage.historyLimitBytes,
+    () => member.spaceQuota.usage.historyLimitBytes,
   );
   registry.sampled("gauge", "quorate_database_damaged", "1 if this member knows of damage in its database.", () =>
-    member.state.damage.text === null ? 0 : 1,
+    member.state.corruption.text === null ? 0 : 1,
   );
   registry.sampled("gauge", "quorate_disk_bytes", "What the files of the database take on the disk.", () =>
     member.state.backend.storage.diskBytes(),
@@ -333,7 +336,7 @@ function watchWal(registry: MetricsRegistry, member: ServedMember): void {
     "gauge",
     "etcd_disk_wal_write_bytes_total",
     "Total number of bytes written in WAL.",
-    () => member.logWriter.writtenBytes,
+    () => member.walWriter.writtenBytes,
   );
 }
 

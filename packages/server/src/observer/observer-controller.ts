@@ -19,10 +19,10 @@ import { untilDone, type Waiting } from "@quorate/lifecycle/observer/waiting";
 import {
   type Bootstrap,
   BootstrapError,
-  type LogIdentity,
   type Member,
   type MemberParts,
   type Platform,
+  type WalIdentity,
 } from "@quorate/member";
 import { idText, parseUrl } from "@quorate/membership";
 import { type Intervals, throwIfBroken } from "@quorate/platform";
@@ -144,7 +144,7 @@ export class ObserverDuties {
    * Resolves with who an observer without entries is, however long it has to wait for members. `bindPeerPort` is called if it has to be a
    * learner. Rejects with BootstrapError, or as that does.
    */
-  async enter(stored: LogIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
+  async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
     const world = discoveryWorldOf(this.#world, client);
     const { log } = world;
     if (stored?.kind === "new") throw this.#votersData();
@@ -182,7 +182,7 @@ export class ObserverDuties {
   }
 
   /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
-  adopt({ id, isObserver, state: { membership }, firstPeers }: MemberParts): void {
+  adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberParts): void {
     const { dataDirectory, observes } = this.#config;
     const members = firstPeers.length > 0 ? firstPeers : membership.members();
     const isLearner = members.find((each) => each.id === id)?.isLearner;

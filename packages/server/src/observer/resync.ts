@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
-import { DataDirectoryError, databasesIn, OwnerFile, type Platform } from "@quorate/member";
+import { DataDirectoryError, databasesIn, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { holdDatabase } from "../data-directory/database-directories.ts";
@@ -41,7 +41,7 @@ export async function beginAnew(
 function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = place;
   if (!hasWalElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
-  if (new OwnerFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
+  if (new MemberIdFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
   throw new DataDirectoryError(
     `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
   );

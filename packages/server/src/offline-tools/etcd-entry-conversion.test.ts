@@ -5,11 +5,11 @@ import { encodeRaftRequest, RaftOp, RaftRequestView } from "@quorate/api";
 import { ClusterMemberAttrSetRequest, ClusterVersionSetRequest } from "@quorate/api/messages";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { encodeChange } from "@quorate/membership";
-import { endlessPace, NO_BYTES } from "@quorate/platform";
+import { NO_BYTES, unlimitedBudget } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { MemberCounters } from "../../../member/src/counters/member-counters.ts";
-import { Applier, type ApplierOwner } from "../../../member/src/state-machine/applier.ts";
+import { Applier, type ApplierCallbacks } from "../../../member/src/state-machine/applier.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entry-conversion.ts";
 
@@ -48,20 +48,20 @@ test("every operation that counts as known can be applied", async () => {
   const simulated = new SimulatedMember();
   await simulated.open();
   const told = (): void => {};
-  const owner: Partial<ApplierOwner> = {
+  const owner: Partial<ApplierCallbacks> = {
     entryApplied: told,
     clusterVersionSet: told,
     loggedIn: told,
     credentialsDropped: told,
-    rightsChanged: told,
+    permissionsChanged: told,
   };
   const applier = new Applier(
-    simulated.parts.state,
+    simulated.opened.state,
     1,
     0,
-    endlessPace(),
-    new MemberCounters(simulated.world),
-    owner as ApplierOwner,
+    unlimitedBudget(),
+    new MemberCounters(simulated.platform),
+    owner as ApplierCallbacks,
   );
   let at = 0;
   for (const op of Object.values(RaftOp)) {

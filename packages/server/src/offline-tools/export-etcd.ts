@@ -13,7 +13,7 @@ import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { exportObstacle, inspect } from "@quorate/lifecycle";
 import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { Platform, StoredLog } from "@quorate/member";
+import type { Platform, RaftLogStorage } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { SnapshotInfo } from "@quorate/mvcc";
 import { assert, type Disk, type Log } from "@quorate/platform";
@@ -137,7 +137,7 @@ export async function writeEtcdMember(
 }
 
 /** The entries after `after`, up to and including `last`. */
-function entriesBetween(logStorage: StoredLog, after: Index, last: Index): Entry[] {
+function entriesBetween(logStorage: RaftLogStorage, after: Index, last: Index): Entry[] {
   if (last === after) return [];
   const entries = logStorage.entries(nextIndex(after), nextIndex(last), Number.POSITIVE_INFINITY);
   assert(entries !== undefined, "the log begins before what is applied");

@@ -141,7 +141,7 @@ async function refused(from: string, reason: RegExp): Promise<void> {
 }
 
 test("identity, term, vote and every entry from etcd's newest mark on come over", async () => {
-  await imported(etcdDirectory(), ({ id, state, logStorage, markedIndex }) => {
+  await imported(etcdDirectory(), ({ id, state, logStorage, markerIndex: markedIndex }) => {
     assert.equal(id, IDENTITY.memberId);
     assert.equal(state.membership.clusterId, IDENTITY.clusterId);
     assert.equal(state.backend.flushedIndex, 5);
@@ -156,14 +156,14 @@ test("identity, term, vote and every entry from etcd's newest mark on come over"
 });
 
 test("a log from the very beginning comes over from its second entry on, and whole if nothing of it is applied", async () => {
-  await imported(etcdDirectory({ startIndex: 0 }), ({ logStorage, markedIndex }) => {
+  await imported(etcdDirectory({ startIndex: 0 }), ({ logStorage, markerIndex: markedIndex }) => {
     assert.equal(markedIndex, 1);
     assert.equal(logStorage.firstIndex(), 2);
     assert.equal(logStorage.lastIndex(), 8);
   });
   await imported(
     etcdDirectory({ startIndex: 0, appliedIndex: 0, appliedTerm: null }),
-    ({ logStorage, markedIndex }) => {
+    ({ logStorage, markerIndex: markedIndex }) => {
       assert.equal(markedIndex, 0);
       assert.equal(logStorage.firstIndex(), 1);
     },
@@ -205,7 +205,7 @@ test("a database that does not say its term, as 3.4's, has that of its entry", a
 test("entries that are not known here are left out with all before them, if they have been applied", async () => {
   const unknown = new Entry(EntryType.Normal, term(3), index(4), Buffer.from("c257020801", "hex"));
   const entries = [put(3, 3), unknown, ...puts(5, 8)];
-  await imported(etcdDirectory({ entries }), ({ logStorage, markedIndex }) => {
+  await imported(etcdDirectory({ entries }), ({ logStorage, markerIndex: markedIndex }) => {
     assert.equal(markedIndex, 4);
     assert.equal(logStorage.firstIndex(), 5);
     assert.equal(logStorage.lastIndex(), 8);

@@ -19,7 +19,7 @@ import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileN
 import { FENCE_NAME } from "@quorate/lifecycle";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type Platform } from "@quorate/member";
+import { AppliedState, CONF_STATE_KEY, confStateJson, createWal, type Platform } from "@quorate/member";
 import { ascending, idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
@@ -225,7 +225,8 @@ async function importDatabase(source: Source, directory: string, world: Platform
     const options = { ...configOfDirectory(directory), clusterId, clock: world.clock, log: world.log };
     // Opened as by a start, so that rows which a start could not read are found now.
     const { membership, store, storageVersion } = AppliedState.open(storage, options);
-    if (!storageVersion.isSupported) throw new RefusedError(`${source.databasePath}: ${storageVersion.complaint}`);
+    if (!storageVersion.isSupported)
+      throw new RefusedError(`${source.databasePath}: ${storageVersion.unsupportedReason}`);
     if (membership.isRemoved(memberId)) {
       throw new RefusedError(`member ${idText(memberId)} was removed from its cluster: it cannot come back`);
     }
@@ -254,7 +255,7 @@ function numberBytes(value: number): Uint8Array {
 
 async function importLog(source: Source, confState: ConfState, directory: string, world: Platform): Promise<void> {
   const { start, entries, hardState, log } = source;
-  createLog({ kind: "new", ...log.identity, members: [], token: "" }, directory, world);
+  createWal({ kind: "new", ...log.identity, members: [], token: "" }, directory, world);
   const { disk, segmentBytes } = world;
   const { wal } = Wal.open({
     disk,

@@ -198,7 +198,7 @@ test("a restored member opens at its state, and not at all once the database is 
   writeFileSync(path, await snapshotBytes());
   const initialCluster = "default=http://localhost:2380,other=http://localhost:2381";
   await restoreSnapshot(options({ initialCluster }), silentLog);
-  await opened(({ state, logStorage, markedIndex }) => {
+  await opened(({ state, logStorage, markerIndex: markedIndex }) => {
     assert.deepEqual([state.backend.flushedIndex, state.store.revision], [2, 61]);
     assert.deepEqual([markedIndex, logStorage.firstIndex(), logStorage.lastIndex()], [2, 3, 2]);
     const { hardState, confState } = logStorage.initialState();

@@ -73,7 +73,7 @@ export class HttpClient {
         message = `${text}${ask.path}: ${(error as Error).message}`;
       }
     }
-    return { kind: "unreachable", message, ...(isStranger ? { isStranger } : {}) };
+    return { kind: "unreachable", message, ...(isStranger ? { isOtherService: isStranger } : {}) };
   }
 
   /** Resolves with the whole response, whatever its status. Rejects with the connection's error, or when a limit is exceeded. */

@@ -6,7 +6,7 @@
  *   renewals ─▶ a queue for each leader ─▶ at most 16 requests ─▶ answered: the callers are told
  *                        ▲───────────────────────────────────────── not among the answers: first in the queue again
  */
-import { type KeepAliveOutcome, RENEWALS_AT_ONCE_MAX } from "@quorate/member";
+import { type KeepAliveOutcome, RENEWALS_PER_REQUEST_MAX } from "@quorate/member";
 import type { Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
@@ -32,7 +32,7 @@ export function furtherIn(message: Uint8Array): bigint[] {
   const reader = new Reader();
   reader.reset(message, 0, message.length);
   const values: bigint[] = [];
-  while (reader.position < message.length && values.length < RENEWALS_AT_ONCE_MAX) {
+  while (reader.position < message.length && values.length < RENEWALS_PER_REQUEST_MAX) {
     const tag = reader.tag();
     if (tag === FURTHER_TAG) values.push(reader.int64Big());
     else reader.skip(tag);
@@ -106,7 +106,7 @@ export class LeaseRenewals {
     let toldCount = 1;
     if (outcome.kind === "renewed") {
       const ttls = [outcome.ttlSeconds, ...(outcome.furtherTtlsSeconds ?? [])].slice(0, ids.length);
-      const grown = Math.min(GROWTH * ttls.length, RENEWALS_AT_ONCE_MAX);
+      const grown = Math.min(GROWTH * ttls.length, RENEWALS_PER_REQUEST_MAX);
       this.#idsMax = ttls.length < ids.length ? grown : Math.max(grown, this.#idsMax);
       for (toldCount = 0; ttls.length > 0; toldCount++) {
         const renewals = taken[toldCount]!;

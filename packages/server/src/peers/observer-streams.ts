@@ -27,7 +27,11 @@ const REFUSAL_MS = 5_000;
 const NO_LINE: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 /** Gives a request whose cluster and version have been checked to the member, which has room for it. */
-export function acceptLine(request: IncomingMessage, response: ServerResponse, feeds: PeerRequests["feeds"]): void {
+export function acceptLine(
+  request: IncomingMessage,
+  response: ServerResponse,
+  feeds: PeerRequests["observerStreams"],
+): void {
   response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
   const line = new HttpLine(response);
   line.owner = feeds.accept(line);

@@ -11,12 +11,12 @@ import { answerIn, INQUIRY_BYTES_MAX, type InquiryOutcome, type Question } from 
 import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
-  type AskHash,
-  type AskVersions,
-  askAll,
   type DatabaseOffer,
   type DowngradeOutcome,
   type Failed,
+  type FetchHash,
+  type FetchVersions,
+  fanOut,
   type HashKvOutcome,
   PEER_TEXTS,
   type Unreachable,
@@ -357,15 +357,15 @@ function numberIn(value: unknown): number {
 const VERSION_LIMIT_MS = 1000;
 
 /** Asks all members at once; a member that does not answer in time has the version null. */
-export function askVersionsOf(client: PeerClient): AskVersions {
+export function askVersionsOf(client: PeerClient): FetchVersions {
   return (members, done) => {
-    const asked = askAll(members, ({ peerUrls }) => client.version(peerUrls, VERSION_LIMIT_MS));
+    const asked = fanOut(members, ({ peerUrls }) => client.version(peerUrls, VERSION_LIMIT_MS));
     void asked.then(({ answers }) => done(members.map((member) => answers.get(member)?.server ?? null)));
   };
 }
 
 /** Asks one member for the hash of its keys at a revision, and waits up to `limitMs` for the answer. */
-export function askHashOf(client: PeerClient, limitMs: number): AskHash {
+export function askHashOf(client: PeerClient, limitMs: number): FetchHash {
   return ({ peerUrls }, clusterId, revision, done) => {
     void client.hashKv(peerUrls, clusterId, revision, limitMs).then(done);
   };

@@ -13,7 +13,7 @@ import {
 import { forPeerPort } from "@quorate/health";
 import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/claim";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
-import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInTurn } from "@quorate/member";
+import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInOrder } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
@@ -141,7 +141,7 @@ export class PeerHandler {
   }
 
   #observe({ request, response, respond }: PeerCall): void {
-    const { feeds } = this.#requests;
+    const { observerStreams: feeds } = this.#requests;
     if (feeds.hasRoom) acceptLine(request, response, feeds);
     else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
   }
@@ -276,7 +276,7 @@ export class PeerHandler {
   }
 
   #keepAlive(ids: readonly bigint[], respond: Respond): void {
-    renewInTurn(this.#requests, ids, (outcome) => {
+    renewInOrder(this.#requests, ids, (outcome) => {
       switch (outcome.kind) {
         case "renewed": {
           const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });

@@ -15,7 +15,7 @@
 import type { ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Log, Timers } from "@quorate/platform";
@@ -48,7 +48,7 @@ import type { StreamKind } from "./stream-writer.ts";
 import type { PeerNews, PeerSurroundings, Received } from "./transport-deps.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
-  readonly owner: PeerNetworkOwner;
+  readonly owner: PeerNetworkCallbacks;
   /** Answers what other members ask besides raft's messages. */
   readonly requests: PeerRequests;
   readonly timers: Timers;
@@ -89,7 +89,7 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 export class PeerTransport implements PeerNetwork, PeerNews {
   /** The routes that the transport serves, for `peerRouter`. */
   readonly port: PeerPort;
-  readonly #owner: PeerNetworkOwner;
+  readonly #owner: PeerNetworkCallbacks;
   readonly #streamRejected: PeerNews["streamRejected"] | undefined;
   readonly #followerAhead: ((id: NodeId) => void) | undefined;
   readonly #around: PeerSurroundings;

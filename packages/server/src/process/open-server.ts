@@ -18,17 +18,17 @@ import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
-  type AskHash,
   type Bootstrap,
   CorruptionMonitor,
-  damageText,
+  corruptionMessage,
+  type FetchHash,
   type FindSurvivors,
-  type LogIdentity,
   Member,
   membersAtLogEnd,
   type Platform,
   type ProcessReport,
   peerRequestsOf,
+  type WalIdentity,
 } from "@quorate/member";
 import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
 import { assert, type Log } from "@quorate/platform";
@@ -90,7 +90,7 @@ export interface OpenedServer {
   readonly isInitialized: boolean;
   readonly passwords: Passwords;
   readonly rpc: RpcServer;
-  readonly askHash: AskHash;
+  readonly askHash: FetchHash;
   readonly corruption: CorruptionMonitor;
   readonly findingLog: FindingLog;
   /** Null without --backup-to. */
@@ -161,7 +161,7 @@ export async function openServer(
     let config = await bind(!observes);
     const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
 
-    const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
+    const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
       listeners.openToEarlyPeers();
       if (caController !== null || observes) listeners.openToEarlyProbes();
       if (observing !== null) return observing.enter(stored, client, () => bind(true));
@@ -221,7 +221,7 @@ export async function openServer(
       identity,
       member: () => member,
       inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
-      firstPeers: directory.parts.firstPeers,
+      firstPeers: directory.parts.initialPeers,
       canMove,
       unmerged: unmerged.add,
       interrupt: listener.fenced,
@@ -235,13 +235,13 @@ export async function openServer(
       claim: () => identity.header,
     };
     const snapshotDirectory = snapshotDirectoryOf(config);
-    const checkpointPath = directory.parts.indexFile.path;
+    const checkpointPath = directory.parts.indexCheckpoint.path;
     const seeds = (): readonly string[] => observing?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
-        askVersions: askVersionsOf(client),
+        fetchVersions: askVersionsOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
         network: (networkOwner, view) => {
           transport = new PeerTransport({
@@ -270,12 +270,14 @@ export async function openServer(
       {
         ready: () => listener.ready(),
         failed: (error) => listener.failed(error),
-        damaged: (error) =>
-          isObserver ? listener.damaged(damageText(error)) : noteDamage(damageText(error), config, log.for("recovery")),
-        damageGone: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
+        corruptionFound: (error) =>
+          isObserver
+            ? listener.damaged(corruptionMessage(error))
+            : noteDamage(corruptionMessage(error), config, log.for("recovery")),
+        corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
         removed: () => listener.removed(),
         flush: () => rpc.flush(),
-        resting: hooks.resting ?? (() => {}),
+        idle: hooks.resting ?? (() => {}),
       },
     );
 
@@ -289,7 +291,7 @@ export async function openServer(
     const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
 
     const askHash = askHashOf(client, member.requestTimeoutMs);
-    const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
+    const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
 
     const serviceDeps = {
       config,

@@ -22,9 +22,9 @@ import {
   unmergedOfLeft,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { askAll, BootstrapError, type Platform } from "@quorate/member";
+import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
-import { shellWord, silentLog, throwIfBroken } from "@quorate/platform";
+import { shellQuote, silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { readRoster } from "../data-directory/member-list-cache.ts";
@@ -169,7 +169,7 @@ async function admissionByFlags(
 ): Promise<Leave> {
   const client = clientOf(config, world);
   const limitMs = Math.max(ANSWER_MS_MIN, electionMsOf(config));
-  const { answers, problems } = await askAll(peerUrls, (url) => client.members([url], limitMs));
+  const { answers, problems } = await fanOut(peerUrls, (url) => client.members([url], limitMs));
   if (answers.size === 0) throw new BootstrapError(problems.join("; "));
   const identity = awaitedIdentity([...answers.values()], own, config.advertisePeerUrls);
   if (identity === null) {
@@ -204,8 +204,8 @@ async function leaveCluster(
   const admitted = await leave();
   const path = resolve(aside, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
-  const directory = shellWord(path);
-  const target = config.builtInCa === null ? ` --endpoints=${shellWord(config.advertiseClientUrls[0]!)}` : "";
+  const directory = shellQuote(path);
+  const target = config.builtInCa === null ? ` --endpoints=${shellQuote(config.advertiseClientUrls[0]!)}` : "";
   // Both clusters have started empty, at revision 1, and share nothing else.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +

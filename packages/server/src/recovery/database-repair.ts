@@ -1,6 +1,6 @@
 /** Mends a damaged database (member/src/startup/database-repair.ts) on this machine: with its locks, and over the other members' sockets. */
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
-import { type Giver, LogOfMember, Mending, type Platform } from "@quorate/member";
+import { DatabaseRepair, type Donor, OfflineWal, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
@@ -30,7 +30,11 @@ export async function mend(
       const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
       const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
       const mending = mendingOf(config, world, log);
-      const isFetched = await mending.fetch(giversAt(others, config, world, log), { canRun, waitsOn, isCalledOff });
+      const isFetched = await mending.fetch(giversAt(others, config, world, log), {
+        canRun,
+        waitsForPeers: waitsOn,
+        isCanceled: isCalledOff,
+      });
       return isFetched ? mending.finish() : isCalledOff();
     });
   } catch (error) {
@@ -45,12 +49,12 @@ export async function finishMending(config: Config, world: Platform): Promise<vo
   await withLog(config, world, (log) => mendingOf(config, world, log).finish());
 }
 
-async function withLog<T>(config: Config, world: Platform, work: (log: LogOfMember) => Promise<T>): Promise<T> {
+async function withLog<T>(config: Config, world: Platform, work: (log: OfflineWal) => Promise<T>): Promise<T> {
   const locks = [await DirectoryLock.acquire(`${config.dataDirectory}/member`)];
-  let log: LogOfMember | null = null;
+  let log: OfflineWal | null = null;
   try {
     locks.push(await DirectoryLock.acquire(config.walDirectory));
-    log = new LogOfMember(config.walDirectory, world);
+    log = new OfflineWal(config.walDirectory, world);
     return await work(log);
   } finally {
     log?.close();
@@ -58,13 +62,18 @@ async function withLog<T>(config: Config, world: Platform, work: (log: LogOfMemb
   }
 }
 
-function mendingOf(config: Config, world: Platform, log: LogOfMember): Mending {
+function mendingOf(config: Config, world: Platform, log: OfflineWal): DatabaseRepair {
   const databasesAt = (directory: string): DatabaseDirectories =>
     new DatabaseDirectories(directory, directory, world.log, storageMachine(config.isSynced, world.disk));
-  return new Mending({ memberDirectory: `${config.dataDirectory}/member`, log, world, databasesAt });
+  return new DatabaseRepair({
+    memberDirectory: `${config.dataDirectory}/member`,
+    wal: log,
+    platform: world,
+    databasesAt,
+  });
 }
 
-function giversAt(others: readonly (readonly string[])[], config: Config, world: Platform, log: LogOfMember): Giver[] {
+function giversAt(others: readonly (readonly string[])[], config: Config, world: Platform, log: OfflineWal): Donor[] {
   const client = clientOf(config, world);
   const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
   const local = { ...log.identity, ...versions, peerUrls: config.advertisePeerUrls };

@@ -5,7 +5,7 @@ import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
-import { askAll, BootstrapError, type Platform } from "@quorate/member";
+import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { readRoster } from "../data-directory/member-list-cache.ts";
@@ -66,7 +66,7 @@ export async function announceDivergence(config: Config, isMerged: boolean, worl
     return !isRemoved && news.kind !== "answered";
   };
   const others = members.filter(({ id }) => id !== memberId);
-  return [...(await askAll(others, isStillMemberAt)).answers.values()].every(Boolean);
+  return [...(await fanOut(others, isStillMemberAt)).answers.values()].every(Boolean);
 }
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
@@ -93,7 +93,7 @@ async function isAwaited(config: Config, roster: Roster | null, world: Platform)
   const urls = [...config.initialCluster, ...(roster?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
   const client = clientOf(config, world);
   const others = new Set(urls.filter((url) => !isOwn(url)));
-  const { answers } = await askAll(others, (url) => client.members([url], ANSWER_MS));
+  const { answers } = await fanOut(others, (url) => client.members([url], ANSWER_MS));
   const isSuccessor = (listed: Member): boolean =>
     isAwaitedReplacement(listed, config.advertisePeerUrls, roster?.memberId);
   return [...answers.values()].some(({ members }) => members.some(isSuccessor));
@@ -120,7 +120,7 @@ async function inviteItself(
     ANSWER_MS,
   );
   const asked = list.kind === "answered" ? list.members.filter(({ id }) => id !== roster.memberId) : [];
-  const { answers } = await askAll(asked, (member) => client.report(member, roster.clusterId, ANSWER_MS));
+  const { answers } = await fanOut(asked, (member) => client.report(member, roster.clusterId, ANSWER_MS));
   const seats = (list.kind === "answered" ? list : roster).members.map((member) => {
     const outcome = answers.get(member);
     return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };

@@ -21,7 +21,7 @@ import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-membe
 import { lookForAll, type Sighting } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
-import { askAll, type Bootstrap, type Platform } from "@quorate/member";
+import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
@@ -231,7 +231,7 @@ export class Site {
         members: list.kind === "answered" ? list.members : null,
       });
     };
-    const { answers } = await askAll(members, goesOn);
+    const { answers } = await fanOut(members, goesOn);
     return members.find((each) => answers.get(each))?.peerUrls[0] ?? null;
   }
 

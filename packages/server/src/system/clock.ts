@@ -15,7 +15,7 @@ export class MachineClock implements Clock {
     return Date.now();
   }
 
-  workedMs(): number {
+  cpuTimeMs(): number {
     // Node 20 and early releases of Node 22 cannot tell it.
     const usage = process.threadCpuUsage?.();
     return usage === undefined ? this.monotonicMs() : (usage.user + usage.system) / 1000;

@@ -16,14 +16,14 @@ import { NoTokens } from "@quorate/auth";
 import {
   allMethods,
   type Bootstrap,
-  createLog,
+  createWal,
   type Databases,
   Member,
   type MemberParts,
   NO_LEADER_LINK,
   openMember,
   type PeerNetwork,
-  type PeerNetworkOwner,
+  type PeerNetworkCallbacks,
   type Platform,
 } from "@quorate/member";
 import { MemoryStorage } from "@quorate/mvcc";
@@ -189,7 +189,7 @@ class MemoryMember {
   constructor(parts: MemberParts, platform: MemoryPlatform, network: MemoryNetwork) {
     const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, platform, silentLog);
     const credentials = { tokens: new NoTokens(), passwords: NO_PASSWORDS };
-    const deps = { network: (owner: PeerNetworkOwner) => network.join(parts.id, owner), askVersions: () => {} };
+    const deps = { network: (owner: PeerNetworkCallbacks) => network.join(parts.id, owner), askVersions: () => {} };
     const options = { ...memberOptionsOf(CONFIG, platformOf(platform), credentials), traffic: metrics.traffic };
     this.member = new Member(parts, options, deps, {
       flush: () => this.rpc.flush(),
@@ -198,7 +198,7 @@ class MemoryMember {
       },
       ready: () => {},
       removed: () => {},
-      resting: () => {},
+      idle: () => {},
     });
     this.rpc = new RpcServer({
       methods: new Map(
@@ -217,13 +217,13 @@ class MemoryMember {
 /** Delivers each message to its member in the next turn. */
 class MemoryNetwork {
   readonly #platform: MemoryPlatform;
-  readonly #owners = new Map<bigint, PeerNetworkOwner>();
+  readonly #owners = new Map<bigint, PeerNetworkCallbacks>();
 
   constructor(platform: MemoryPlatform) {
     this.#platform = platform;
   }
 
-  join(id: bigint, owner: PeerNetworkOwner): PeerNetwork {
+  join(id: bigint, owner: PeerNetworkCallbacks): PeerNetwork {
     this.#owners.set(id, owner);
     return {
       send: (message) => this.#platform.nextTurn(() => this.#owners.get(message.to)?.step(message)),
@@ -244,14 +244,14 @@ async function openParts(at: number, platform: MemoryPlatform): Promise<MemberPa
     return { id: BigInt(i + 1), peerUrls, isLearner: false, name: `member-${i}`, clientUrls: [] };
   });
   const identity: Bootstrap = { kind: "new", memberId: members[at]!.id, clusterId: 1n, members, token: "rehearsal" };
-  createLog(identity, CONFIG.walDirectory, memberPlatform);
+  createWal(identity, CONFIG.walDirectory, memberPlatform);
   let isOpen = false;
   const opened = openMember({
     settings: CONFIG,
     storages: [new MemoryStorage({ schedule: (complete) => platform.nextTurn(complete) })],
     databases: NO_DATABASES,
     memberDirectory: DIRECTORY,
-    world: memberPlatform,
+    platform: memberPlatform,
     created: identity,
     identify: () => Promise.resolve(identity),
     findSurvivors: () => Promise.resolve([]),
@@ -308,7 +308,7 @@ const unused = (): never => {
 const NO_DATABASES: Databases = {
   receive: unused,
   discard: unused,
-  watchDamage: () => {},
+  onCorruption: () => {},
   outgoingPath: unused,
   openOutgoing: unused,
   freeBytes: unused,

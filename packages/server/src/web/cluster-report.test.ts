@@ -6,7 +6,7 @@ import type { ClusterReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
-import { Users } from "../../../member/src/testing/auth-client.ts";
+import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 import { ClusterReports } from "./cluster-report.ts";
@@ -20,7 +20,7 @@ class Console {
   readonly #reports: ClusterReports;
 
   constructor(cluster: SimulatedCluster) {
-    const { leader, machines, world: platform } = cluster;
+    const { leader, machines, platform } = cluster;
     this.cluster = cluster;
     this.#reports = new ClusterReports(
       {
@@ -93,7 +93,7 @@ test("a member that is silent, or no Quorate, is listed as such", async () => {
 test("while authentication is on, only users get a report, and only root all of it", async () => {
   const console = new Console(await SimulatedCluster.serving(1));
   const { cluster } = console;
-  const users = new Users({
+  const users = new AuthClient({
     send: (path, type, request, call) => cluster.leader.send(path, type, request, call),
     settle: () => cluster.settle(),
   });

@@ -12,7 +12,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
 import type { MemberStatus } from "../../../member/src/services/maintenance/member-status.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
-import { Users } from "../../../member/src/testing/auth-client.ts";
+import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
@@ -83,12 +83,12 @@ test("the member's address leads to the page; other files, methods and a missing
 /** The log-in of the console, asked of simulated members. */
 test("at a learner users log in to the console, and to read keys as it has them; the API refuses them as etcd's does", async () => {
   const cluster = await SimulatedCluster.serving(1);
-  const { leader, world: platform } = cluster;
+  const { leader, platform } = cluster;
   leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("m2")], isLearner: true });
   cluster.settle();
   const learner = await cluster.join("m2");
   cluster.advance(2000);
-  new Users({ send: leader.send.bind(leader), settle: () => cluster.settle() }).enable();
+  new AuthClient({ send: leader.send.bind(leader), settle: () => cluster.settle() }).enable();
   const { member } = learner;
   const frontEnds = await loadFrontEnds(
     { servesConsole: true, maxRequestBytes: 1000 },

@@ -16,7 +16,7 @@ import { FakeExchange } from "@quorate/gateway/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
-import { Users } from "../../../member/src/testing/auth-client.ts";
+import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 
 const JSON_WANTED = { accept: "application/json" };
@@ -29,7 +29,7 @@ class Client {
   readonly #urls: KeyUrls;
 
   private constructor(simulated: SimulatedMember) {
-    const { world: platform, methods, member } = simulated;
+    const { platform, methods, member } = simulated;
     const services = new LocalMethods([...methods, ...gatewayMethods(member)], platform);
     this.simulated = simulated;
     this.#urls = new KeyUrls({
@@ -275,7 +275,7 @@ test("a list with values has one revision, and is sent as fast as its client rea
 
 test("a history has every version that is kept, newest first, deletions included", async () => {
   const client = await Client.ofNewMember();
-  const stamp = { time: new Date(client.simulated.world.wallMs()).toISOString(), address: "local" };
+  const stamp = { time: new Date(client.simulated.platform.wallMs()).toISOString(), address: "local" };
   client.put("a", "1");
   client.put("b");
   client.deleteBelow("a");
@@ -303,7 +303,7 @@ test("a history has every version that is kept, newest first, deletions included
 
 test("a history names its users to root, and to others only themselves", async () => {
   const client = await Client.ofNewMember();
-  const users = new Users(client.simulated);
+  const users = new AuthClient(client.simulated);
   users.enable();
   users.addRole("writer", [{ key: "a", rangeEnd: "b", permType: PermissionType.READWRITE }]);
   users.add("alice");
@@ -358,7 +358,7 @@ test("a revision whose events come in several messages has one id, too", async (
 
 test("a feed shows that it is alive, and ends with its client", async () => {
   const client = await Client.ofNewMember();
-  const { world: platform, member } = client.simulated;
+  const { platform, member } = client.simulated;
   client.simulated.advance(2000);
   const { timerCount } = platform;
   const feed = client.begin("/kv/a?watch");
@@ -444,14 +444,14 @@ test("a wait is answered with the first change after a revision", async () => {
 test("a wait in which nothing happens ends without content, and says where to go on", async () => {
   const client = await Client.ofNewMember();
   client.simulated.advance(2000);
-  const { timerCount } = client.simulated.world;
+  const { timerCount } = client.simulated.platform;
   const waiting = client.begin("/kv/a?wait&timeout=1m");
   client.put("b");
   client.simulated.advance(59_000);
   assert.equal(waiting.status, 0);
   client.simulated.advance(1000);
   assert.deepEqual([waiting.status, waiting.headers["store-revision"]], [204, "1"]);
-  assert.equal(client.simulated.world.timerCount, timerCount);
+  assert.equal(client.simulated.platform.timerCount, timerCount);
 });
 
 test("what cannot be meant is refused, and the answer says what can be", async () => {
@@ -483,7 +483,7 @@ test("what cannot be meant is refused, and the answer says what can be", async (
 test("a user sees only what it may read", async () => {
   const client = await Client.ofNewMember();
   client.putAll(["a/1", "b/1"]);
-  const users = new Users(client.simulated);
+  const users = new AuthClient(client.simulated);
   users.enable();
   users.addRole("reader", [{ key: "a/", rangeEnd: "a0", permType: PermissionType.READ }]);
   users.add("alice");

@@ -23,7 +23,7 @@ import { MessageType } from "@quorate/raft";
 import fc from "fast-check";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
-import { Users } from "../../../member/src/testing/auth-client.ts";
+import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
 
@@ -36,7 +36,7 @@ class Client {
   readonly #urls: KeyUrls;
 
   constructor(cluster: SimulatedCluster, machine: ClusterMachine = cluster.leader) {
-    const { world: platform } = cluster;
+    const { platform } = cluster;
     this.cluster = cluster;
     this.machine = machine;
     this.#urls = new KeyUrls({
@@ -297,7 +297,7 @@ test("a client is who its password says, and its token is renewed when users cha
     201,
     "while authentication is off, anybody may ask",
   );
-  const users = new Users({ send: machine.send.bind(machine), settle: () => cluster.settle() });
+  const users = new AuthClient({ send: machine.send.bind(machine), settle: () => cluster.settle() });
   users.enable();
   const nobody = client.get("/kv/a");
   assert.deepEqual([nobody.status, nobody.headers["www-authenticate"]], [401, 'Basic realm="quorate"']);
@@ -324,7 +324,7 @@ test("a follower writes and reads like the leader, and says so when there is non
   const client = new Client(cluster, follower);
   assert.equal(client.put("/kv/a", "x", { "if-none-match": "*" }).status, 201);
   assert.equal(client.get("/kv/a").text, "x");
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   const [read, write] = [client.begin("GET", "/kv/a"), client.begin("PUT", "/kv/a", {}, "y")];
   cluster.advance(20_000);
   assert.deepEqual([read.status, read.headers["retry-after"], write.status], [503, "1", 503]);

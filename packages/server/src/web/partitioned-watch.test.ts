@@ -11,7 +11,7 @@ const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };
 // covers: WT-18
 test("a feed and a wait end when their member has lost the leader, and an EventSource may ask again", async () => {
   const cluster = await SimulatedCluster.serving(3);
-  const { world: platform } = cluster;
+  const { platform } = cluster;
   const machine = cluster.followers[0]!;
   const { methods } = machine;
   const urls = new KeyUrls({
@@ -29,7 +29,7 @@ test("a feed and a wait end when their member has lost the leader, and an EventS
   urls.handle(wait!);
   cluster.advance(10_000);
   assert.deepEqual([feed!.isOpen, wait!.isOpen], [true, true]);
-  cluster.cutOff(machine);
+  cluster.partition(machine);
   cluster.advance(10_000);
   assert.deepEqual([feed!.status, feed!.isEnded], [200, true]);
   assert.deepEqual([wait!.status, wait!.isEnded], [503, true]);

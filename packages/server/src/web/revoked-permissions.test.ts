@@ -24,7 +24,7 @@ import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
-import { callWith, Users } from "../../../member/src/testing/auth-client.ts";
+import { AuthClient, callWith } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
 
@@ -33,13 +33,13 @@ const WATCH = "/etcdserverpb.Watch/Watch";
 /** A cluster with the users alice and bob, who may read all keys below "a/" by roles of their own. */
 class Scene {
   readonly cluster: SimulatedCluster;
-  readonly root: Users;
+  readonly root: AuthClient;
   readonly #urls = new Map<ClusterMachine, KeyUrls>();
 
   private constructor(cluster: SimulatedCluster) {
-    const { world: platform, leader } = cluster;
+    const { platform, leader } = cluster;
     this.cluster = cluster;
-    this.root = new Users({ send: leader.send.bind(leader), settle: () => cluster.settle() });
+    this.root = new AuthClient({ send: leader.send.bind(leader), settle: () => cluster.settle() });
     for (const machine of cluster.machines) {
       const { methods, member } = machine;
       const services = new LocalMethods([...methods, ...gatewayMethods(member)], platform);
@@ -77,7 +77,7 @@ class Scene {
   }
 }
 
-type Loss = readonly [how: string, lose: (root: Users) => void, status: number, error: RegExp];
+type Loss = readonly [how: string, lose: (root: AuthClient) => void, status: number, error: RegExp];
 
 const LOSSES: readonly Loss[] = [
   [
@@ -124,7 +124,7 @@ for (const [how, lose, status, error] of LOSSES) {
       other: scene.get(machine, "/kv/a/?watch", "bob"),
     }));
     // The follower applies the loss and the put in one turn.
-    cluster.cutOff(members[1]!);
+    cluster.partition(members[1]!);
     lose(root);
     scene.beginPut("a/1", "secret");
     cluster.settle();
@@ -139,7 +139,7 @@ for (const [how, lose, status, error] of LOSSES) {
       assert.deepEqual([other.isOpen, /secret/.test(other.text)], [true, true]);
     }
     assert.deepEqual(
-      members.map(({ member }) => member.rightsReview.count),
+      members.map(({ member }) => member.permissionRecheck.count),
       [1, 1],
       "nothing is kept of streams that have ended",
     );
@@ -219,7 +219,7 @@ for (const [flag, isAsked] of [
     stream.send(WatchRequest, { createRequest: { key: Buffer.from("a/"), rangeEnd: Buffer.from("a0") } });
     stream.send(WatchRequest, { createRequest: { key: Buffer.from("b") } });
     stream.received(WatchResponse);
-    cluster.cutOff(follower);
+    cluster.partition(follower);
     const revoked = { name: "alice", role: "alices" };
     root.call("UserRevokeRole", AuthUserRevokeRoleRequest, revoked, AuthUserRevokeRoleResponse);
     for (const key of ["a/1", "b"]) scene.beginPut(key, "x");

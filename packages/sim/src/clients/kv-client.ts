@@ -141,7 +141,7 @@ export class KvClient {
     };
     const tick = (leftMs: number): void => {
       if (leftMs <= 0) overdue();
-      timer = process.after(TICK_MS, () => tick(member.consensus.isHeldUp ? MARGIN_MS : leftMs - TICK_MS));
+      timer = process.after(TICK_MS, () => tick(member.consensus.isApplyBlocked ? MARGIN_MS : leftMs - TICK_MS));
     };
     let timer = process.after(0, () => {
       timer = process.after(limitMs, () => tick(MARGIN_MS));

@@ -120,7 +120,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return [...this.live(), ...this.liveObservers()].map(describeNode).join("; ");
   }
 
-  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "outward" | "survivors"> {
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "peerDeps" | "survivors"> {
     const survivorOf = ({ id, name, member }: SimNode) => ({
       member: { id, name, peerUrls: [peerUrlOf(name)], clientUrls: [], isLearner: member.isLearner },
       url: peerUrlOf(name),
@@ -129,10 +129,10 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return {
       survivors: node.machine.settings.forceNewCluster ? this.reachedBy(node).map(survivorOf) : [],
       leaderLink: simLeaderLink(node, this, this.network),
-      outward: {
+      peerDeps: {
         network: (owner) => this.network.endpoint(node, owner),
         upstream: node.isObserver ? this.lines.linkOf(node) : undefined,
-        askVersions: (members, done) =>
+        fetchVersions: (members, done) =>
           this.#askVersions(
             node,
             members.map(({ id }) => id),

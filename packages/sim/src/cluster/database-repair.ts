@@ -2,10 +2,10 @@
 import {
   type DatabaseOffer,
   type DatabaseOutcome,
-  type DatabaseWish,
-  type Giver,
-  LogOfMember,
-  Mending,
+  DatabaseRepair,
+  type DatabaseRequest,
+  type Donor,
+  OfflineWal,
 } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -43,18 +43,18 @@ export class SimRepairs implements Repairs {
   async repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean> {
     const { machine, process, disk } = node;
     const { sim, durability } = this.#cluster;
-    const platform = machine.worldOf({ clock: process, timers: process });
-    const log = new LogOfMember(machine.settings.walDirectory, platform);
-    const mending = new Mending({
+    const platform = machine.platformOf({ clock: process, timers: process });
+    const log = new OfflineWal(machine.settings.walDirectory, platform);
+    const mending = new DatabaseRepair({
       memberDirectory: MEMBER_DIRECTORY,
-      log,
-      world: platform,
+      wal: log,
+      platform,
       databasesAt: (directory) => machine.databases.setAt(directory, (run) => process.storageDone(run)),
     });
     let isFetched = true;
     if (fetch !== null) {
       const givers = this.#cluster.live().flatMap((other) => (other === node ? [] : [this.#giver(node, other, log)]));
-      isFetched = await mending.fetch(givers, { ...fetch, waitsOn: false, isCalledOff: () => false });
+      isFetched = await mending.fetch(givers, { ...fetch, waitsForPeers: false, isCanceled: () => false });
     }
     if (process.isEnded) return false;
     if (disk.exists(`${MEMBER_DIRECTORY}/mended`)) durability.mends(node.id);
@@ -65,8 +65,8 @@ export class SimRepairs implements Repairs {
     return isRepaired;
   }
 
-  #giver(node: SimNode, other: SimNode, { identity }: LogOfMember): Giver {
-    const ask = (leastIndex: number, form: DatabaseWish["form"]): Promise<Answer> =>
+  #giver(node: SimNode, other: SimNode, { identity }: OfflineWal): Donor {
+    const ask = (leastIndex: number, form: DatabaseRequest["form"]): Promise<Answer> =>
       new Promise((resolve) => {
         const isStranger = other.state === "up" && other.member.state.membership.clusterId !== identity.clusterId;
         if (isStranger) resolve({ kind: "failed", message: "cluster ID mismatch" });
@@ -75,7 +75,7 @@ export class SimRepairs implements Repairs {
     return {
       peerUrls: [peerUrlOf(other.name)],
       offer: (leastIndex) => ask(leastIndex, null),
-      give: async (leastIndex, path) => {
+      download: async (leastIndex, path) => {
         const { snapshot, kind } = await ask(leastIndex, this.#cluster.network.snapshotForm());
         if (snapshot === undefined) throw new Error(`the transfer ends as ${kind}`);
         const file = node.disk.open(path, "create");
@@ -87,7 +87,7 @@ export class SimRepairs implements Repairs {
   }
 
   /** `done` is called once, in an event of the asking process. */
-  #ask(from: SimNode, to: SimNode, wish: DatabaseWish, done: (answer: Answer) => void): void {
+  #ask(from: SimNode, to: SimNode, wish: DatabaseRequest, done: (answer: Answer) => void): void {
     const { network, sim } = this.#cluster;
     const { process } = from;
     const isOpen = (): boolean => to.state === "up" && !network.isCut(from.id, to.id) && !network.isCut(to.id, from.id);

@@ -3,7 +3,7 @@
  * and answer each suffer what the network does to messages, except that neither is doubled. A request without an answer fails when a
  * client's would.
  */
-import { type LeaderLink, type PeerRequests, renewInTurn } from "@quorate/member/testing";
+import { type LeaderLink, type PeerRequests, renewInOrder } from "@quorate/member/testing";
 import type { ClusterView } from "./hooks.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type SimNode } from "./node.ts";
@@ -40,7 +40,7 @@ export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: Sim
     network.convey(asker.id, asked.id, arrive, broken);
   };
   return {
-    leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader, answer) => renewInTurn(leader, ids, answer)),
+    leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader, answer) => renewInOrder(leader, ids, answer)),
     leaseTimeToLive: (urls, id, withKeys, done) =>
       ask(urls, done, (leader, answer) => leader.leaseTimeToLive(id, withKeys, answer)),
     promote: (urls, id, token, done) => ask(urls, done, (leader, answer) => leader.promote(id, token, answer)),

@@ -9,7 +9,7 @@
  * Messages keep their order on a link unless the seed says otherwise. Forwarded proposals are never doubled: members would apply
  * both copies, so a transport must not repeat them.
  */
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import type { Prng } from "../engine/prng.ts";
@@ -60,7 +60,7 @@ export class SimNetwork implements Carrier {
   }
 
   /** The endpoint for the node's present process. */
-  endpoint(node: SimNode, owner: PeerNetworkOwner, routing: Routing | null = null): PeerNetwork {
+  endpoint(node: SimNode, owner: PeerNetworkCallbacks, routing: Routing | null = null): PeerNetwork {
     const endpoint = new SimEndpoint(this, node, owner, routing);
     this.#endpoints.set(node.id, endpoint);
     return endpoint;

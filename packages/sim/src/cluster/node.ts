@@ -59,7 +59,7 @@ export interface SimNodeOwner {
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
   /** How the node's present process reaches the other members. */
-  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "outward" | "survivors">;
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
   opened(node: SimNode, parts: MemberParts): void;
@@ -115,7 +115,7 @@ export class SimNode {
       raftLimits,
       segmentBytes,
       fileBytes,
-      checkpointPace: { dueRevisions: prngs.parameter("checkpoint every", [20, 200]), slice: 10 },
+      checkpointSchedule: { dueRevisions: prngs.parameter("checkpoint every", [20, 200]), slice: 10 },
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
@@ -133,7 +133,7 @@ export class SimNode {
   }
 
   get raft(): RawNode {
-    return this.machine.parts.raft;
+    return this.machine.opened.raft;
   }
 
   start(): void {
@@ -203,7 +203,7 @@ export class SimNode {
   }
 
   /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
-  async open(memberOwner: NonNullable<ProcessPlatform["owner"]>): Promise<void> {
+  async open(memberOwner: NonNullable<ProcessPlatform["callbacks"]>): Promise<void> {
     const owner = this.#owner;
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
@@ -214,16 +214,16 @@ export class SimNode {
       timers: process,
       schedule: (complete) => process.storageDone(complete),
       ...owner.linksOf(this),
-      owner: memberOwner,
+      callbacks: memberOwner,
       identity: this.#identity,
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
         identity: { historyId: this.historyId, process: 0n },
-        applyPace: owner.sim.config.applyPace,
+        applyBudget: owner.sim.config.applyPace,
         snapshotHoldMs: owner.sim.config.snapshotHoldMs,
         watchLimits: owner.sim.config.watchLimits,
-        lineLimits: owner.sim.config.lineLimits,
+        streamLimits: owner.sim.config.lineLimits,
       },
       opened: (parts) => owner.opened(this, parts),
     });

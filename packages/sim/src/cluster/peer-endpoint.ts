@@ -6,7 +6,7 @@
  */
 
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import {
@@ -53,7 +53,7 @@ export class SimEndpoint implements PeerNetwork {
   readonly process: SimProcess;
   isStopped = false;
   readonly #network: Carrier;
-  readonly #owner: PeerNetworkOwner;
+  readonly #owner: PeerNetworkCallbacks;
   /** The members this one sends to, and since when the link is active; null while nothing has come through. */
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
@@ -63,7 +63,7 @@ export class SimEndpoint implements PeerNetwork {
   #outbox: Message[] = [];
   #connectsAtMs = 0;
 
-  constructor(network: Carrier, node: SimNode, owner: PeerNetworkOwner, routing: Routing | null = null) {
+  constructor(network: Carrier, node: SimNode, owner: PeerNetworkCallbacks, routing: Routing | null = null) {
     this.#routing = routing;
     this.#network = network;
     this.id = node.id;
@@ -127,7 +127,7 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   get #clusterId(): bigint {
-    return this.node.machine.parts.state.membership.clusterId;
+    return this.node.machine.opened.state.membership.clusterId;
   }
 
   #identity(): LocalIdentity {

@@ -8,7 +8,7 @@
  */
 import {
   type FetchedDatabase,
-  MemoryLine,
+  MemoryReplicationStream,
   type ReplicationStream,
   type ReplicationStreamListener,
   type UpstreamLink,
@@ -38,8 +38,8 @@ interface Way {
 interface Connection {
   readonly there: Way;
   readonly back: Way;
-  readonly ofObserver: MemoryLine;
-  readonly ofMember: MemoryLine;
+  readonly ofObserver: MemoryReplicationStream;
+  readonly ofMember: MemoryReplicationStream;
 }
 
 /** A path that takes only small packets blocks a line that has more than this to send. */
@@ -114,7 +114,7 @@ export class SimLines {
     if (member === null) return this.#refused(observer, owner);
     const there: Way = { from: observer, to: member, sent: [], arrived: [] };
     const back: Way = { from: member, to: observer, sent: [], arrived: [] };
-    const { ofObserver, ofMember } = MemoryLine.pair(
+    const { ofObserver, ofMember } = MemoryReplicationStream.pair(
       (arrive) => this.#send(connection, there, arrive),
       (arrive) => this.#send(connection, back, arrive),
     );
@@ -122,7 +122,7 @@ export class SimLines {
     this.#connections.add(connection);
     ofObserver.owner = owner;
     this.#send(connection, there, () => {
-      const { feeds } = member.node.member;
+      const { observerStreams: feeds } = member.node.member;
       if (feeds.hasRoom) ofMember.owner = feeds.accept(ofMember);
       else ofMember.close();
     });

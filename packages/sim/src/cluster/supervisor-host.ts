@@ -30,7 +30,7 @@ import {
   writeMarker,
 } from "@quorate/lifecycle";
 import { type ReadmissionHost, readmit } from "@quorate/lifecycle/repair/readmission";
-import { damageText } from "@quorate/member";
+import { corruptionMessage } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/platform";
 import { filesOn, makeDurably, writeFile } from "../recovery/file-operations.ts";
@@ -125,7 +125,7 @@ export class SimHost implements Host, NodeHost {
     }
     const serving = this.#serving;
     // A timer for every member would make each world slower.
-    if (serving === null || serving.isChecking || node.member.state.damage.text === null) return;
+    if (serving === null || serving.isChecking || node.member.state.corruption.text === null) return;
     serving.isChecking = true;
     this.#process.after(CHECK_EVERY_MS, () => {
       serving.isChecking = false;
@@ -188,7 +188,7 @@ export class SimHost implements Host, NodeHost {
         makeDurably(node.disk, SNAPSHOT_DIRECTORY);
         return DONE;
       case "follow": {
-        const platform = node.machine.worldOf({ clock: this.#process, timers: this.#process });
+        const platform = node.machine.platformOf({ clock: this.#process, timers: this.#process });
         environment.onFiles((files) => stage(buildFollower(DATA, action, files, platform), DATA, "following", files));
         node.follow?.(action.memberId);
         return DONE;
@@ -253,8 +253,9 @@ export class SimHost implements Host, NodeHost {
     // An oracle may read the database of a member that has been closed.
     const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));
     await node.open({
-      damaged: (error) => whileOpen((platform) => writeMarker(DATA, "corrupt", damageText(error), platform)),
-      damageGone: () => whileOpen((platform) => removeMarker(DATA, "corrupt", platform)),
+      corruptionFound: (error) =>
+        whileOpen((platform) => writeMarker(DATA, "corrupt", corruptionMessage(error), platform)),
+      corruptionCleared: () => whileOpen((platform) => removeMarker(DATA, "corrupt", platform)),
     });
     this.#owner.sim.time.wantMicrotasks();
     if (!process.isEnded) recallCorruption(node.member, DATA, node.disk);

@@ -5,7 +5,7 @@
  * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
  * far, so each world has some troubles often and others not at all.
  */
-import type { LineLimits, MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
+import type { MachineSettings, RaftLimits, ReplicationStreamLimits, WatchLimits } from "@quorate/member/testing";
 import type { PrngRegistry } from "./prng.ts";
 
 /** A seed draws one of these. */
@@ -60,7 +60,7 @@ export interface RunConfig {
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
   /** Undefined: those of real members. */
-  readonly lineLimits: LineLimits | undefined;
+  readonly lineLimits: ReplicationStreamLimits | undefined;
   readonly network: Readonly<NetworkPace>;
   readonly machine: Readonly<MachinePace>;
   /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
@@ -68,7 +68,7 @@ export interface RunConfig {
 }
 
 /** A window holds eight frames. */
-const TINY_LINES: LineLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
+const TINY_LINES: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
   const parameter = prngs.parameter.bind(prngs);
@@ -121,7 +121,7 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
       { backlogBytes: 2048, fragmentBytes: 150 },
       { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
     ]),
-    lineLimits: parameter<LineLimits | undefined>("line limits", [
+    lineLimits: parameter<ReplicationStreamLimits | undefined>("line limits", [
       undefined,
       { windowBytes: 16_384, confirmedBytes: 512, frameBytes: 4096 },
       ...(isRoomy ? [] : [TINY_LINES, { ...TINY_LINES, frameBytes: 1 }]),

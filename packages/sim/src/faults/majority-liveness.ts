@@ -110,7 +110,7 @@ class Siege {
     const { time, config } = this.#cluster.sim;
     time.after(config.heartbeatMs, () => {
       const isSound = (node: SimNode): boolean =>
-        node.state === "up" && configOf(node) === this.#config && node.member.state.damage.text === null;
+        node.state === "up" && configOf(node) === this.#config && node.member.state.corruption.text === null;
       if (this.#isDisturbed || !this.#majority.every(isSound)) this.#end();
       else if (!look()) this.#everyHeartbeat(look);
     });

@@ -10,7 +10,7 @@ import { JoinClient, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import { hostOf, type JoinAnswer, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken, encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { planEntry, promotersOf } from "@quorate/lifecycle/join/start-plan";
-import type { LogIdentity } from "@quorate/member";
+import type { WalIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
 import { silentLog, type Timers } from "@quorate/platform";
@@ -46,7 +46,7 @@ export class Joiner {
   }
 
   /** Finds the IDs and the first peers of a member whose WAL has no entries. */
-  async identify(stored: LogIdentity | null): Promise<Bootstrap> {
+  async identify(stored: WalIdentity | null): Promise<Bootstrap> {
     const { directory, admission, url, name, sim } = this.#machine;
     if (admission === "secret" && directory.joinToken === null)
       directory.joinToken = (await this.#discover(false)) ?? "";

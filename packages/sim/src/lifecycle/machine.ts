@@ -141,18 +141,18 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     return new SimHost(node, this, NO_REPAIRS, this);
   }
 
-  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "outward"> {
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps"> {
     const fleet = this.#fleet;
     const { network } = fleet;
     return {
       leaderLink: simLeaderLink(node, fleet, network),
       onForcing: (forcing) => {
         const { process } = node;
-        recordForcedStart(forcing, [this.url], DATA, node.machine.worldOf({ clock: process, timers: process }));
+        recordForcedStart(forcing, [this.url], DATA, node.machine.platformOf({ clock: process, timers: process }));
       },
-      outward: {
+      peerDeps: {
         network: (owner) => network.endpoint(node, owner, this.server),
-        askVersions: (members, done) => {
+        fetchVersions: (members, done) => {
           const versions = members.map(({ peerUrls }) => fleet.machineAt(peerUrls)?.node.serverVersion ?? null);
           node.process.after(2 * network.pace.delayMs, () => done(versions));
         },

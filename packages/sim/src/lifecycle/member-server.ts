@@ -115,7 +115,7 @@ export class MemberServer implements Routing, Caller {
     this.clusterId = idText(parts.state.membership.clusterId);
     this.#lock = new RecoveryLock(this.process.monotonicMs());
     const { directory, node, url } = machine;
-    const platform = node.machine.worldOf({ clock: this.process, timers: this.process });
+    const platform = node.machine.platformOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
     this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, platform);
     this.#identity = new MemberIdentity(parts, url, DATA, platform);
@@ -123,7 +123,7 @@ export class MemberServer implements Routing, Caller {
       identity: this.#identity,
       member: () => this.member,
       inquire: (asked, question, limitMs) => this.#inquire(asked, question, limitMs),
-      firstPeers: parts.firstPeers,
+      firstPeers: parts.initialPeers,
       canMove: true,
       unmerged: (record) => {
         directory.unmerged = withRecord(directory.unmerged, record);

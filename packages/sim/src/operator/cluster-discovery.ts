@@ -5,7 +5,7 @@
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
-import { BootstrapError, type LogIdentity } from "@quorate/member";
+import { BootstrapError, type WalIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
 import { silentLog } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -30,7 +30,7 @@ export async function discover(
   cluster: Cluster,
   node: SimNode,
   flags: FirstFlags,
-  stored: LogIdentity | null,
+  stored: WalIdentity | null,
 ): Promise<Bootstrap> {
   const { settings } = node.machine;
   const initialCluster = flags.members.map(({ peerUrls }) => ({ name: new URL(peerUrls[0]!).hostname, peerUrls }));

@@ -6,7 +6,7 @@
  * each one that passes between it and another. An alarm is judged instead of being proposed, because it would end all writes.
  */
 import { AlarmRequest } from "@quorate/api/messages";
-import { type AskHash, CorruptionMonitor, type HashAnswer } from "@quorate/member";
+import { CorruptionMonitor, type FetchHash, type HashAnswer } from "@quorate/member";
 import { type Log, silentLog } from "@quorate/platform";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -39,7 +39,7 @@ export class CorruptionAlarms implements Actor {
     const everyMs = this.#cluster.sim.config.electionMs / 2;
     /** The revisions whose hashes the differing member has given or been asked for. */
     const differingAt = new Set<number>();
-    const askHash: AskHash = (other, _clusterId, revision, done) => {
+    const askHash: FetchHash = (other, _clusterId, revision, done) => {
       if (this.#hasDiffering) this.#differing ??= node;
       const isDiffering = node === this.#differing || other.id === this.#differing?.id;
       if (isDiffering) differingAt.add(revision);
@@ -60,7 +60,7 @@ export class CorruptionAlarms implements Actor {
       {
         corruptCheckMs: this.#check === "all keys" ? everyMs : 0,
         compactHashCheckMs: this.#check === "compactions" ? everyMs : 0,
-        askHash,
+        fetchHash: askHash,
         log,
       },
     );

@@ -39,7 +39,7 @@ export class DiskAtRest implements Actor {
   }
 
   started(node: SimNode): void {
-    const { wal, markedIndex, raft } = node.machine.parts;
+    const { wal, markerIndex: markedIndex, raft } = node.machine.opened;
     const highest = Math.max(wal.lastIndex, this.#written.get(node)?.highest ?? 0);
     const reached = new Map(segmentsOf(node).map((path) => [path, highest]));
     const failed = new Set<string>();
@@ -87,10 +87,10 @@ export class DiskAtRest implements Actor {
   }
 
   #notGivenBack(node: SimNode): [string, string] | null {
-    const { state, logWriter } = node.member;
+    const { state, walWriter: logWriter } = node.member;
     const { backend } = state;
     const { firstMark, reached } = this.#written.get(node)!;
-    const { markedIndex } = logWriter;
+    const { markerIndex: markedIndex } = logWriter;
     const segments = segmentsOf(node);
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
     // One more is the segment that the log has begun to write behind a snapshot.

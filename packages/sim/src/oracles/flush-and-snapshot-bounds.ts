@@ -37,7 +37,7 @@ export class UpkeepRules implements Actor {
     const { machine, member, process, name } = node;
     const flush = backend.flush.bind(backend);
     const directory = machine.databases.directoryOf(backend.storage)!;
-    const stepsSoFar = (): number => machine.databases.tidyingSteps.get(directory) ?? 0;
+    const stepsSoFar = (): number => machine.databases.reclaimSteps.get(directory) ?? 0;
     let flushCount = 0;
     backend.flush = (done) => {
       const stepsBefore = stepsSoFar();
@@ -61,7 +61,7 @@ export class UpkeepRules implements Actor {
 
   /** Wraps the snapshot, so that its release checks that the log could have gone on behind it until then. */
   #watched({ raft, machine, name }: SimNode, snapshot: OutgoingSnapshot): OutgoingSnapshot {
-    const { logStorage } = machine.parts;
+    const { logStorage } = machine.opened;
     const { term, snapshot: announced } = snapshot.message;
     const { index } = announced!.metadata;
     const release = (): void => {

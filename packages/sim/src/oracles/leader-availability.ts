@@ -87,12 +87,12 @@ export class AbleLeader {
 }
 
 function isAble({ node, lastIndex }: Reign): boolean {
-  const { consensus, certainty, state } = node.member;
+  const { consensus, leaderLease: certainty, state } = node.member;
   return (
     !node.process.isSuspended &&
     consensus.appliedIndex >= lastIndex &&
     !consensus.mustWait &&
-    certainty.leadsBeyondDoubt &&
+    certainty.isTrustedLeader &&
     node.raft.leadTransferee === NO_NODE &&
     !state.alarms.isRaised(AlarmType.CORRUPT)
   );

@@ -93,7 +93,7 @@ export class Permissions {
       throw this.#broken("nothing is allowed that no state between call and answer allows", detail);
     }
     // The deletion of a role takes effect at its first slice, and is reported here only after its last.
-    const isUpToDate = !at.member.consensus.isHeldUp;
+    const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
       throw this.#broken("nothing is denied that every state between call and answer allows", detail);
     }

@@ -85,7 +85,7 @@ export class RaftInvariants implements Actor {
 
   /** Called when the member is about to start. */
   started(node: SimNode): void {
-    const { member, parts } = node.machine;
+    const { member, opened: parts } = node.machine;
     const watched: Watched = {
       node,
       id: parts.id,

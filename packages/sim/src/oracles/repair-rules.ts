@@ -1,5 +1,5 @@
 /** The oracle that only bit rot is taken for corruption, and that a corrupt database is repaired once all is well. */
-import { isDatabaseDamage, MemberHalted } from "@quorate/member";
+import { isDatabaseCorruption, MemberHalted } from "@quorate/member";
 import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -18,7 +18,7 @@ export class RepairRules implements Actor {
   }
 
   started(node: SimNode): void {
-    const { damage } = node.member.state;
+    const { corruption: damage } = node.member.state;
     // Another hook may have read the database already.
     if (damage.text !== null) this.#expectRot(node, damage.text);
     // Where the disk fails while a rotten manifest is replaced, the member reports the damage after the file is gone.
@@ -58,9 +58,9 @@ export class RepairRules implements Actor {
   }
 
   awaitedToRest(): Awaited | null {
-    const damaged = this.#cluster.served().find((node) => node.member.state.damage.text !== null);
+    const damaged = this.#cluster.served().find((node) => node.member.state.corruption.text !== null);
     if (damaged === undefined) return null;
-    const detail = `${damaged.name}: ${damaged.member.state.damage.text}`;
+    const detail = `${damaged.name}: ${damaged.member.state.corruption.text}`;
     return { oracle: "liveness", rule: "a damaged database is mended once all is well", detail };
   }
 
@@ -72,7 +72,7 @@ export class RepairRules implements Actor {
   /** Whether the error is one by which a member with rot may fail. */
   #endsByRot(node: SimNode, error: unknown): boolean {
     if (!hasRottenDatabase(node)) return false;
-    if (node.state === "opening" ? isDatabaseDamage(error) : error instanceof MemberHalted) {
+    if (node.state === "opening" ? isDatabaseCorruption(error) : error instanceof MemberHalted) {
       this.#cluster.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       return true;
     }

@@ -15,7 +15,7 @@ export class Bounds implements Actor {
 
   awaitedToRest(): Awaited | null {
     for (const node of this.#cluster.fronts()) {
-      const { state, proposals, longReads, requestTurns } = node.member;
+      const { state, proposals, longReads, requestScheduler: requestTurns } = node.member;
       const open = this.#cluster.calls.openAt(node);
       const unanswered = open.filter(({ path }) => ENDS_BY_ITSELF.test(path));
       const isWatched = open.some(({ path }) => WATCHING.test(path));

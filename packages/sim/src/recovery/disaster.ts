@@ -140,5 +140,5 @@ export class Disaster implements Actor {
 
 /** An operator would not go on with a member that has no data yet, or that says that its data is damaged. */
 function canSurvive({ id, member: { state } }: SimNode): boolean {
-  return state.damage.text === null && (state.membership.member(id)?.clientUrls.length ?? 0) > 0;
+  return state.corruption.text === null && (state.membership.member(id)?.clientUrls.length ?? 0) > 0;
 }

@@ -34,7 +34,7 @@ export class Workbench {
     this.#rng = rng;
     this.#process = process;
     this.#machine = new SimulatedMachine({ random: rng, settings, segmentBytes, fileBytes, defer });
-    this.#tools = this.#machine.worldOf({ clock: process, timers: process });
+    this.#tools = this.#machine.platformOf({ clock: process, timers: process });
   }
 
   get wallMs(): number {
@@ -61,7 +61,7 @@ export class Workbench {
         storages: databases.open((run) => this.#process.storageDone(run)),
         databases,
         memberDirectory: MEMBER_DIRECTORY,
-        world: this.#tools,
+        platform: this.#tools,
         created: null,
         identify: () => Promise.reject(new Error("the copy has no entries")),
         findSurvivors: () => Promise.resolve([]),

@@ -65,7 +65,7 @@ export class RaftSituations implements Actor {
 }
 
 function committedTermOf({ machine, raft }: SimNode): number {
-  return machine.parts.logStorage.term(index(raft.committed)) ?? 0;
+  return machine.opened.logStorage.term(index(raft.committed)) ?? 0;
 }
 
 function momentOf({ type, term, reject, entries, context }: Message): string | undefined {

@@ -13,7 +13,7 @@ import {
   UsageError,
   wholeNumber,
 } from "../option-parser.ts";
-import { ownCommand, shellWord } from "../suggested-commands.ts";
+import { ownCommand, shellQuote } from "../suggested-commands.ts";
 import { DAY_MS, DAYS_MAX, newClientFile, replaceFile } from "./client-credentials-file.ts";
 
 export const CLIENT_OPTIONS: OptionTable = {
@@ -103,15 +103,15 @@ async function write(name: string, values: OptionValues): Promise<void> {
     writeFileSync(path, text, { mode: 0o600, flag: "wx" });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    const renewal = `"${ownCommand()} cluster certificates --renew ${shellWord(path)}" renews it`;
+    const renewal = `"${ownCommand()} cluster certificates --renew ${shellQuote(path)}" renews it`;
     const why = code === "EEXIST" ? `${path} is there already: ${renewal}, or remove it for a new one` : message;
     throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
   }
   printLine(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
 
-  commands:                  export ${CLIENT_FILE_VARIABLE}=${shellWord(path)}
+  commands:                  export ${CLIENT_FILE_VARIABLE}=${shellQuote(path)}
   a program:                 connect({ file: ${JSON.stringify(path)} })
-  etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellWord(path)}`);
+  etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellQuote(path)}`);
 }
 
 /** etcdctl refuses a file of authorities that has a key in it. Key and certificate stay in the client file, where they are renewed. */
@@ -127,9 +127,9 @@ function split(path: string): void {
       throw new Error(`${caPath} is there already, with something else in it: remove it first`);
     replaceFile(caPath, ca);
   }
-  const [own, authority] = [path, caPath].map(shellWord);
+  const [own, authority] = [path, caPath].map(shellQuote);
   printLine(`# ${caPath} has the authority. ${path} is both the certificate and the key.
-export ETCDCTL_ENDPOINTS=${shellWord(source.file.endpoints.join())}
+export ETCDCTL_ENDPOINTS=${shellQuote(source.file.endpoints.join())}
 export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }
 

@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { endsSoon, remainingText, timeText } from "@quorate/health";
 import { isOwnAuthority } from "@quorate/server/local-ca";
-import { shellWord } from "../suggested-commands.ts";
+import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 
 /** What a member shows at one of its URLs. */
@@ -157,7 +157,7 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
     case "member":
       return `${all}: a voter renews its own within seconds, unless its clock is wrong or its log says why it cannot.`;
     case "client-file":
-      return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellWord).join(" ")}`;
+      return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellQuote).join(" ")}`;
     case "operator":
       return (
         `${all}: have your authority sign new certificates for the same names and addresses. On each machine, put them in place of ` +

@@ -8,7 +8,7 @@
 import type { X509Certificate } from "node:crypto";
 import { refusalApartFromDates } from "@quorate/server/certificate-inspection";
 import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/local-ca";
-import { shellWord } from "../suggested-commands.ts";
+import { shellQuote } from "../suggested-commands.ts";
 import {
   type CertificateFile,
   type CertificateInventory,
@@ -46,7 +46,7 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
     const instead = `On the machine of a voter, "${program} cluster client NAME" writes a client file for this cluster.`;
     if (file.isArgument === true && isOfAnotherCluster(file, local)) {
       foreign.add(name);
-      const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellWord(name)}.` : "";
+      const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellQuote(name)}.` : "";
       problems.add(`${name} is of another cluster than the member in ${local!.directory}. ${instead}${check}`);
     } else if (isBuiltIn && cas.length === 0) {
       problems.add(`${name} could not be verified: no member shows a certificate of its CA, ${issuerOf(own)}.`);

@@ -35,7 +35,7 @@ import {
   UsageError,
 } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
-import { ownCommand, shellWord } from "../suggested-commands.ts";
+import { ownCommand, shellQuote } from "../suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn, requireMajority } from "./change-executor.ts";
 import { durationText, lifetimeOf } from "./join-token-command.ts";
 import { findMember, hostOf, replaceChange, resizeChange } from "./member-arguments.ts";
@@ -225,7 +225,7 @@ function joinByFlags(before: StatusReport): JoinStrategy {
     ];
     const more = isTls || peerUrl.startsWith("https:") ? ", with the flags for certificates that the others have" : "";
     printLine(
-      `On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}${backupFlagsOf(before.members)}`,
+      `On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellQuote).join(" ")}${backupFlagsOf(before.members)}`,
     );
   };
   return { usesJoinTokens: false, start };
@@ -241,7 +241,7 @@ function runsLoneCluster(peerUrl: string, members: StatusReport["members"]): boo
 function rejoinLine(operand: string, members: StatusReport["members"]): string {
   const flags = backupFlagsOf(members);
   const backups = flags === "" ? "" : `\nThat member keeps its flags. The others make backups with${flags}`;
-  return `${ownCommand()} cluster rejoin ${shellWord(operand)}${backups}`;
+  return `${ownCommand()} cluster rejoin ${shellQuote(operand)}${backups}`;
 }
 
 /** Without them, a cluster stops making backups once all of its members have been replaced. */

@@ -27,7 +27,7 @@ import { addressText, Endpoint, parseAddress } from "../connection/endpoint-clie
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
-import { shellWord } from "../suggested-commands.ts";
+import { shellQuote } from "../suggested-commands.ts";
 import { memberStatesIn } from "./change-executor.ts";
 import { lifetimeOf } from "./join-token-command.ts";
 import { hostOf } from "./member-arguments.ts";
@@ -236,7 +236,7 @@ export function commandFor(template: string, member: Pick<MemberStatus, "id" | "
     name: member.name,
     id: member.id,
   };
-  return template.replaceAll(/\{(host|name|id)\}/g, (_, key: string) => shellWord(values[key]!));
+  return template.replaceAll(/\{(host|name|id)\}/g, (_, key: string) => shellQuote(values[key]!));
 }
 
 function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<CollectedStatus> {

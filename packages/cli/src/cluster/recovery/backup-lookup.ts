@@ -12,7 +12,7 @@ import {
 } from "@quorate/server/backups";
 import { seriesWarnings } from "../../backup/clone-detection.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
-import { shellWord } from "../suggested-commands.ts";
+import { shellQuote } from "../suggested-commands.ts";
 
 export interface BackupSearch {
   /** What --from says; undefined without it. */
@@ -137,5 +137,5 @@ export async function provenanceWarnings(
 }
 
 function choiceIn(destination: string): string {
-  return `"quorate backup list ${shellWord(destination)}" shows them`;
+  return `"quorate backup list ${shellQuote(destination)}" shows them`;
 }

@@ -9,7 +9,7 @@ import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../con
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
 import { textOf } from "../option-parser.ts";
-import { directoryFlag, ownCommand, shellWord } from "../suggested-commands.ts";
+import { directoryFlag, ownCommand, shellQuote } from "../suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
 import { memberName, NO_REPORT_ADVICE } from "./source-selection.ts";
 
@@ -145,7 +145,7 @@ export async function recreateCluster(
     }
   }
   if (left.length === 0) return;
-  const all = [...taken, ...left].map(({ peerUrls }) => shellWord(placeOf(peerUrls[0]!))).join(" ");
+  const all = [...taken, ...left].map(({ peerUrls }) => shellQuote(placeOf(peerUrls[0]!))).join(" ");
   const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
   printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
 }
@@ -161,7 +161,7 @@ function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext)
   if (owner === null || cachedMembers !== null) return;
   const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;
   printLine(
-    `The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellWord(owner.directory)}`,
+    `The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellQuote(owner.directory)}`,
   );
 }
 
@@ -177,7 +177,7 @@ function startCommand({ site, values, local, roster: cachedMembers }: RecoveryCo
     "initial-advertise-peer-urls": peerUrl,
   };
   const words = Object.entries(flags).flatMap(([flag, value]) =>
-    value === undefined ? [] : [`--${flag}`, shellWord(value)],
+    value === undefined ? [] : [`--${flag}`, shellQuote(value)],
   );
   return [ownCommand(), "serve", ...words].join(" ") + backupFlags(backups);
 }

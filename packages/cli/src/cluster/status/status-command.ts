@@ -21,7 +21,7 @@ import {
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
-import { connectionFlags, ownCommand, shellWord, suggestedCtlCommand } from "../suggested-commands.ts";
+import { connectionFlags, ownCommand, shellQuote, suggestedCtlCommand } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
@@ -131,7 +131,7 @@ type CommandFormatter = Readonly<Record<"own" | "ctl" | "cluster", (words: strin
 function commandFormatterFor(values: OptionValues, local: string | null): CommandFormatter {
   // Not every command takes --data-dir, but each finds a member's certificates by the variable.
   const directory = textOf(values, "data-dir");
-  const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellWord(directory)} `;
+  const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellQuote(directory)} `;
   return {
     own: (words) => prefix + [ownCommand(), words, ...connectionFlags(values, null)].join(" "),
     ctl: (words) => prefix + suggestedCtlCommand(words, values, local),

@@ -27,7 +27,7 @@ export interface Contents {
 const SCRATCH = "/scratch";
 const bytesOf = (text: string): Buffer => Buffer.from(text);
 
-export class SalvageScene {
+export class SalvageFixture {
   readonly simulated: SimulatedMember;
   /** What the member held when it ended. */
   expected!: Contents;
@@ -51,8 +51,8 @@ export class SalvageScene {
     seed: number,
     settings: Partial<MachineSettings> = {},
     fileBytes: number = 2 ** 27,
-  ): Promise<SalvageScene> {
-    return new SalvageScene(await SimulatedMember.serving({ seed, segmentBytes: 32 * 1024, settings, fileBytes }));
+  ): Promise<SalvageFixture> {
+    return new SalvageFixture(await SimulatedMember.serving({ seed, segmentBytes: 32 * 1024, settings, fileBytes }));
   }
 
   get disk(): SimDisk {
@@ -168,10 +168,10 @@ export class SalvageScene {
     );
   }
 
-  /** Runs `work` while the file is as `harm` makes it; null removes it. */
-  with<Result>(path: string, harm: (bytes: Uint8Array) => Uint8Array | null, work: () => Result): Result {
+  /** Runs `work` while the file is as `corrupt` makes it; null removes it. */
+  with<Result>(path: string, corrupt: (bytes: Uint8Array) => Uint8Array | null, work: () => Result): Result {
     const original = this.disk.contents(path);
-    this.#write(path, harm(new Uint8Array(original)));
+    this.#write(path, corrupt(new Uint8Array(original)));
     try {
       return work();
     } finally {
@@ -204,7 +204,7 @@ export class SalvageScene {
     removeTree(disk, SCRATCH);
     disk.makeDirectory(SCRATCH);
     const snapshotPath = `${SCRATCH}/snapshot.db`;
-    const clock = this.simulated.world;
+    const clock = this.simulated.platform;
     disk.onCall = (call, path) =>
       path.startsWith(MEMBER_DIRECTORY) && /write|truncate|rename|remove/i.test(call)
         ? new Error(`${call} ${path}`)
@@ -245,7 +245,7 @@ export class SalvageScene {
   }
 
   /** Null if the corruption has turned the number of a format into that of a later release, whose files nobody touches. */
-  salvageUnlessNewer(): ReturnType<SalvageScene["salvage"]> | null {
+  salvageUnlessNewer(): ReturnType<SalvageFixture["salvage"]> | null {
     try {
       return this.salvage();
     } catch (error) {

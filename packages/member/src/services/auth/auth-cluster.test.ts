@@ -11,7 +11,7 @@ import {
   PutRequest,
   RangeRequest,
 } from "@quorate/api/messages";
-import { callWith, Users } from "../../testing/auth-client.ts";
+import { AuthClient, callWith } from "../../testing/auth-client.ts";
 import type { FakeCall } from "../../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../testing/simulated-machine.ts";
@@ -21,13 +21,13 @@ const PUT = "/etcdserverpb.KV/Put";
 const k = Buffer.from("k");
 
 /** The Auth service of one machine of a cluster. */
-function usersOf(cluster: SimulatedCluster, machine: ClusterMachine, token: string | null = null): Users {
+function usersOf(cluster: SimulatedCluster, machine: ClusterMachine, token: string | null = null): AuthClient {
   const send: ClusterMachine["send"] = (path, type, request, call) => machine.send(path, type, request, call);
-  return new Users({ send, settle: () => cluster.settle() }, token);
+  return new AuthClient({ send, settle: () => cluster.settle() }, token);
 }
 
 /** With user u, who may read k, and root's token. */
-async function guarded(size: number, settings: Partial<MachineSettings> = {}): Promise<[SimulatedCluster, Users]> {
+async function guarded(size: number, settings: Partial<MachineSettings> = {}): Promise<[SimulatedCluster, AuthClient]> {
   const cluster = await SimulatedCluster.serving(size, settings);
   const users = usersOf(cluster, cluster.leader);
   users.addRole("r", [{ key: "k", permType: PermissionType.READ }]);
@@ -55,7 +55,7 @@ test("a token is good on every member, whichever it was asked from", async () =>
 test("a member that has not heard of the log-in waits until it has", async () => {
   const [cluster, users] = await guarded(3);
   const [follower] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   const token = users.logIn("u");
   const call = read(cluster, follower, token, true);
   assert.equal(call.status, null);
@@ -68,7 +68,7 @@ test("what was changed while a linearizable read waited for its round counts", a
   const [cluster, users] = await guarded(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const token = users.logIn("u");
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   const waiting = read(cluster, follower, token);
   assert.equal(waiting.status, null);
   users.call("UserDelete", AuthUserDeleteRequest, { name: "u" }, AuthUserDeleteResponse);
@@ -83,7 +83,7 @@ test("a snapshot brings the users of its moment, and ends tokens of those it lef
   const [follower] = cluster.followers as [ClusterMachine];
   const token = users.logIn("u");
   assert.equal(read(cluster, follower, token).status!.message, "");
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   users.call("UserDelete", AuthUserDeleteRequest, { name: "u" }, AuthUserDeleteResponse);
   users.add("v");

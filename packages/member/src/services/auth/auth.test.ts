@@ -40,7 +40,7 @@ import { type Identity, type Resolved, SimpleTokens } from "@quorate/auth";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../../member-options.ts";
-import { callWith, Users } from "../../testing/auth-client.ts";
+import { AuthClient, callWith } from "../../testing/auth-client.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { plainPasswords } from "../../testing/simulated-machine.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
@@ -52,10 +52,12 @@ const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 const a = Buffer.from("a");
 
 /** With user u, who may read and write `a`. */
-async function withUser(options: Partial<MemberOptions> = {}): Promise<{ simulated: SimulatedMember; users: Users }> {
+async function withUser(
+  options: Partial<MemberOptions> = {},
+): Promise<{ simulated: SimulatedMember; users: AuthClient }> {
   const simulated = new SimulatedMember();
   await simulated.boot(options);
-  const users = new Users(simulated);
+  const users = new AuthClient(simulated);
   users.addRole("r", [{ key: "a", permType: PermissionType.READWRITE }]);
   users.add("u");
   users.grant("u", "r");
@@ -333,7 +335,7 @@ test("a password that was checked at another auth revision is checked again", as
 });
 
 /** Root logs in before the passwords get slow. */
-async function withUserNow(slow: SlowPasswords): Promise<{ simulated: SimulatedMember; users: Users }> {
+async function withUserNow(slow: SlowPasswords): Promise<{ simulated: SimulatedMember; users: AuthClient }> {
   let isSlow = false;
   const passwords: MemberOptions["passwords"] = {
     ...plainPasswords,
@@ -418,7 +420,7 @@ class SlowTokens extends SimpleTokens {
   }
 }
 
-async function withSlowTokens(): Promise<{ simulated: SimulatedMember; users: Users; slow: SlowTokens }> {
+async function withSlowTokens(): Promise<{ simulated: SimulatedMember; users: AuthClient; slow: SlowTokens }> {
   const clock = { monotonicMs: () => 0 };
   const slow = new SlowTokens({ clock, random: new SeededRandom(1), ttlMs: 1000 });
   return { ...(await withUser({ tokens: slow })), slow };
@@ -589,7 +591,7 @@ test("the keys of a lease are shown as permissions are when it is known which, a
   const grant = "/etcdserverpb.Lease/LeaseGrant";
   assert.equal(outcomeOf(simulated, grant, LeaseGrantRequest, { ID: 7n, TTL: 60 }, callWith(grant, users.token)), "");
   const waiting: (() => void)[] = [];
-  simulated.member.certainty.confirm = (done) => waiting.push(() => done(true));
+  simulated.member.leaderLease.confirm = (done) => waiting.push(() => done(true));
   const put = (key: string): string =>
     outcomeOf(simulated, PUT, PutRequest, { key: Buffer.from(key), lease: 7n }, callWith(PUT, users.token));
   for (const [meanwhile, expected] of [

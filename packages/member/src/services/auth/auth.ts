@@ -57,7 +57,7 @@ import { afterRead, headerOf, proposeFor, respond, unary } from "../../intercept
 import type { MemberView } from "../../member-view.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
-import type { Outcome } from "../../state-machine/apply-result.ts";
+import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { decoyHash, isEmptyForBcrypt, truncated, truncatedForBcrypt } from "./passwords.ts";
 
 export function authMethods(member: MemberView): [string, Method][] {
@@ -112,11 +112,11 @@ export function authMethods(member: MemberView): [string, Method][] {
 
 type WithHeader = { readonly header: unknown };
 /** Makes the fields of an answer besides its header. */
-type ResponseFields<Response> = (outcome: Outcome) => Omit<Init<Response>, "header">;
+type ResponseFields<Response> = (outcome: ApplyResult) => Omit<Init<Response>, "header">;
 
 const NO_FIELDS = (): object => ({});
-const namesOf = ({ names }: Outcome): Listing<unknown> => names;
-const permissionsOf = ({ permissions }: Outcome): Listing<unknown> => permissions;
+const namesOf = ({ names }: ApplyResult): Listing<unknown> => names;
+const permissionsOf = ({ permissions }: ApplyResult): Listing<unknown> => permissions;
 
 function pathOf(method: string): string {
   return `/etcdserverpb.Auth/${method}`;
@@ -147,7 +147,7 @@ function listing<Request extends object, Response extends WithHeader>(
   type: MessageType<Request>,
   responseType: MessageType<Response>,
   field: Exclude<keyof Response, "header">,
-  listOf: (outcome: Outcome) => Listing<unknown>,
+  listOf: (outcome: ApplyResult) => Listing<unknown>,
 ): [string, Method] {
   const withList = (items: readonly unknown[]): Init<Response> => ({ [field]: items }) as unknown as Init<Response>;
   return unary(pathOf(method), type, (call, request) => {
@@ -280,7 +280,7 @@ class LoginAttempt {
   }
 
   #issue(login: Login): void {
-    const { tokens, refusalToIssue } = this.#member.options;
+    const { tokens, tokenIssueError: refusalToIssue } = this.#member.options;
     tokens.issue(login, (token) => {
       if (token === null) failWith(this.#call, refusalToIssue);
       else respond(this.#call, AuthenticateResponse, { header: headerOf(this.#member), token });

@@ -72,7 +72,7 @@ test("a member is added by any member: its id is of its URLs and the second, the
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
   const urls = ["http://b:1 ", "HTTP://a:1"];
-  const id = addedMemberIdOf(["http://a:1", "http://b:1"], cluster.world.wallMs() / 1000);
+  const id = addedMemberIdOf(["http://a:1", "http://b:1"], cluster.platform.wallMs() / 1000);
   const { header, member, members } = add(cluster, follower, urls, false);
   assert.deepEqual(member, {
     ID: id,
@@ -168,7 +168,7 @@ test("a learner is promoted by any member, once it runs and has what the leader 
   const learner = await cluster.join("m4");
   cluster.advance(2000);
   assert.equal(learner.member.isLearner, true);
-  cluster.cutOff(learner);
+  cluster.partition(learner);
   assert.equal(
     refusal(() => promote(cluster, follower, member!.ID)),
     notReady,
@@ -197,7 +197,7 @@ test("an update changes the URLs and nothing else", async () => {
 test("strict: with one of three down, no voter is added and none that is up is removed, but the one that is down may go", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
-  cluster.cutOff(down);
+  cluster.partition(down);
   cluster.advance(1000);
   assert.equal(
     refusal(() => add(cluster, cluster.leader, ["http://x:1"], false)),
@@ -212,7 +212,7 @@ test("strict: with one of three down, no voter is added and none that is up is r
 
 test("strict: a connection counts when it has lasted five seconds", async () => {
   const cluster = await SimulatedCluster.serving(3);
-  const connectedMs = cluster.world.nowMs - Math.max(...cluster.machines.map((each) => each.connectedSinceMs));
+  const connectedMs = cluster.platform.nowMs - Math.max(...cluster.machines.map((each) => each.connectedSinceMs));
   assert.ok(connectedMs < 5000);
   cluster.advance(4999 - connectedMs);
   const addOne = () => add(cluster, cluster.leader, ["http://x:1"], false);
@@ -270,7 +270,7 @@ test("when the leader is removed the others elect another at once", async () => 
 test("a change waits as long as its caller does", async () => {
   const cluster = await healthy(3);
   const machine = cluster.leader;
-  for (const follower of cluster.followers) cluster.cutOff(follower);
+  for (const follower of cluster.followers) cluster.partition(follower);
   const call = new FakeCall(UPDATE);
   machine.send(UPDATE, MemberUpdateRequest, { ID: machine.id, peerURLs: ["http://x:1"] }, call);
   cluster.advance(60_000);
@@ -285,7 +285,7 @@ test("a change waits as long as its caller does", async () => {
 test("a change whose caller gave up while there was no leader is not made when there is one", async () => {
   const cluster = await healthy(3);
   const [follower] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const call = new FakeCall(UPDATE);
   follower.send(UPDATE, MemberUpdateRequest, { ID: follower.id, peerURLs: ["http://x:1"] }, call);
@@ -301,7 +301,7 @@ test("a change whose caller gave up while there was no leader is not made when t
 test("a promotion that finds no leader says so when a request may take no longer, one that cannot reach it times out", async () => {
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   const early = follower.send(PROMOTE, MemberPromoteRequest, { ID: 9n });
   cluster.advance(7100);
   assert.equal(early.status!.message, "etcdserver: no leader");
@@ -311,7 +311,7 @@ test("promotions of other members end with the request timeout if what they prop
   const cluster = await healthy(3);
   const learner = await withLearner(cluster);
   const leader = cluster.leader;
-  for (const machine of cluster.machines) if (machine !== leader && machine !== learner) cluster.cutOff(machine);
+  for (const machine of cluster.machines) if (machine !== leader && machine !== learner) cluster.partition(machine);
   const heard: string[] = [];
   leader.requests!.promote(learner.id, null, (outcome) => {
     heard.push(outcome.kind === "failed" ? outcome.message : outcome.kind);
@@ -323,7 +323,7 @@ test("promotions of other members end with the request timeout if what they prop
 test("a linearizable list is refused where nobody leads, a local one is not", async () => {
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const local = cluster.call(follower, LIST, MemberListRequest, {}, MemberListResponse);
   assert.equal(local.members.length, 3);

@@ -32,7 +32,7 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { presentedToken } from "../../interceptors/authenticator.ts";
 import { afterRead, headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { LeaderInquiry, type LeaderLink, type PromoteOutcome } from "../../peers/peer-requests.ts";
+import { type LeaderLink, LeaderRequest, type PromoteOutcome } from "../../peers/peer-requests.ts";
 import { failWith } from "../../responses/respond.ts";
 
 export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
@@ -88,7 +88,7 @@ function promote(
     respond(call, MemberPromoteResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
   );
   const inquire = (): void =>
-    new LeaderInquiry<PromoteOutcome>(member, {
+    new LeaderRequest<PromoteOutcome>(member, {
       get isWaiting() {
         return call.isOpen;
       },
@@ -159,7 +159,7 @@ function peerUrlsOf(given: readonly string[]): string[] | null {
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
   MemberView,
-  "appliedWaits" | "consensus" | "counters" | "id" | "network" | "options" | "proposals" | "state"
+  "appliedIndexWaiters" | "consensus" | "counters" | "id" | "network" | "options" | "proposals" | "state"
 >;
 
 /** Called once, with the members after the change, ascending by id, or with the error that prevented it. */
@@ -212,7 +212,7 @@ export class Reconfiguration {
       this.#countPromotion(error);
       promoted(members, error);
     };
-    member.appliedWaits.whenApplied((error) => {
+    member.appliedIndexWaiters.whenApplied((error) => {
       if (error !== null) return done([], error);
       if (!member.consensus.isLeader) return done([], "NotLeader");
       const notReady = this.#notReady(id);

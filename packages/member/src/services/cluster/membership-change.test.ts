@@ -40,7 +40,7 @@ test("a voter that is down stays until its successor has caught up, and the clus
   const write = () =>
     cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
   const burnt = cluster.followers[0]!;
-  cluster.cutOff(burnt);
+  cluster.partition(burnt);
   addLearner(cluster, "m4");
   const change = { comes: [peerUrlOf("m4")], goes: [idText(burnt.id)] };
   assert.match(ask(cluster, change), /^wait until m4.* has caught up/);
@@ -78,7 +78,7 @@ test("a member that was removed refuses writes at once, so that its clients go t
 test("no voter is removed without which no majority answers", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
-  cluster.cutOff(down);
+  cluster.partition(down);
   assert.match(ask(cluster, { comes: [], goes: [idText(up.id)] }), /1 of 2 voters answers, and 2 are needed: refused/);
   assert.equal(voters(cluster).length, 3);
 });

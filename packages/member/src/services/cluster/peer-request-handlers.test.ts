@@ -70,7 +70,7 @@ test("a lease past its time is not kept alive for others either: they wait for i
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   cluster.call(leader, "/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 5 }, LeaseGrantResponse);
-  cluster.world.nowMs += 5001;
+  cluster.platform.nowMs += 5001;
   const heard: KeepAliveOutcome[] = [];
   leader.requests!.leaseKeepAlive(7n, (outcome) => heard.push(outcome));
   cluster.settle();
@@ -115,7 +115,7 @@ test("members and versions are what this member knows; a downgrade needs a leade
   assert.deepEqual([etcdserver, etcdcluster, storage], ["3.7.1", "3.7.0", "3.7.0"]);
   const denied = asked<DowngradeOutcome>(cluster, (done) => follower.requests!.downgradeEnabled(done));
   assert.deepEqual(denied, { kind: "answered", isEnabled: false });
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const heard: DowngradeOutcome[] = [];
   follower.requests!.downgradeEnabled((outcome) => heard.push(outcome));

@@ -12,7 +12,7 @@ import { Authenticator } from "../../interceptors/authenticator.ts";
 import type { MemberView } from "../../member-view.ts";
 import type {
   DatabaseOutcome,
-  DatabaseWish,
+  DatabaseRequest,
   DowngradeOutcome,
   Failed,
   HashKvOutcome,
@@ -46,8 +46,8 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
     leaseTimeToLive: (id, withKeys, done) => respondTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => respondDowngrade(member, done),
     database: (request, done) => respondDatabase(member, request, done),
-    get feeds() {
-      return member.feeds;
+    get observerStreams() {
+      return member.observerStreams;
     },
   };
 }
@@ -136,9 +136,9 @@ function respondDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) 
   });
 }
 
-function respondDatabase(member: MemberView, request: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void {
+function respondDatabase(member: MemberView, request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void {
   const { memberId, leastIndex, form } = request;
-  const { damage, membership } = member.state;
+  const { corruption: damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });
   // One that --force-new-cluster has left behind has the same cluster id, and another history.
   if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the member that asks was removed" });

@@ -15,7 +15,7 @@ import {
   StampsResponse,
   TxnRequest,
 } from "@quorate/api/messages";
-import { callWith, Users } from "../../testing/auth-client.ts";
+import { AuthClient, callWith } from "../../testing/auth-client.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
 
 const key = (text: string): Buffer => Buffer.from(text);
@@ -46,7 +46,7 @@ function stampsOf(member: SimulatedMember, revisions: number[], token: string | 
 
 test("each revision says when it was asked for, from where and by which request, also after a crash", async () => {
   const member = await SimulatedMember.serving();
-  const beganMs = Math.floor(member.world.wallMs());
+  const beganMs = Math.floor(member.platform.wallMs());
   put(member, "a", null, "::ffff:10.0.0.7");
   member.advance(1500);
   send(member, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: key("a") }, null, "fe80::1");
@@ -88,7 +88,7 @@ test("a compaction leaves the stamps of the versions that it leaves", async () =
 
 test("root is told every name and address, and other users their own", async () => {
   const member = await SimulatedMember.serving();
-  const users = new Users(member);
+  const users = new AuthClient(member);
   users.addRole("all", [{ key: "a", rangeEnd: "z", permType: PermissionType.READWRITE }]);
   users.add("deploy");
   users.grant("deploy", "all");

@@ -15,9 +15,9 @@ import { callerOf } from "../../interceptors/caller-identity.ts";
 import { afterRead, headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
-import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
+import { checkWatch } from "../../state-machine/key-permissions.ts";
 
-type Deps = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;
+type Deps = Pick<MemberView, "consensus" | "id" | "requestScheduler" | "state">;
 
 export function historyMethods(member: Deps): [string, Method][] {
   const [path, stamps] = unary("/quorate.History/Stamps", StampsRequest, (call, { revisions }) => {
@@ -52,7 +52,7 @@ export function historyMethods(member: Deps): [string, Method][] {
 /** A watch of the key would tell the same, after reading the whole history, so the same permission is needed. */
 function respondVersions(member: Deps, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
   const { auth, store } = member.state;
-  const rejection = refusalOfWatch(auth, call, key, NO_BYTES);
+  const rejection = checkWatch(auth, call, key, NO_BYTES);
   if (rejection !== null) {
     failWith(call, rejection);
     return;

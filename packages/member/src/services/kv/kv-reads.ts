@@ -33,14 +33,22 @@ import { scanLater } from "../../responses/large-response.ts";
 import { SLICE_KEYS } from "../../responses/long-reads.ts";
 import type { WaitingRequest } from "../../responses/request-scheduler.ts";
 import { failStreamThrown, failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
-import { refusalOfRead, refusalOfReadTxn } from "../../state-machine/key-permissions.ts";
+import { checkRead, checkReadTxn } from "../../state-machine/key-permissions.ts";
 import { respondRange, respondTxn } from "./kv-responses.ts";
 import { streamRange } from "./range-stream.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
   MemberView,
-  "consensus" | "counters" | "flush" | "header" | "longReads" | "options" | "requestTurns" | "rightsReview" | "state"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "responseHeader"
+  | "longReads"
+  | "options"
+  | "requestScheduler"
+  | "permissionRecheck"
+  | "state"
 >;
 
 /** Copying a value of this size takes longer than finding it, so such a read waits for time in a turn. */
@@ -67,7 +75,7 @@ export class KvReads {
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
         this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRange));
       } else if (!this.#isFetching(call, view, buffer, start, end) && !this.#serveRange(call, view)) {
-        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryRange));
+        this.#member.requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryRange));
       }
     } catch (error) {
       failThrown(call, error);
@@ -84,7 +92,7 @@ export class KvReads {
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
         this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       } else if (!this.#streamRange(call, view)) {
-        this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
+        this.#member.requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       }
     } catch (error) {
       failStreamThrown(call, error);
@@ -93,7 +101,7 @@ export class KvReads {
 
   /** Answers `txn`, which only reads and was decoded from `buffer[start, end)`. */
   txn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
-    const { requestTurns } = this.#member;
+    const { requestScheduler: requestTurns } = this.#member;
     call.isRead = true;
     if (!isSerializableTxn(txn) && !this.#member.consensus.mayReadNow) {
       this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryTxn));
@@ -119,7 +127,7 @@ export class KvReads {
   };
 
   readonly #retryTxn: ReadHandler = (call, request) => {
-    if (!this.#member.requestTurns.mayBegin()) return false;
+    if (!this.#member.requestScheduler.mayBegin()) return false;
     const { txn } = decodeTxnRequest(request, 0, request.length);
     this.#serveReadOnlyTxn(call, txn, request, 0, request.length);
     return true;
@@ -133,7 +141,7 @@ export class KvReads {
   #isFetching(call: ServerCall, view: RangeView, buffer: Uint8Array, start: number, end: number): boolean {
     const { backend, store, auth } = this.#member.state;
     if (!isPlainGet(view) || view.revision !== 0 || !backend.storage.shouldFetch()) return false;
-    if (!auth.isKnown(callerOf(call)) || refusalOfRead(auth, call, view) !== null) return false;
+    if (!auth.isKnown(callerOf(call)) || checkRead(auth, call, view) !== null) return false;
     return this.#fetch(store, call, view, buffer.subarray(start, end));
   }
 
@@ -149,8 +157,8 @@ export class KvReads {
   }
 
   #streamRange(call: ServerCall, view: RangeView): boolean {
-    if (!this.#member.requestTurns.mayBegin()) return false;
-    const rejection = refusalOfRead(this.#member.state.auth, call, view);
+    if (!this.#member.requestScheduler.mayBegin()) return false;
+    const rejection = checkRead(this.#member.state.auth, call, view);
     if (rejection === null) streamRange(this.#member, call, requestOf(view));
     else failWith(call, rejection);
     return true;
@@ -160,8 +168,8 @@ export class KvReads {
     const isGet = isPlainGet(view);
     // A read of an old revision goes back through all changes of the key since then, which may be many.
     const isQuick = isGet && view.revision === 0 && this.#member.state.auth.isKnown(callerOf(call));
-    if (!isQuick && !this.#member.requestTurns.mayBegin()) return false;
-    const rejection = refusalOfRead(this.#member.state.auth, call, view);
+    if (!isQuick && !this.#member.requestScheduler.mayBegin()) return false;
+    const rejection = checkRead(this.#member.state.auth, call, view);
     if (rejection !== null) {
       failWith(call, rejection);
       return true;
@@ -206,10 +214,11 @@ export class KvReads {
     const span = this.#span;
     const startedMs = counters.getSeconds.begin();
     const isFound = store.get(view.buffer, view.keyStart, view.keyEnd, view.revision, span);
-    if (isFound && span.end - span.start >= LARGE_RECORD_BYTES && !this.#member.requestTurns.mayBegin()) return false;
+    if (isFound && span.end - span.start >= LARGE_RECORD_BYTES && !this.#member.requestScheduler.mayBegin())
+      return false;
     const writer = responseWriter;
     writer.reset();
-    this.#member.header.write(writer, store.revision, this.#member.state.appliedTerm);
+    this.#member.responseHeader.write(writer, store.revision, this.#member.state.appliedTerm);
     if (isFound) {
       writeRangeKv(writer, span.buffer, span.start, span.end);
       writeRangeTail(writer, false, 1);
@@ -220,7 +229,7 @@ export class KvReads {
   }
 
   #serveReadOnlyTxn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
-    const rejection = refusalOfReadTxn(this.#member.state, call, txn);
+    const rejection = checkReadTxn(this.#member.state, call, txn);
     if (rejection !== null) {
       failWith(call, rejection);
       return;
@@ -285,14 +294,14 @@ type ReadHandler = (call: ServerCall, request: Uint8Array) => boolean;
  */
 class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
   readonly call: ServerCall;
-  readonly #member: Pick<MemberView, "requestTurns">;
+  readonly #member: Pick<MemberView, "requestScheduler">;
   readonly #authenticator: Authenticator;
   readonly #respond: ReadHandler;
   #request: Buffer;
 
   /** `request` is kept, so it must not be borrowed. */
   constructor(
-    member: Pick<MemberView, "requestTurns">,
+    member: Pick<MemberView, "requestScheduler">,
     authenticator: Authenticator,
     call: ServerCall,
     request: Buffer,
@@ -336,7 +345,7 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
 
   #serveNow(): void {
     try {
-      if (!this.#respond(this.call, this.#request)) this.#member.requestTurns.wait(this);
+      if (!this.#respond(this.call, this.#request)) this.#member.requestScheduler.wait(this);
     } catch (error) {
       failThrown(this.call, error);
     }
@@ -355,9 +364,9 @@ export function keyVersions(member: ServedMember): Method {
   const authenticator = new Authenticator(member);
   const view = new RangeView();
   const answer = (call: ServerCall, request: Uint8Array): boolean => {
-    if (!member.requestTurns.mayBegin()) return false;
+    if (!member.requestScheduler.mayBegin()) return false;
     view.decode(request, 0, request.length);
-    const rejection = checkRangeView(view) ?? refusalOfRead(member.state.auth, call, view);
+    const rejection = checkRangeView(view) ?? checkRead(member.state.auth, call, view);
     if (rejection !== null) {
       failWith(call, rejection);
       return true;
@@ -375,7 +384,7 @@ export function keyVersions(member: ServedMember): Method {
       const request = Buffer.from(buffer.subarray(start, end));
       try {
         if (!answer(call, request))
-          member.requestTurns.wait(new WaitingRead(member, authenticator, call, request, answer));
+          member.requestScheduler.wait(new WaitingRead(member, authenticator, call, request, answer));
       } catch (error) {
         failThrown(call, error);
       }

@@ -20,14 +20,14 @@ import { respondRecords } from "../../responses/large-response.ts";
 import { respondWith, responseWriter } from "../../responses/respond.ts";
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "state">;
+type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">;
 
 /** Tag of the field `kvs` of a RangeResponse. */
 export const KVS = 0x12;
 
 /** Answers with the result of a range: at once if it is small, otherwise step by step. */
 export function respondRange(
-  member: Pick<MemberView, "header" | "longReads" | "options" | "state">,
+  member: Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">,
   call: ServerCall,
   result: RangeResult,
 ): void {
@@ -42,8 +42,12 @@ export function respondRange(
   }
 }
 
-function writeRangeResponse(writer: Writer, member: Pick<MemberView, "header" | "state">, result: RangeResult): void {
-  member.header.write(writer, result.revision, member.state.appliedTerm);
+function writeRangeResponse(
+  writer: Writer,
+  member: Pick<MemberView, "responseHeader" | "state">,
+  result: RangeResult,
+): void {
+  member.responseHeader.write(writer, result.revision, member.state.appliedTerm);
   writeRange(writer, result);
 }
 
@@ -61,7 +65,7 @@ const DELETE_PREV_KVS = 0x1a;
 export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
   chargeTxn(member, call, result);
   respondRecords(member, call, recordsOf(result), revision, (writer) => {
-    member.header.write(writer, result.revision, member.state.appliedTerm);
+    member.responseHeader.write(writer, result.revision, member.state.appliedTerm);
     writeSucceeded(writer, result.succeeded);
     writeOps(writer, result.responses);
   });
@@ -83,7 +87,7 @@ export function respondDeleted(
   member.options.traffic?.charge(call, "changes", deleted);
   const lists = prevKvs === null ? [] : [prevKvs];
   respondRecords(member, call, lists, readableNow(member, revision - 1), (writer) => {
-    member.header.write(writer, revision, member.state.appliedTerm);
+    member.responseHeader.write(writer, revision, member.state.appliedTerm);
     writeDeletedCount(writer, deleted);
     if (prevKvs !== null) writeRecords(writer, DELETE_PREV_KVS, prevKvs);
   });

@@ -288,7 +288,7 @@ test("what another member has let into the log is applied by all, however many v
     const message = new Message(MessageType.Prop, leader.id, id);
     const data = encodeRaftRequest(1, 1, Buffer.alloc(0), 0, op, bytes, 0, bytes.length);
     message.entries = [new Entry(EntryType.Normal, term(0), index(0), data)];
-    leader.owner!.step(message);
+    leader.networkCallbacks!.step(message);
     cluster.settle();
   }
   for (const machine of cluster.machines) {

@@ -35,9 +35,9 @@ import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
-import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
-import type { Outcome } from "../../state-machine/apply-result.ts";
+import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { KvReads } from "./kv-reads.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
@@ -73,7 +73,7 @@ export function kvMethods(member: MemberView): [string, Method][] {
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "proposals" | "space" | "state">;
+type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "proposals" | "spaceQuota" | "state">;
 
 /** etcd's estimate of what a put adds to the database besides its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
@@ -99,7 +99,7 @@ export class KvWrites {
   constructor(member: ServedMember, reads: Pick<KvReads, "txn">) {
     this.#member = member;
     this.#reads = reads;
-    const failed = (pending: Pending, error: ErrorKind): void => failWith(pending.call!, error);
+    const failed = (pending: PendingProposal, error: ErrorKind): void => failWith(pending.call!, error);
     this.#putHandler = { applied: (pending, outcome) => this.#putApplied(pending.call!, outcome), failed };
     this.#reportingPutHandler = { applied: (pending, outcome) => this.#reportingPutApplied(pending, outcome), failed };
     this.#deleteHandler = { applied: (pending, outcome) => this.#deleteApplied(pending.call!, outcome), failed };
@@ -128,7 +128,7 @@ export class KvWrites {
       return;
     }
     const costBytes = PUT_OVERHEAD_BYTES + (view.keyEnd - view.keyStart) + (view.valueEnd - view.valueStart);
-    if (!this.#member.space.admitsWrite(call, costBytes)) return;
+    if (!this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
     const rejection = checkPutView(view);
     if (rejection !== null) {
       failWith(call, rejection);
@@ -177,7 +177,7 @@ export class KvWrites {
       const keys = firstKeysOf(txn);
       if (keys !== undefined) this.#member.options.traffic?.setKeys(call, keys.key, keys.rangeEnd ?? NO_BYTES);
       const costBytes = txnCost(txn);
-      if (costBytes > 0 && !this.#member.space.admitsWrite(call, costBytes)) return;
+      if (costBytes > 0 && !this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);
       if (isReadOnlyTxn(txn)) {
         this.#reads.txn(call, txn, buffer, start, end);
@@ -211,7 +211,7 @@ export class KvWrites {
     }
   }
 
-  #putApplied(call: ServerCall, outcome: Outcome): void {
+  #putApplied(call: ServerCall, outcome: ApplyResult): void {
     if (!call.isOpen) return;
     if (outcome.error !== null) {
       failWith(call, outcome.error);
@@ -219,7 +219,7 @@ export class KvWrites {
     }
     const writer = responseWriter;
     writer.reset();
-    writePutResponse(writer, this.#member.header, outcome.revision, this.#member.state.appliedTerm);
+    writePutResponse(writer, this.#member.responseHeader, outcome.revision, this.#member.state.appliedTerm);
     const prevKv = outcome.put?.prevKv ?? null;
     if (prevKv !== null && prevKv.length > 0) {
       call.isCarriedOut = true;
@@ -234,7 +234,7 @@ export class KvWrites {
   }
 
   /** Called before the next entry is applied, so the key is as this put has left it. */
-  #reportingPutApplied(pending: Pending, outcome: Outcome): void {
+  #reportingPutApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     if (!call.isOpen) return;
     if (outcome.error !== null) {
@@ -246,14 +246,14 @@ export class KvWrites {
     const mayRead = auth.authorise(callerOf(call), Access.Read, key, 0, key.length, 0, 0) === null;
     const writer = responseWriter;
     writer.reset();
-    writePutResponse(writer, this.#member.header, outcome.revision, appliedTerm);
+    writePutResponse(writer, this.#member.responseHeader, outcome.revision, appliedTerm);
     if (mayRead && store.index.version(store.index.find(key, 0, key.length)) === 1) {
       writePutPrevKv(writer, NO_BYTES, 0, 0);
     }
     respondWith(call, writer);
   }
 
-  #deleteApplied(call: ServerCall, outcome: Outcome): void {
+  #deleteApplied(call: ServerCall, outcome: ApplyResult): void {
     if (!call.isOpen) return;
     if (outcome.error !== null) {
       failWith(call, outcome.error);
@@ -267,7 +267,7 @@ export class KvWrites {
     }
   }
 
-  #txnApplied(call: ServerCall, outcome: Outcome): void {
+  #txnApplied(call: ServerCall, outcome: ApplyResult): void {
     if (!call.isOpen) return;
     if (outcome.error !== null) {
       failWith(call, outcome.error);
@@ -282,7 +282,7 @@ export class KvWrites {
   }
 
   /** A client that asked for `physical` is answered when all compactions queued so far have deleted their records durably. */
-  #compactApplied(pending: Pending, outcome: Outcome): void {
+  #compactApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     const answer = (error: ErrorKind | null): void => {
       if (!call.isOpen) return;
@@ -291,7 +291,11 @@ export class KvWrites {
         return;
       }
       responseWriter.reset();
-      this.#member.header.write(responseWriter, this.#member.state.store.revision, this.#member.state.appliedTerm);
+      this.#member.responseHeader.write(
+        responseWriter,
+        this.#member.state.store.revision,
+        this.#member.state.appliedTerm,
+      );
       respondWith(call, responseWriter);
     };
     // `outcome` is borrowed, and holds another entry's result by the time the compaction has ended.

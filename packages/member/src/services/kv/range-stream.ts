@@ -1,7 +1,7 @@
 /**
  * KV.RangeStream (etcd 3.7) answers a range in chunks, each a RangeStreamResponse {range_response=1}. The first chunk has few
  * keys, so that something arrives at once; the size of later ones approaches that of the largest request. All chunks are read at
- * one pinned revision. Only the last has `header`, `more` and `count`, so a client that merges all messages gets Range's answer.
+ * one pinned revision. Only the last has `responseHeader`, `more` and `count`, so a client that merges all messages gets Range's answer.
  *
  * If permissions change under way, the stream ends. One that asks for it by the metadata "hasrights" is reviewed instead
  * (interceptors/permission-recheck.ts), and ends only if its caller may not read the rest any more.
@@ -17,7 +17,7 @@ import {
   writeRangeTail,
 } from "@quorate/api";
 import type { RangeResult, RangeScan, RecordList } from "@quorate/mvcc";
-import type { Pace } from "@quorate/platform";
+import type { WorkBudget } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
 import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
 import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
@@ -28,7 +28,10 @@ import { failStreamThrown, failWith, responseWriter, sendWith } from "../../resp
 import { KVS } from "./kv-responses.ts";
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "flush" | "header" | "longReads" | "options" | "rightsReview" | "state">;
+type ServedMember = Pick<
+  MemberView,
+  "flush" | "responseHeader" | "longReads" | "options" | "permissionRecheck" | "state"
+>;
 
 /** Tag of the field `range_response`. */
 const RANGE_RESPONSE = 0x0a;
@@ -85,7 +88,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#isUnsplittable = isUnsplittable(request);
     this.#caller = requiresPermissions(call) ? new StreamCaller(member, call) : null;
     this.#authRevision = member.state.auth.isEnabled && this.#caller === null ? member.state.auth.revision : null;
-    if (this.#caller !== null) member.rightsReview.add(this);
+    if (this.#caller !== null) member.permissionRecheck.add(this);
     this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
     this.#chunkBytes = Math.min(member.options.maxRequestBytes, CHUNK_BYTES_MAX);
     this.#pin = new ReadPin(member, revision, () => this.#fail("Timeout"));
@@ -106,7 +109,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#isHeld = true;
   }
 
-  recheck(pace: Pace): boolean {
+  recheck(pace: WorkBudget): boolean {
     const caller = this.#caller!;
     const rejection = caller.refusal() ?? caller.refusalOf(this.#request.key, this.#request.rangeEnd);
     pace.left -= 1 + this.#member.state.auth.takeSteps();
@@ -198,7 +201,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     const writer = responseWriter;
     writer.reset();
     const start = writer.begin(RANGE_RESPONSE);
-    if (isLast) this.#member.header.write(writer, this.#revision, this.#member.state.appliedTerm);
+    if (isLast) this.#member.responseHeader.write(writer, this.#revision, this.#member.state.appliedTerm);
     writeSomeRecords(writer, KVS, records, from, to);
     // Each part counts from its own first key to the end of the range.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
@@ -259,7 +262,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
 
   #release(): void {
     this.#pin.release();
-    if (this.#caller !== null) this.#member.rightsReview.remove(this);
+    if (this.#caller !== null) this.#member.permissionRecheck.remove(this);
   }
 }
 

@@ -34,7 +34,7 @@ async function behind(
   cluster.advance(1000);
   const [follower] = cluster.followers as [ClusterMachine];
   before(cluster, follower);
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   for (let i = 0; i < 3000; i++) {
     const request = { key: Buffer.from(`k${i % 40}`), value: Buffer.from("new") };
@@ -153,9 +153,9 @@ test("a compaction whose end is waited for ends with its store", async () => {
 // covers: RA-20
 test("a snapshot whose configuration contradicts itself is refused, and the next one is taken", async () => {
   const { cluster, follower } = await behind();
-  const { owner } = follower;
+  const { networkCallbacks: owner } = follower;
   let rejection = 0;
-  follower.owner = {
+  follower.networkCallbacks = {
     ...owner!,
     receiveSnapshot: (message, path, done) => {
       const { data, metadata } = message.snapshot!;

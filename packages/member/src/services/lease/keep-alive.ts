@@ -18,16 +18,16 @@ import { callerOf, hasInvalidToken } from "../../interceptors/caller-identity.ts
 import type { MemberView } from "../../member-view.ts";
 import {
   type KeepAliveOutcome,
-  LeaderInquiry,
   type LeaderLink,
-  RENEWALS_AT_ONCE_MAX,
+  LeaderRequest,
+  RENEWALS_PER_REQUEST_MAX,
 } from "../../peers/peer-requests.ts";
-import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
-import { refusalOfLease } from "../../state-machine/key-permissions.ts";
+import { checkLease } from "../../state-machine/key-permissions.ts";
 
 /** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */
-const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_AT_ONCE_MAX;
+const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
 
 /**
  * One stream of Lease.LeaseKeepAlive. It handles its requests strictly in order. While one waits, for the revoke of a lease past
@@ -112,7 +112,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   notPrimary(): void {
     const rejection = this.refusal();
     if (rejection !== null) return this.failed(rejection);
-    const inquiry = new LeaderInquiry<KeepAliveOutcome>(this.#member, {
+    const inquiry = new LeaderRequest<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
       ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#idsToForward(), done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
@@ -133,7 +133,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
 
   /** The lease of the request that waits, and those behind it as far as the caller may renew them. */
   #idsToForward(): bigint[] {
-    const further = this.#waiting.first(RENEWALS_AT_ONCE_MAX - 1);
+    const further = this.#waiting.first(RENEWALS_PER_REQUEST_MAX - 1);
     const rejectedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
     return [this.#id, ...(rejectedAt < 0 ? further : further.slice(0, rejectedAt))];
   }
@@ -159,7 +159,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     if (!this.#member.state.auth.isEnabled) return null;
     if (hasInvalidToken(this.#call)) return "InvalidAuthToken";
     const caller = callerOf(this.#call);
-    return caller === null ? "UserEmpty" : refusalOfLease(this.#member.state, caller, id, Access.Write);
+    return caller === null ? "UserEmpty" : checkLease(this.#member.state, caller, id, Access.Write);
   }
 
   #beginRenewal(): void {
@@ -189,7 +189,14 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     if (!this.#call.isOpen) return;
     const writer = responseWriter;
     writer.reset();
-    writeLeaseKeepAliveResponse(writer, this.#member.header, revision, this.#member.state.appliedTerm, id, ttlSeconds);
+    writeLeaseKeepAliveResponse(
+      writer,
+      this.#member.responseHeader,
+      revision,
+      this.#member.state.appliedTerm,
+      id,
+      ttlSeconds,
+    );
     this.#isBackpressured = !sendWith(this.#call, writer);
   }
 }
@@ -248,7 +255,7 @@ export class WaitingRenewals {
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
   MemberView,
-  "appliedWaits" | "certainty" | "consensus" | "counters" | "isStopping" | "proposals" | "state"
+  "appliedIndexWaiters" | "leaderLease" | "consensus" | "counters" | "isStopping" | "proposals" | "state"
 >;
 
 /**
@@ -256,7 +263,7 @@ type ServedMember = Pick<
  * a {@link LeaseRenewal}. See there for `waitsForApplied`.
  */
 function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
-  if (!member.certainty.mayRenew()) return null;
+  if (!member.leaderLease.mayRenew()) return null;
   const isApplied = member.consensus.appliedIndex >= member.consensus.commitIndex;
   if (waitsForApplied && !isApplied) return null;
   const ttlSeconds = member.state.lessor.renew(id);
@@ -318,8 +325,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   begin(): void {
     const member = this.#member;
     if (!member.consensus.isLeader) return this.#end(() => this.#owner.notPrimary());
-    if (member.state.lessor.exists(this.#id) && member.certainty.mayRenew()) this.#confirmed(true);
-    else member.certainty.prove((isLeader) => this.#confirmed(isLeader));
+    if (member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew()) this.#confirmed(true);
+    else member.leaderLease.confirmWithQuorum((isLeader) => this.#confirmed(isLeader));
   }
 
   #confirmed(isLeader: boolean): void {
@@ -327,7 +334,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     const member = this.#member;
     if (!isLeader && member.isStopping) return this.#fail("Stopped");
     if (!isLeader) return member.consensus.isLeader ? this.#fail("NotPrimaryLessor") : this.demoted();
-    if (this.#waitsForApplied) member.appliedWaits.whenAppliedOrHeldUp((error) => this.#lookUp(error));
+    if (this.#waitsForApplied) member.appliedIndexWaiters.whenAppliedOrBlocked((error) => this.#lookUp(error));
     else this.#lookUp(null);
   }
 
@@ -336,7 +343,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     if (error !== null) return this.#fail(error);
     const member = this.#member;
     if (member.state.lessor.exists(this.#id)) return this.#renew();
-    member.appliedWaits.whenApplied((timedOut) => {
+    member.appliedIndexWaiters.whenApplied((timedOut) => {
       if (this.#isOver) return;
       if (timedOut === null) this.#renew();
       else this.#fail(timedOut);
@@ -363,7 +370,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   /** Without the checkpoint a next leader would end the lease early, so the renewal fails. etcd answers that it was renewed. */
-  failed(_pending: Pending, error: ErrorKind): void {
+  failed(_pending: PendingProposal, error: ErrorKind): void {
     this.#fail(error);
   }
 

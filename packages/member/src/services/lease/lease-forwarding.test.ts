@@ -119,7 +119,7 @@ test("a follower that is cut off says that there is no leader, when a request ma
     const cluster = await SimulatedCluster.serving(3);
     const [follower] = cluster.followers as [ClusterMachine];
     grant(cluster, cluster.leader, 7, 3600);
-    cluster.cutOff(follower);
+    cluster.partition(follower);
     cluster.advance(leaderlessMs);
     const stream = follower.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
@@ -173,7 +173,7 @@ test("a leader that does not answer any more is not waited for once there is ano
   keepAlive(stream, 7);
   const call = follower.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 7n });
   cluster.settle();
-  cluster.cutOff(gone);
+  cluster.partition(gone);
   cluster.advance(4000);
   assert.deepEqual(responses(stream), ["7:60"]);
   assert.equal(call.status!.code, 0);
@@ -206,9 +206,9 @@ test("a leader whose clock stood still renews nothing before it knows that it st
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
     grant(cluster, stale, 7, 60);
-    if (isReplaced) cluster.cutOff(stale);
+    if (isReplaced) cluster.partition(stale);
     // The process was paused: it had no ticks, and has read nothing from the others yet.
-    cluster.world.nowMs += 400;
+    cluster.platform.nowMs += 400;
     const stream = stale.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
     assert.deepEqual(responses(stream), []);
@@ -231,7 +231,7 @@ test("a leader that is cut off, and ticks on, soon renews no lease and never den
   keepAlive(known, 7);
   cluster.settle();
   assert.deepEqual(responses(known), ["7:60"]);
-  cluster.cutOff(stale);
+  cluster.partition(stale);
   keepAlive(unknown, 99);
   const timeOfUnknown = stale.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 99n });
   cluster.advance(600);
@@ -247,9 +247,9 @@ test("the first tick after a pause does not make a leader believe that it still 
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
     grant(cluster, stale, 7, 60);
-    if (isReplaced) cluster.cutOff(stale);
-    cluster.world.nowMs += 400;
-    while (cluster.world.fireNext(cluster.world.nowMs)) {
+    if (isReplaced) cluster.partition(stale);
+    cluster.platform.nowMs += 400;
+    while (cluster.platform.fireNext(cluster.platform.nowMs)) {
       // The clock of every member ticks before anything from another member is read.
     }
     const stream = stale.openStream(KEEP_ALIVE);
@@ -268,8 +268,8 @@ test("a leader whose clock stood still revokes nothing before it knows that it s
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
     grant(cluster, stale, 7, 5);
-    if (isReplaced) cluster.cutOff(stale);
-    cluster.world.nowMs += 10_000;
+    if (isReplaced) cluster.partition(stale);
+    cluster.platform.nowMs += 10_000;
     cluster.advance(3000);
     assert.equal(stale.member.counters.leasesExpired, isReplaced ? 0 : 1);
   }
@@ -282,14 +282,14 @@ test("what a leader finds expired is not passed on to the next leader", async ()
   const [next] = cluster.followers as [ClusterMachine];
   grant(cluster, old, 7, 5);
   cluster.advance(4900);
-  while (old.member.counters.leasesExpired === 0) assert.ok(cluster.world.fireNext(cluster.world.nowMs + 100));
+  while (old.member.counters.leasesExpired === 0) assert.ok(cluster.platform.fireNext(cluster.platform.nowMs + 100));
   // In the same turn, before it has proposed a revocation, it learns of the next leader.
   const heartbeat = new Message(MessageType.Heartbeat, old.id, next.id);
   heartbeat.term = (old.member.consensus.term + 1) as Message["term"];
-  old.owner!.step(heartbeat);
+  old.networkCallbacks!.step(heartbeat);
   const passedOn: Message[] = [];
-  const { owner } = next;
-  next.owner = { ...owner!, step: (message) => message.type === MessageType.Prop && passedOn.push(message) };
+  const { networkCallbacks: owner } = next;
+  next.networkCallbacks = { ...owner!, step: (message) => message.type === MessageType.Prop && passedOn.push(message) };
   cluster.settle();
   assert.equal(old.member.consensus.leader, next.id);
   assert.deepEqual(passedOn, []);
@@ -301,7 +301,7 @@ test("a keep-alive that waited at the old leader is answered by the next", async
   grant(cluster, old, 7, 5);
   const stream = old.openStream(KEEP_ALIVE);
   cluster.advance(4900);
-  cluster.cutOff(old);
+  cluster.partition(old);
   // The lease is past its time, and the proposal that revokes it finds no quorum.
   cluster.advance(200);
   keepAlive(stream, 7);
@@ -328,7 +328,7 @@ test("a renewal replaces a checkpoint of less remaining time before it is answer
   cluster.settle();
   assert.deepEqual(responses(stream), ["7:3600", "7:3600"]);
   assert.equal(old.member.consensus.appliedIndex, indexBefore + 1, "one checkpoint was enough");
-  cluster.cutOff(old);
+  cluster.partition(old);
   cluster.advance(5000);
   const { TTL } = timeToLive(cluster, cluster.leader, 7);
   assert.ok(TTL > 3590, `${TTL} s are left after a change of leader`);
@@ -338,7 +338,7 @@ test("without a renewal a checkpoint holds across a change of leader", async () 
   const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 300_000 });
   grant(cluster, cluster.leader, 7, 3600);
   cluster.advance(301_000);
-  cluster.cutOff(cluster.leader);
+  cluster.partition(cluster.leader);
   cluster.advance(5000);
   const { TTL } = timeToLive(cluster, cluster.leader, 7);
   assert.ok(TTL < 3310 && TTL > 3280, `${TTL} s are left after a change of leader`);
@@ -374,8 +374,8 @@ test("a leader that cannot apply for a second says so rather than deny a lease",
   const heard: string[] = [];
   leader.requests!.leaseKeepAlive(99n, ({ kind }) => heard.push(kind));
   leader.requests!.leaseTimeToLive(99n, false, ({ kind }) => heard.push(kind));
-  const untilMs = cluster.world.nowMs + 1100;
-  while (cluster.world.fireNext(untilMs)) settleOthers(cluster, leader);
+  const untilMs = cluster.platform.nowMs + 1100;
+  while (cluster.platform.fireNext(untilMs)) settleOthers(cluster, leader);
   const message = "etcdserver: request timed out, waiting for the applied index took too long";
   assert.deepEqual([stream.call.status?.message, call.status?.message], [message, message]);
   assert.deepEqual(heard, ["timed out", "timed out"]);
@@ -384,7 +384,7 @@ test("a leader that cannot apply for a second says so rather than deny a lease",
 /** Lets time pass for everything but this machine's disk. */
 function settleOthers(cluster: SimulatedCluster, stalled: ClusterMachine): void {
   for (let i = 0; i < 1000; i++) {
-    let isBusy = cluster.world.runTurn();
+    let isBusy = cluster.platform.runTurn();
     for (const machine of cluster.machines) {
       if (machine === stalled || machine.disk.pendingCount === 0) continue;
       machine.disk.runPending(1);

@@ -23,7 +23,7 @@ const TTL_SECONDS = 5;
 
 /** Three members whose turns take 100 ms each, with a lease and so many keys that a delete of all takes 11 s. */
 async function filled(settings: Partial<MachineSettings> = {}): Promise<SimulatedCluster> {
-  const cluster = await SimulatedCluster.serving(3, { maxTxnOps: 1000, ...settings }, { applyPace: 8 });
+  const cluster = await SimulatedCluster.serving(3, { maxTxnOps: 1000, ...settings }, { applyBudget: 8 });
   cluster.leader.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: TTL_SECONDS });
   const success = Array.from({ length: KEYS }, (_, i) => ({ requestPut: { key: Buffer.from(`k${i}`) } }));
   cluster.leader.send("/etcdserverpb.KV/Txn", TxnRequest, { success });
@@ -38,7 +38,7 @@ function deleteAll(cluster: SimulatedCluster): FakeCall {
 
 /** Runs one turn of every member, and what their disks have to do. */
 function turn(cluster: SimulatedCluster): void {
-  cluster.world.runTurn();
+  cluster.platform.runTurn();
   for (const { disk, databases } of cluster.machines) {
     disk.runPending();
     databases.step();
@@ -47,8 +47,8 @@ function turn(cluster: SimulatedCluster): void {
 
 /** Lets `ms` pass, then runs a turn of every member. */
 function pass(cluster: SimulatedCluster, ms: number): void {
-  const untilMs = cluster.world.nowMs + ms;
-  while (cluster.world.fireNext(untilMs)) {
+  const untilMs = cluster.platform.nowMs + ms;
+  while (cluster.platform.fireNext(untilMs)) {
     // Until no timer is due any more.
   }
   turn(cluster);
@@ -78,17 +78,17 @@ for (const { asked, pauseMs, settings } of [
     // The first answer comes when the entry is committed and no member knows yet how long it takes.
     while (leader.member.consensus.commitIndex === leader.member.consensus.appliedIndex) turn(cluster);
     keepAlive();
-    while (!leader.member.consensus.isHeldUp) turn(cluster);
-    cluster.world.nowMs += pauseMs;
-    const startedMs = cluster.world.nowMs;
+    while (!leader.member.consensus.isApplyBlocked) turn(cluster);
+    cluster.platform.nowMs += pauseMs;
+    const startedMs = cluster.platform.nowMs;
     while (call.status === null) {
       pass(cluster, 100);
       ttls.push(...stream.received(LeaseKeepAliveResponse).map((each) => each.TTL));
-      if (cluster.world.nowMs - startedMs < askedCount * 1000) continue;
+      if (cluster.platform.nowMs - startedMs < askedCount * 1000) continue;
       assert.equal(ttls.length, askedCount, "answered within a second");
       keepAlive();
     }
-    assert.ok(cluster.world.nowMs - startedMs > TTL_SECONDS * 1000, "the entry took longer than the lease lasts");
+    assert.ok(cluster.platform.nowMs - startedMs > TTL_SECONDS * 1000, "the entry took longer than the lease lasts");
     cluster.settle();
     ttls.push(...stream.received(LeaseKeepAliveResponse).map((each) => each.TTL));
     assert.deepEqual(new Set(ttls), new Set([TTL_SECONDS]));
@@ -100,7 +100,7 @@ for (const { asked, pauseMs, settings } of [
 
 test("a follower lists a lease's very many keys as they are before or after an entry that deletes them, not in between", async () => {
   const count = LIST_ITEMS_PER_SLICE + 1;
-  const cluster = await SimulatedCluster.serving(3, { maxTxnOps: count }, { applyPace: 500 });
+  const cluster = await SimulatedCluster.serving(3, { maxTxnOps: count }, { applyBudget: 500 });
   const { leader } = cluster;
   const [follower] = cluster.followers;
   leader.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: 1000 });

@@ -68,7 +68,7 @@ test("a lease past its time can't be renewed: the stream waits for its revoke, a
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), lease: 7n }, PutResponse);
   const stream = simulated.openStream(KEEP_ALIVE);
   const other = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(stream, 7, 8, 99);
   keepAlive(other, 8);
   assert.deepEqual(responses(stream), []);
@@ -84,7 +84,7 @@ test("a lease past its time can't be renewed: the stream waits for its revoke, a
 test("a stream may wait for one lease after the other, and ends when it was half closed meanwhile", async () => {
   const simulated = await withLeases({ 7: 5, 8: 5, 9: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(stream, 7, 9, 8, 9, 7);
   stream.halfClose();
   assert.equal(stream.call.status, null);
@@ -96,7 +96,7 @@ test("a stream may wait for one lease after the other, and ends when it was half
 test("a client that goes away while it waits is forgotten", async () => {
   const simulated = await withLeases({ 7: 5, 9: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(stream, 7, 9);
   stream.call.cancel();
   const before = simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds;
@@ -111,7 +111,7 @@ test("a client that goes away while it waits is forgotten", async () => {
 test("a stream that sends malformed bytes while it waits fails, and renews nothing afterwards", async () => {
   const simulated = await withLeases({ 7: 5, 9: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(stream, 7, 9);
   stream.sendBytes(Buffer.from([0xff]));
   assert.notEqual(stream.call.status!.code, 0);
@@ -144,7 +144,7 @@ test("a client that does not read its answers gets no more until it does, and th
 test("a keep-alive waits for the next leader, no longer than a request may take", async () => {
   const simulated = await withLeases({ 7: 5, 8: 5 });
   const waiting = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(waiting, 7, 8);
   simulated.member.state.lessor.demote();
   const late = simulated.openStream(KEEP_ALIVE);
@@ -160,7 +160,7 @@ test("the answer's revision is the one before the renewal was tried", async () =
   const simulated = await withLeases({ 7: 5 });
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), lease: 7n }, PutResponse);
   const stream = simulated.openStream(KEEP_ALIVE);
-  simulated.world.nowMs += 5001;
+  simulated.platform.nowMs += 5001;
   keepAlive(stream, 7);
   simulated.advance(600);
   assert.equal(simulated.member.state.store.revision, 3);

@@ -19,10 +19,10 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { LeaderInquiry, type LeaderLink, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
+import { type LeaderLink, LeaderRequest, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
-import { refusalOfKeys, refusalOfLease } from "../../state-machine/key-permissions.ts";
+import { checkKeys, checkLease } from "../../state-machine/key-permissions.ts";
 import { KeepAliveStream } from "./keep-alive.ts";
 
 /** etcd's estimate of what a lease adds to the database. */
@@ -31,7 +31,7 @@ const LEASE_OVERHEAD_BYTES = 64;
 export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
   return [
     unary("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, (call, request) => {
-      if (!member.space.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
+      if (!member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
       const ID = request.ID === 0n ? member.ids.nextLeaseId() : request.ID;
       proposeFor(member, call, RaftOp.LeaseGrant, LeaseGrantRequest, { ID, TTL: request.TTL }, (outcome) => {
         respond(call, LeaseGrantResponse, {
@@ -55,7 +55,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
       if (member.state.lessor.count > LIST_ITEMS_PER_SLICE) return listLeases(member, call);
       const ids = member.state.lessor.leases();
       for (const id of ids) {
-        const rejection = refusalOfLease(member.state, callerOf(call), id, Access.Read);
+        const rejection = checkLease(member.state, callerOf(call), id, Access.Read);
         if (rejection !== null) return failWith(call, rejection);
       }
       respond(call, LeaseLeasesResponse, { header: headerOf(member), leases: ids.map((ID) => ({ ID })) });
@@ -71,7 +71,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
 function listLeases(member: MemberView, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });
   respondList(member, call, head, member.state.lessor.ids(), (writer, ID) => {
-    const rejection = refusalOfLease(member.state, callerOf(call), ID, Access.Read);
+    const rejection = checkLease(member.state, callerOf(call), ID, Access.Read);
     if (rejection === null) LeaseLeasesResponse.write(writer, { leases: [{ ID }] });
     return rejection;
   });
@@ -100,14 +100,14 @@ function respondTimeToLive(
   const { revision: authRevision } = member.state.auth;
   // Very many keys are not sent between members. This one lists them, and checks the caller's permission for each as it does.
   const isLong = withKeys && member.state.lessor.keyCount(ID) > LIST_ITEMS_PER_SLICE;
-  const rejection = withKeys && !isLong ? refusalOfLease(member.state, caller, ID, Access.Read) : null;
+  const rejection = withKeys && !isLong ? checkLease(member.state, caller, ID, Access.Read) : null;
   if (rejection !== null) return failWith(call, rejection);
   const respondWithTtl = (TTL: number, grantedTTL: number, keys: readonly Uint8Array[]): void => {
     const { auth } = member.state;
     if (withKeys && auth.isEnabled) {
       if (auth.revision !== authRevision) return failWith(call, "AuthOldRevision");
       // The lease may have got more keys since the first check. etcd would show them.
-      const hidden = refusalOfKeys(auth, caller, keys, Access.Read);
+      const hidden = checkKeys(auth, caller, keys, Access.Read);
       if (hidden !== null) return failWith(call, hidden);
     }
     respond(call, LeaseTimeToLiveResponse, { header: headerOf(member), ID, TTL, grantedTTL, keys });
@@ -122,7 +122,7 @@ function respondTimeToLive(
         respondWithTtl(time.remainingSeconds, time.grantedTtlSeconds, withKeys ? member.state.lessor.keys(ID) : []);
     });
   if (member.consensus.isLeader && member.state.lessor.isPrimary) return respondLocally();
-  new LeaderInquiry<TimeToLiveOutcome>(member, {
+  new LeaderRequest<TimeToLiveOutcome>(member, {
     get isWaiting() {
       return call.isOpen;
     },
@@ -168,24 +168,24 @@ interface LeaseTime extends LeaseTimeToLive {
  * Call on a member that leads. Calls back once: with the lease, with null if it does not exist, or with an error.
  */
 export function leaseTimeOf(
-  member: Pick<MemberView, "appliedWaits" | "certainty" | "state">,
+  member: Pick<MemberView, "appliedIndexWaiters" | "leaderLease" | "state">,
   id: bigint,
   done: (time: LeaseTime | null, error: ErrorKind | null) => void,
 ): void {
   const applied = (error: ErrorKind | null): void => {
     if (error !== null) return done(null, error);
     // The next entry is applied in part, and may have detached half of the lease's keys already.
-    if (member.state.store.isWriting) return member.appliedWaits.whenApplied(applied);
+    if (member.state.store.isWriting) return member.appliedIndexWaiters.whenApplied(applied);
     const time = member.state.lessor.timeToLive(id);
     // Until a new leader has applied the first entry of its term, it knows neither everything committed nor how long leases have.
     if (!member.state.lessor.isPrimary) return done(null, "LeaderChanged");
     done(time === null ? null : { ...time, remainingSeconds: time.remainingSeconds! }, null);
   };
   const confirmed = (isLeader: boolean): void => {
-    if (isLeader) member.appliedWaits.whenApplied(applied);
+    if (isLeader) member.appliedIndexWaiters.whenApplied(applied);
     else done(null, "LeaderChanged");
   };
   // A lease that is unknown here may have been granted by a successor of which this member has not heard.
-  if (member.state.lessor.exists(id)) member.certainty.confirm(confirmed);
-  else member.certainty.prove(confirmed);
+  if (member.state.lessor.exists(id)) member.leaderLease.confirm(confirmed);
+  else member.leaderLease.confirmWithQuorum(confirmed);
 }

@@ -22,7 +22,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   const { id, consensus, counters, options, state } = member;
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
-  const damage = damageIn(state.damage.text ?? "");
+  const damage = damageIn(state.corruption.text ?? "");
   return {
     id: idText(id),
     version: VERSIONS.own,
@@ -35,7 +35,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: member.upstream === null ? options.quotaBytes : 0,
-    space: { ...member.space.usage, forRoot: member.heaviest.found },
+    space: { ...member.spaceQuota.usage, forRoot: member.largestPrefixes.found },
     volumes: member.volumes.reports,
     isDefragmenting: counters.defragmentationCount > 0,
     ...(damage === undefined ? {} : { damage }),

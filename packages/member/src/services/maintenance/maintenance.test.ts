@@ -64,7 +64,7 @@ test("only the leader hands over, and only to a voter", async () => {
 test("a transfer to a member that does not take over ends with the request timeout", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [gone] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(gone);
+  cluster.partition(gone);
   const call = cluster.leader.send(MOVE, MoveLeaderRequest, { targetID: gone.id });
   cluster.advance(6900);
   assert.equal(call.status, null);
@@ -78,7 +78,7 @@ test("what is written while leadership is handed over is refused at once, and ta
   const [gone] = cluster.followers as [ClusterMachine];
   const { leader } = cluster;
   cluster.advance(6000);
-  cluster.cutOff(gone);
+  cluster.partition(gone);
   leader.send(MOVE, MoveLeaderRequest, { targetID: gone.id });
   cluster.advance(100);
   const dropped = { code: 2, message: "raft proposal dropped" };
@@ -95,7 +95,7 @@ test("what is written while leadership is handed over is refused at once, and ta
 test("a member that is cut off says that it knows no leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const { leader, errors, isLearner } = status(cluster, follower);
   assert.deepEqual([leader, errors, isLearner], [0n, ["etcdserver: no leader"], false]);
@@ -108,10 +108,10 @@ test("a write that finds no leader, or no quorum, ends with etcd's reason when a
   const [follower, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   const { leader } = cluster;
   cluster.advance(5000);
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   cluster.advance(3000);
   const leaderless = follower.send("/etcdserverpb.KV/Put", PutRequest, put);
-  cluster.cutOff(other);
+  cluster.partition(other);
   cluster.advance(100);
   const alone = leader.send("/etcdserverpb.KV/Put", PutRequest, put);
   cluster.advance(8000);
@@ -206,7 +206,7 @@ test("cancelling what is not under way is answered as done", async () => {
 test("the version stays while a member does not answer, or is not just above the target", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [silent, old] = cluster.followers as [ClusterMachine, ClusterMachine];
-  cluster.cutOff(silent);
+  cluster.partition(silent);
   assert.equal(ask(cluster, ENABLE, "3.6"), "3.7");
   cluster.advance(9000);
   assert.equal(stateOf(cluster, cluster.leader), "3.7.0 3.7.0 true 3.6.0");

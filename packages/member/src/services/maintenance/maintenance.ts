@@ -77,7 +77,7 @@ function respondStatus(member: MemberView, call: ServerCall): void {
     const whose = memberId === 0n ? "" : `memberID:${memberId} `;
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }
-  if (member.state.damage.text !== null) errors.push(`etcdserver: ${member.state.damage.text}`);
+  if (member.state.corruption.text !== null) errors.push(`etcdserver: ${member.state.corruption.text}`);
   respond(call, StatusResponse, {
     header: headerOf(member),
     version: VERSIONS.etcd,
@@ -152,7 +152,7 @@ function defragment(member: MemberView, call: ServerCall, health: Health): void 
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals" | "requestTurns" | "state">;
+type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals" | "requestScheduler" | "state">;
 
 /**
  * Maintenance.Downgrade: checks whether the cluster can be downgraded to a version, begins that, or cancels it. The call only

@@ -10,7 +10,7 @@ import { BrokenInvariant } from "@quorate/platform";
 import {
   CLIENT_SNAPSHOT_FILES_MAX,
   CLIENT_SNAPSHOT_FILES_USUAL,
-  CLIENT_SNAPSHOT_SILENCE_MS,
+  CLIENT_SNAPSHOT_IDLE_MS,
 } from "../../snapshots/client-snapshots.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { MEMBER_DIRECTORY, SimulatedMember } from "../../testing/simulated-member.ts";
@@ -156,7 +156,7 @@ const fullDisk: Storage["writeSnapshot"] = (path, done) => {
 test("clients that stop reading keep no other from a snapshot, and find the rest of theirs when they go on", async () => {
   const simulated = await withKeys(1000, 2000);
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL + 3);
-  simulated.advance(CLIENT_SNAPSHOT_SILENCE_MS);
+  simulated.advance(CLIENT_SNAPSHOT_IDLE_MS);
   put(simulated, "the last");
   const next = ask(simulated);
   simulated.settle();
@@ -195,11 +195,11 @@ test("clients that ask while nothing is written, or while a file waits to be mad
 
 test("where the disk is short of room, the file goes whose clients have read nothing for longest", async () => {
   const simulated = await withKeys(1000, 2000);
-  simulated.databases.roomBytes = 1024 * 1024;
+  simulated.databases.reportedFreeBytes = 1024 * 1024;
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL);
   put(simulated, "a");
   assert.deepEqual(ask(simulated).status, { code: 2, message: "etcdserver: too many requests" }, "all have just read");
-  simulated.advance(CLIENT_SNAPSHOT_SILENCE_MS);
+  simulated.advance(CLIENT_SNAPSHOT_IDLE_MS);
   // The first client has read a little meanwhile.
   const [first, second, ...others] = stalled as [FakeCall, FakeCall, ...FakeCall[]];
   first.take();
@@ -219,7 +219,7 @@ test("a full disk gets room for a snapshot from one that no client reads", async
   const { storage } = simulated;
   const write = storage.writeSnapshot;
   const silent = stall(simulated);
-  simulated.advance(CLIENT_SNAPSHOT_SILENCE_MS);
+  simulated.advance(CLIENT_SNAPSHOT_IDLE_MS);
   put(simulated, "a");
   storage.writeSnapshot = fullDisk;
   const next = ask(simulated);

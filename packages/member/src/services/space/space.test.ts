@@ -27,7 +27,7 @@ test("growth is measured from the time that was asked for, or from where the his
   const simulated = await SimulatedMember.serving();
   for (const key of ["old/1", "old/2"]) put(simulated, key);
   simulated.advance(1000);
-  const askedMs = Math.floor(simulated.world.wallMs());
+  const askedMs = Math.floor(simulated.platform.wallMs());
   simulated.advance(1000);
   const revision = put(simulated, "new/1");
   for (const key of ["new/2", "new/2"]) put(simulated, key);
@@ -60,7 +60,7 @@ test("a member that is nearly full knows which prefix fills it, and forgets it w
   const simulated = await SimulatedMember.serving({ settings: { quotaBytes: 100_000, historyLimitBytes: 20_000 } });
   const heaviest = (): string[] => {
     simulated.advance(1000);
-    const { live, history } = simulated.member.heaviest.found;
+    const { live, history } = simulated.member.largestPrefixes.found;
     return [live, history].map((each) => each?.prefix ?? "");
   };
   for (let i = 0; i < 10; i++) put(simulated, `app/users/${i}`);

@@ -13,7 +13,10 @@ import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
 import { runSpaceScan } from "../../responses/space-usage-scan.ts";
 
-type Deps = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;
+type Deps = Pick<
+  MemberView,
+  "consensus" | "id" | "longReads" | "requestScheduler" | "spaceQuota" | "state" | "volumes"
+>;
 
 const ERROR_BY_FAILURE = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
 
@@ -30,12 +33,12 @@ export function spaceMethods(member: Deps): [string, Method][] {
   ];
 }
 
-function usageOf({ space, volumes, state: { store } }: Deps): Init<SpaceUsageResponse> {
+function usageOf({ spaceQuota: space, volumes, state: { store } }: Deps): Init<SpaceUsageResponse> {
   return {
     ...space.usage,
     compactRevision: Math.max(0, store.compactRevision),
     isCompacting: store.pendingCompactions > 0,
-    hasRoom: space.hasRoomAgain,
+    hasRoom: space.hasEnoughSpace,
     volumeMissingBytes: Math.ceil(Math.max(0, ...volumes.reports.map(({ missingBytes }) => missingBytes))),
   };
 }

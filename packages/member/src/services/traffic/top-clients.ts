@@ -5,7 +5,7 @@ import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-me
 import type { MemberView } from "../../member-view.ts";
 
 export function trafficMethods(
-  member: Pick<MemberView, "id" | "options" | "requestTurns" | "state">,
+  member: Pick<MemberView, "id" | "options" | "requestScheduler" | "state">,
 ): [string, Method][] {
   const [path, top] = unary("/quorate.Traffic/Top", TopRequest, (call, { lastMs }) =>
     respond(call, TopResponse, { header: headerOf(member), ...member.options.traffic?.top(Math.max(0, lastMs)) }),

@@ -586,7 +586,7 @@ test("a large revision is sent in fragments to watches that asked for them, all 
 test("a closed stream leaves nothing behind, however it closed", async () => {
   const simulated = await SimulatedMember.serving();
   put(simulated, "a");
-  const timers = simulated.world.timerCount;
+  const timers = simulated.platform.timerCount;
   for (let i = 0; i < 1000; i++) {
     const stream = simulated.openStream(WATCH);
     create(stream, "a", { progressNotify: true, startRevision: i % 3 });
@@ -600,7 +600,7 @@ test("a closed stream leaves nothing behind, however it closed", async () => {
   simulated.settle();
   const { hub } = simulated.member.state;
   assert.deepEqual([hub.streamCount, hub.watcherCount, hub.groupCount, hub.slowWatcherCount], [0, 0, 0, 0]);
-  assert.equal(simulated.world.timerCount, timers);
+  assert.equal(simulated.platform.timerCount, timers);
 });
 
 test("a compaction right behind a large deletion is carried out once a watch has been told of all of it", async () => {
@@ -619,9 +619,9 @@ test("a compaction right behind a large deletion is carried out once a watch has
   const revision = simulated.member.state.store.revision + 1;
   const compaction = simulated.send("/etcdserverpb.KV/Compact", CompactionRequest, { revision, physical: true });
   while (simulated.member.state.store.compactRevision < revision) {
-    if (!simulated.world.runTurn()) simulated.disk.runPending(1);
+    if (!simulated.platform.runTurn()) simulated.disk.runPending(1);
   }
-  while (simulated.world.fireNext(simulated.world.nowMs));
+  while (simulated.platform.fireNext(simulated.platform.nowMs));
   assert.deepEqual(stream.received(WatchResponse), [], "there was no time to tell it");
   assert.equal(simulated.member.state.store.pendingCompactions, 1);
   simulated.settle();

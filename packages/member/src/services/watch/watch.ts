@@ -36,7 +36,7 @@ import {
   writeControl,
   writeEventsHead,
 } from "@quorate/mvcc";
-import { NO_BYTES, type Pace } from "@quorate/platform";
+import { NO_BYTES, type WorkBudget } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
@@ -51,7 +51,7 @@ import {
   sendWith,
 } from "../../responses/respond.ts";
 import type { HistoryReader } from "../../state-machine/corruption-tracker.ts";
-import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
+import { checkWatch } from "../../state-machine/key-permissions.ts";
 import { FanOutMessage } from "./fan-out-message.ts";
 import {
   HAD_EVENTS,
@@ -65,7 +65,7 @@ import { UnreadResponses, WatchBacklog } from "./watch-backlog.ts";
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
   MemberView,
-  "counters" | "flush" | "header" | "options" | "rightsReview" | "state" | "watchReplay"
+  "counters" | "flush" | "responseHeader" | "options" | "permissionRecheck" | "state" | "watchReplay"
 >;
 
 /** The range end that stands for all keys from the first on. */
@@ -133,7 +133,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#responses = responses;
     this.#fanOut = fanOut;
     this.#stream = member.state.hub.openStream(this);
-    member.state.damage.readers.add(this);
+    member.state.corruption.readers.add(this);
     call.owner = this;
   }
 
@@ -189,7 +189,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       return;
     }
     const key = watchedKeyOf(request.key);
-    const rejection = refusalOfWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
+    const rejection = checkWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
     if (rejection !== null) {
       this.#reject(reasonOf(rejection));
       return;
@@ -244,13 +244,13 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const isHit = ({ state, next }: Watcher): boolean => state === "unsynced" && next <= revision;
     if ([...this.#stream.watchers.values()].some(isHit)) failCorrupt(this.#call, error);
     else failWith(this.#call, "LeaderChanged");
-    this.#member.state.damage.readers.delete(this);
+    this.#member.state.corruption.readers.delete(this);
     this.#member.options.timers.nextTurn(() => this.#close());
   }
 
   #close(): void {
-    this.#member.state.damage.readers.delete(this);
-    if (this.#caller !== null) this.#member.rightsReview.remove(this);
+    this.#member.state.corruption.readers.delete(this);
+    if (this.#caller !== null) this.#member.permissionRecheck.remove(this);
     this.#notifications?.end();
     this.#backlog.changed(-this.#queuedBytes);
     this.#queuedBytes = 0;
@@ -264,7 +264,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     if (this.#caller !== null) return;
     if (!this.#member.options.reviewsWatches && !requiresPermissions(this.#call)) return;
     this.#caller = new StreamCaller(this.#member, this.#call);
-    this.#member.rightsReview.add(this);
+    this.#member.permissionRecheck.add(this);
   }
 
   hold(): void {
@@ -273,7 +273,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#member.state.hub.hold(this.#stream);
   }
 
-  recheck(pace: Pace): boolean {
+  recheck(pace: WorkBudget): boolean {
     const caller = this.#caller!;
     const { auth } = this.#member.state;
     const unknown = caller.refusal();
@@ -348,7 +348,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
 
   /** Sends events in messages about as large as a request may be. Returns false, having sent nothing, if one is enough. */
   #deliverFragments(watcher: Watcher, revision: number, events: SharedEvents): boolean {
-    const { header } = this.#member;
+    const { responseHeader: header } = this.#member;
     const { appliedTerm } = this.#member.state;
     const { maxRequestBytes, watchLimits } = this.#member.options;
     const headBytes = header.sizeBytes(revision, appliedTerm) + watchIdSizeBytes(watcher.id);
@@ -367,7 +367,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   #send(watcher: Watcher, revision: number, events: SharedEvents, from: number, to: number, isFragment: boolean): void {
-    const { counters, header, state } = this.#member;
+    const { counters, responseHeader: header, state } = this.#member;
     const startedMs = counters.deliveries.begin();
     const isCopiedWhole = to - from === events.count && events.sizeBytes < (this.#call.sharedTailBytesMin ?? 0);
     const message = isCopiedWhole ? this.#fanOut.of(watcher, header, revision, state.appliedTerm, events) : null;
@@ -390,7 +390,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   ): boolean {
     const writer = responseWriter;
     writer.reset();
-    this.#member.header.write(writer, revision, this.#member.state.appliedTerm);
+    this.#member.responseHeader.write(writer, revision, this.#member.state.appliedTerm);
     writeEventsHead(writer, watcher, isFragment);
     const pieces = events.pieces(from, to);
     const tailBytes = events.endOf(to) - events.endOf(from);
@@ -421,7 +421,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const startedMs = watchAnswerSeconds.begin();
     const writer = responseWriter;
     writer.reset();
-    this.#member.header.write(
+    this.#member.responseHeader.write(
       writer,
       fields.revision ?? this.#member.state.store.revision,
       this.#member.state.appliedTerm,

@@ -15,10 +15,14 @@ export interface Received {
 }
 
 /** A follower that was away for too long, and what it is sent when it comes back. */
-export async function behind(): Promise<{ cluster: SimulatedCluster; follower: ClusterMachine; received: Received[] }> {
+export async function withLaggingFollower(): Promise<{
+  cluster: SimulatedCluster;
+  follower: ClusterMachine;
+  received: Received[];
+}> {
   const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
   const [follower] = cluster.followers as [ClusterMachine];
-  cluster.cutOff(follower);
+  cluster.partition(follower);
   // Entries are given up in memory by the thousand.
   for (let i = 0; i < 2600; i++) {
     put(cluster, `k${i % 10}`);
@@ -26,8 +30,8 @@ export async function behind(): Promise<{ cluster: SimulatedCluster; follower: C
   }
   cluster.advance(1000);
   const received: Received[] = [];
-  const { receiveSnapshot } = follower.owner!;
-  follower.owner!.receiveSnapshot = (message, path, done) => {
+  const { receiveSnapshot } = follower.networkCallbacks!;
+  follower.networkCallbacks!.receiveSnapshot = (message, path, done) => {
     received.push({ message, file: Uint8Array.from(follower.disk.contents(path)) });
     receiveSnapshot(message, path, done);
   };
