@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { openPlace } from "@quorate/server/backups";
-import { tryRestoring } from "../packages/server/src/backups/restore-verification.ts";
+import { openDestination } from "@quorate/server/backups";
+import { verifyByRestore } from "../packages/server/src/backups/restore-verification.ts";
 import {
   type CommandEnd,
   freeSeats,
@@ -127,10 +127,10 @@ describe("members with --backup-to", { concurrency: true }, () => {
         const bytes = readFileSync(join(place, name));
         writeFileSync(copy, bytes);
         const expected = { hash: 1, hashRevision: revision, compactRevision: revision };
-        await assert.rejects(tryRestoring(copy, expected), /and the member has 1$/);
-        assert.equal(await tryRestoring(copy, { ...expected, compactRevision: -1 }), "overtaken");
+        await assert.rejects(verifyByRestore(copy, expected), /and the member has 1$/);
+        assert.equal(await verifyByRestore(copy, { ...expected, compactRevision: -1 }), "overtaken");
         writeFileSync(copy, bytes.fill("x", bytes.indexOf("good"), bytes.indexOf("good") + 1));
-        await assert.rejects(tryRestoring(copy, expected), /sha256/);
+        await assert.rejects(verifyByRestore(copy, expected), /sha256/);
       },
     );
 
@@ -248,7 +248,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     ];
     using _server = new RunningCommand(pathOf("rclone"), [...serving, "--config=", `--cache-dir=${root}/cache`]);
     const environment = { ...KEYS, AWS_ENDPOINT_URL_S3: `http://${address}` };
-    const place = await openPlace("s3://vault/a/b", environment);
+    const place = await openDestination("s3://vault/a/b", environment);
     await until("the server listens", () => place.list().catch(() => null));
 
     const member = await start({ flags: ["--backup-to=s3://vault/a/b", "--backup-every=2s"], environment });
@@ -282,7 +282,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     await place.remove(largeName);
     assert.ok((await place.list()).every((each) => each.name !== largeName));
 
-    const stranger = await openPlace(place.text, { ...environment, AWS_SECRET_ACCESS_KEY: "wrong" });
+    const stranger = await openDestination(place.text, { ...environment, AWS_SECRET_ACCESS_KEY: "wrong" });
     await assert.rejects(stranger.list(), /the server answers 403/);
   });
 });

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { Authority } from "../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
 import { MAIN, NODE, until } from "./harness/processes.ts";
 
 /** The first three parts of all addresses here. Each run has others. */
@@ -87,7 +87,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     assert.ok(!existsSync(dataOf(4)));
 
     // An attempt that came further may have left an authority of its own, or another invitation's. There is no data yet.
-    const left = new Authority(join(dataOf(4), "authority"));
+    const left = new BuiltInCa(join(dataOf(4), "authority"));
     mkdirSync(left.directory, { recursive: true });
     left.create({ wallMs: Date.now, monotonicMs: () => 0 });
     await untilVotes(serve(4, "--join", await invitation(3)));

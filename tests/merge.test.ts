@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { machineWorld } from "../packages/client/src/machine/machine.ts";
-import { Site } from "../packages/server/src/recovery/recovery-target.ts";
+import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
 import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";
 
@@ -115,7 +115,7 @@ test("a key that the cluster creates and deletes while the operator reads the pl
   const it = new Histories(t);
   await it.start();
   await it.diverge(() => it.write("job=lost created=lost"));
-  const site = await Site.open({ settings: new Map([["data-dir", it.copy]]), tls: null });
+  const site = await RecoveryTarget.open({ settings: new Map([["data-dir", it.copy]]), tls: null });
   const endpoints = readEndpoints(it.server!.endpoint, "http");
   const cluster = new Cluster(machineWorld(), { endpoints, user: null, discovers: false, timeoutMs: 60_000 });
   try {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { alternativeNames, basicConstraints, buildCertificate } from "@quorate/certificates/testing";
 import { decodeClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
@@ -28,7 +28,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   /** Three members, and the machine of a program. */
   let a: Machine, b: Machine, c: Machine, app: Machine;
   const fileOn = ({ directory }: Machine, name = "app.pem"): string => join(directory, name);
-  const authorityOf = ({ dataDirectory }: Machine): Authority => new Authority(join(dataDirectory, "authority"));
+  const authorityOf = ({ dataDirectory }: Machine): BuiltInCa => new BuiltInCa(join(dataDirectory, "authority"));
   const memberPem = (machine: Machine): string => join(authorityOf(machine).directory, "member.pem");
   const scene = (name: string, play: () => Promise<void>, skip: string | false = false): unknown =>
     it(name, { skip }, () => machines.during(play));

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
-import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";
@@ -176,7 +176,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       const path = (machine: Machine): string => join(machine.dataDirectory, "authority/member.pem");
       const lastYear = { wallMs: () => Date.now() - 366 * DAY_MS, monotonicMs: () => 0 };
       for (const machine of [b, c, d]) {
-        const authority = new Authority(join(machine.dataDirectory, "authority"));
+        const authority = new BuiltInCa(join(machine.dataDirectory, "authority"));
         writeFileSync(
           path(machine),
           authority.certify(createPublicKey(authority.memberKey()), machine.address, lastYear),

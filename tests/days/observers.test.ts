@@ -7,7 +7,7 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { ROUTES } from "../../packages/server/src/peers/routes.ts";
-import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { type Machine, Machines } from "./machines.ts";
@@ -69,9 +69,9 @@ describe("an observer of a cluster with an authority of its own", {
   });
 
   day("gets neither the authority's key nor a hearing from raft, even with a voter's address", async () => {
-    const own = new Authority(fileOf(observer, ""));
+    const own = new BuiltInCa(fileOf(observer, ""));
     const clock = { wallMs: () => Date.now(), monotonicMs: () => 0 };
-    const cert = new Authority(fileOf(voter, "")).certifyObserver(
+    const cert = new BuiltInCa(fileOf(voter, "")).certifyObserver(
       createPublicKey(own.memberKey()),
       [voter.address],
       clock,
@@ -94,9 +94,9 @@ describe("an observer of a cluster with an authority of its own", {
 
   day("comes back after two years with a damaged log, without its flag and its code", async () => {
     await observer.kill();
-    const own = new Authority(fileOf(observer, ""));
+    const own = new BuiltInCa(fileOf(observer, ""));
     const then = { wallMs: () => Date.now() - 730 * DAY_MS, monotonicMs: () => 0 };
-    const ended = new Authority(fileOf(voter, "")).certifyObserver(
+    const ended = new BuiltInCa(fileOf(voter, "")).certifyObserver(
       createPublicKey(own.memberKey()),
       [observer.address],
       then,

@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { settingsOfFields } from "../../packages/server/src/config/embedded-options.ts";
-import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { MachineClock } from "../../packages/server/src/system/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { libraryModule, MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
@@ -142,7 +142,7 @@ export class Pods {
   async #openApi(address: string): Promise<Server> {
     const account = join(this.root, "account");
     mkdirSync(account);
-    const [authority, clock] = [new Authority(account), new MachineClock()];
+    const [authority, clock] = [new BuiltInCa(account), new MachineClock()];
     authority.create(clock);
     for (const [name, text] of Object.entries({
       "ca.crt": authority.certificatePem,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { closeSync, cpSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { readRoster } from "@quorate/server/recovery";
+import { readCachedMemberList } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";
@@ -53,7 +53,7 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
     // A member whose WAL is corrupt knows the voters from this file alone.
     await until(
       "c has recorded the voters",
-      () => readRoster(c.dataDirectory)?.members.filter(({ isLearner }) => !isLearner).length === 3,
+      () => readCachedMemberList(c.dataDirectory)?.members.filter(({ isLearner }) => !isLearner).length === 3,
     );
   });
   after(async () => {

@@ -2,7 +2,7 @@
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Method, methods } from "@quorate/client/cluster";
-import { type Backup, backupOf, byTime, listWithSeries, openPlace, readSource } from "@quorate/server/backups";
+import { type Backup, backupOf, byTime, listWithSeries, openDestination, readSource } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";
@@ -58,7 +58,7 @@ export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string 
 
 /** `text`: from {@link sourceOf}. Rejects with CommandError. */
 export async function inventoryOfDestination(text: string, environment: NodeJS.ProcessEnv): Promise<Inventory> {
-  const place = await openPlace(text, environment).catch((error: Error) => {
+  const place = await openDestination(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);
   });
   const listed = await listWithSeries(place).catch((error: Error) => {

@@ -11,7 +11,7 @@ import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import type { KeyValue } from "@quorate/api/messages";
-import { backupOf, openPlace } from "@quorate/server/backups";
+import { backupOf, openDestination } from "@quorate/server/backups";
 import { ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -177,7 +177,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   }
   for (const backup of covering) {
     const readError = backup.place.startsWith("s3://")
-      ? await openPlace(backup.place, io.environment).then(
+      ? await openDestination(backup.place, io.environment).then(
           () => null,
           (error: Error) => error.message,
         )
@@ -219,7 +219,7 @@ async function fileOf(
   };
   for (const signal of SIGNALS) process.on(signal, interrupted);
   try {
-    const opened = await openPlace(place, environment);
+    const opened = await openDestination(place, environment);
     output.notice(`fetching ${opened.text}/${name}`);
     directory = mkdtempSync(join(tmpdir(), "quorate-"));
     const path = join(directory, name);

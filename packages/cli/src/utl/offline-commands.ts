@@ -2,12 +2,12 @@
 import {
   consoleLog,
   defragmentDirectory,
-  type ExchangeSummary,
   exportEtcd,
   exportInPlace,
   FileError,
   importEtcd,
   keysHashOf,
+  type MigrationSummary,
   migrateDirectory,
   parseDurationMs,
   restoreSnapshot,
@@ -321,7 +321,7 @@ function optionsOf(values: FlagValues, from: string): Parameters<typeof importEt
 
 function print(
   done: string,
-  { memberId, clusterId, revision, appliedIndex, lastIndex }: ExchangeSummary,
+  { memberId, clusterId, revision, appliedIndex, lastIndex }: MigrationSummary,
   advice = "never start both: two members of one identity break the cluster",
 ): void {
   process.stdout.write(

@@ -7,7 +7,7 @@ import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
-import { Authority } from "../../../server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../../server/src/pki/built-in-ca.ts";
 import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";
 import { encodeJoinToken } from "./join-token.ts";
 
@@ -16,7 +16,7 @@ after(() => rmSync(directory, { recursive: true }));
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
-const authority = new Authority(directory);
+const authority = new BuiltInCa(directory);
 authority.create(clock);
 
 const URL = "https://10.0.0.2:2380";
@@ -31,7 +31,7 @@ const invitation = {
   authority: authority.fingerprint,
   peers: ["10.0.0.1:2380"],
 };
-const code = encodeJoinToken(invitation, authority.invitationSecret);
+const code = encodeJoinToken(invitation, authority.joinTokenSecret);
 
 interface Scene extends Partial<JoinHost> {
   readonly asked?: Partial<JoinRequest>;
@@ -94,7 +94,7 @@ test("a newcomer gets its certificate, its place and its vote", async () => {
 
 test("an invitation that is not ours, or has ended, or was used, lets nobody in", async () => {
   const foreign = encodeJoinToken(invitation, Buffer.alloc(32));
-  const ended = encodeJoinToken({ ...invitation, untilMs: NOW_MS - 1000 }, authority.invitationSecret);
+  const ended = encodeJoinToken({ ...invitation, untilMs: NOW_MS - 1000 }, authority.joinTokenSecret);
   for (const wants of ["certificate", "place", "vote"] as const) {
     assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
     assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
@@ -141,7 +141,7 @@ test("a newcomer takes the place of the member that had its address, or that its
   const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
   const members = (): Member[] => [FIRST, changes.length === 0 ? lost : NEW];
   assert.equal((await answerTo("place", { members, reshape })).kind, "place");
-  const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.invitationSecret);
+  const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.joinTokenSecret);
   assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
   assert.deepEqual(changes, [
     { comes: [], goes: ["9"] },
@@ -183,6 +183,6 @@ test("an invitation for observers lets in no member, also not at a release that 
   }
   const bytes = Buffer.from(forObservers.slice("q1-".length), "base64url");
   const contents = Buffer.concat([bytes.subarray(0, 36), bytes.subarray(52)]);
-  const earlierProof = createHmac("sha256", authority.invitationSecret).update(contents).digest().subarray(0, 16);
+  const earlierProof = createHmac("sha256", authority.joinTokenSecret).update(contents).digest().subarray(0, 16);
   assert.notDeepEqual(bytes.subarray(36, 52), earlierProof);
 });

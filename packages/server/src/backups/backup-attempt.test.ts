@@ -6,14 +6,17 @@ import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseRetention } from "../config/backups.ts";
-import { attemptBackup, type Made } from "./backup-attempt.ts";
+import { type AttemptResult, attemptBackup } from "./backup-attempt.ts";
 import { expiredOf } from "./retention.ts";
-import type { Ask, Works } from "./worker-process.ts";
+import type { CallWorker, WorkerCommands } from "./worker-process.ts";
 
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
 
 /** An attempt at three o'clock that keeps one backup, at a place with those of one and two. `steps` tells what was done. */
-function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>; steps: string[]; scratch: string } {
+function attempt(
+  t: TestContext,
+  changed: Partial<WorkerCommands>,
+): { made: Promise<AttemptResult>; steps: string[]; scratch: string } {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(scratch, { recursive: true }));
   const steps: string[] = [];
@@ -24,20 +27,20 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
     expire: async () => true,
     ...changed,
   };
-  const ask = async (_limitMs: number, kind: keyof Works, ...args: unknown[]): Promise<unknown> => {
+  const callWorker = async (_limitMs: number, kind: keyof WorkerCommands, ...args: unknown[]): Promise<unknown> => {
     const backup = kind === "expire" ? (args[1] as Backup) : kind === "put" ? backupOf(String(args[2])) : null;
     steps.push(`${kind} ${backup?.revision ?? ""}`.trim());
     return (works[kind] as (() => unknown) | undefined)?.();
   };
-  const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
+  const position = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
   const made = attemptBackup({
     config: { destination: "/place", everyMs: 3_600_000, keep: parseRetention("1h"), settings: { to: "" } },
     scratch,
-    ask: ask as Ask,
+    callWorker: callWorker as CallWorker,
     log: silentLog,
     records: [],
-    viewpoint: () => viewpoint,
-    expired: (listed) => expiredOf(listed, viewpoint, parseRetention("1h"), 3_600_000),
+    position: () => position,
+    expired: (listed) => expiredOf(listed, position, parseRetention("1h"), 3_600_000),
     record: async (snapshot) => backupOf(backupName(snapshot))!,
     capture: async (path) => {
       steps.push("capture");

@@ -12,19 +12,19 @@ import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
-import type { Viewpoint } from "./retention.ts";
+import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
-import type { Ask } from "./worker-process.ts";
+import type { CallWorker } from "./worker-process.ts";
 
-export interface AttemptParts {
+export interface AttemptDeps {
   readonly config: BackupConfig;
   /** A folder on the member's disk that belongs to backups alone. It is made if it is missing. */
   readonly scratch: string;
-  readonly ask: Ask;
+  readonly callWorker: CallWorker;
   readonly log: Log;
   /** What the cluster knows to have written. */
   readonly records: readonly BackupSeries[];
-  viewpoint(): Viewpoint;
+  position(): ClusterPosition;
   /** Those of a listing that are to be removed. */
   expired(listed: readonly Backup[]): readonly Backup[];
   /** Names a snapshot that is about to be stored, and records it as the cluster's. */
@@ -32,7 +32,7 @@ export interface AttemptParts {
   capture(path: string): Promise<Capture>;
 }
 
-export interface Made {
+export interface AttemptResult {
   readonly backup: Backup;
   /** What the place holds afterwards. */
   readonly listed: readonly Backup[];
@@ -41,47 +41,55 @@ export interface Made {
 }
 
 /** For a listing or a removal. */
-export const SHORT_WORK_MS = 60_000;
+export const SHORT_TIMEOUT_MS = 60_000;
 /**
  * Trying and storing may each take this long, and a second more for each of {@link SLOWEST_BYTES_PER_SECOND}. For S3 that time begins
  * again whenever bytes move.
  */
-const LONG_WORK_MS = 5 * 60_000;
+const LONG_TIMEOUT_MS = 5 * 60_000;
 const SLOWEST_BYTES_PER_SECOND = 256 * 1024;
 const CAPTURES_MAX = 5;
 const CLAIMS_MAX = 20;
 
 /** Rejects with an Error that says which step has failed, and why. */
-export async function attemptBackup(parts: AttemptParts): Promise<Made> {
-  const { config, scratch, ask } = parts;
-  const listed = await ask(SHORT_WORK_MS, "prepare", config.destination, parts.viewpoint().clusterId, parts.records);
-  const { left } = await removeExpired(parts, listed);
+export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
+  const { config, scratch, callWorker } = deps;
+  const listed = await callWorker(
+    SHORT_TIMEOUT_MS,
+    "prepare",
+    config.destination,
+    deps.position().clusterId,
+    deps.records,
+  );
+  const { left } = await removeExpired(deps, listed);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
-  const folder = await mkdtemp(join(scratch, "attempt-"));
+  const directory = await mkdtemp(join(scratch, "attempt-"));
   try {
-    const { path, snapshot, limitMs } = await triedSnapshot(parts, folder);
-    const backup = await claimedBackup(parts, path, snapshot, left);
-    await ask(limitMs, "put", config.destination, path, backup.name, true);
-    const after = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
+    const { path, snapshot, timeoutMs } = await verifiedSnapshot(deps, directory);
+    const backup = await claimedBackup(deps, path, snapshot, left);
+    await callWorker(timeoutMs, "put", config.destination, path, backup.name, true);
+    const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
     // What stays is removed with the scratch folder, when the member stops or starts.
-    await rm(folder, { recursive: true, force: true }).catch(() => {});
+    await rm(directory, { recursive: true, force: true }).catch(() => {});
   }
 }
 
-async function triedSnapshot(
-  parts: AttemptParts,
-  folder: string,
-): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; limitMs: number }> {
-  const path = join(folder, "snapshot.db");
+async function verifiedSnapshot(
+  deps: AttemptDeps,
+  directory: string,
+): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; timeoutMs: number }> {
+  const path = join(directory, "snapshot.db");
   for (let count = 0; count < CAPTURES_MAX; count++) {
-    const { clusterId, nowMs } = parts.viewpoint();
-    const { revision, sizeBytes, expected } = await parts.capture(path).catch(failedAt("no snapshot could be taken"));
-    const limitMs = LONG_WORK_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
-    const verdict = await parts.ask(limitMs, "try", path, expected).catch(failedAt("the trial of the snapshot failed"));
+    const { clusterId, nowMs } = deps.position();
+    const { revision, sizeBytes, expected } = await deps.capture(path).catch(failedAt("no snapshot could be taken"));
+    const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
+    const verdict = await deps
+      .callWorker(timeoutMs, "try", path, expected)
+      .catch(failedAt("the trial of the snapshot failed"));
     const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
-    if (verdict === "same") return { path, snapshot, limitMs };
+    if (verdict === "same") return { path, snapshot, timeoutMs };
     await rm(path);
   }
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
@@ -89,14 +97,14 @@ async function triedSnapshot(
 
 /** A clone may back up the same revision in the same second. The backup then gets the name of a later second. */
 async function claimedBackup(
-  parts: AttemptParts,
+  deps: AttemptDeps,
   path: string,
   snapshot: Omit<Backup, "name" | "series">,
   listed: readonly Backup[],
 ): Promise<Backup> {
   for (let count = 0; count < CLAIMS_MAX; count++) {
-    const backup = await parts.record({ ...snapshot, timeMs: snapshot.timeMs + 1000 * count }, listed);
-    if (await parts.ask(SHORT_WORK_MS, "claim", parts.config.destination, path, backup)) return backup;
+    const backup = await deps.record({ ...snapshot, timeMs: snapshot.timeMs + 1000 * count }, listed);
+    if (await deps.callWorker(SHORT_TIMEOUT_MS, "claim", deps.config.destination, path, backup)) return backup;
   }
   throw new Error(
     `another cluster with the same id has taken ${CLAIMS_MAX} names in a row: give each its own --backup-to`,
@@ -105,15 +113,15 @@ async function claimedBackup(
 
 /** Goes on after a refusal: one backup that is locked must not keep all later ones there. */
 async function removeExpired(
-  parts: AttemptParts,
+  deps: AttemptDeps,
   backups: readonly Backup[],
 ): Promise<{ left: Backup[]; problem: string | null }> {
-  const { config, ask, log } = parts;
+  const { config, callWorker, log } = deps;
   const left = new Set(backups);
   let problem: string | null = null;
-  for (const backup of parts.expired(backups)) {
+  for (const backup of deps.expired(backups)) {
     try {
-      const isRemoved = await ask(SHORT_WORK_MS, "expire", config.destination, backup);
+      const isRemoved = await callWorker(SHORT_TIMEOUT_MS, "expire", config.destination, backup);
       left.delete(backup);
       const fields = { place: config.destination, name: backup.name };
       if (isRemoved) log.info("removed an expired backup", fields);

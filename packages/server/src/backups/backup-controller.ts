@@ -21,7 +21,7 @@ import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { freeMemory } from "../system/free-memory.ts";
-import { attemptBackup, type Made, SHORT_WORK_MS } from "./backup-attempt.ts";
+import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { Ledger, locationOf } from "./ledger.ts";
 import {
@@ -30,15 +30,15 @@ import {
   MemoryGuard,
   pauseMsAfterKills,
   WORKER_BYTES,
-  withKillMark,
+  withKillMarker,
 } from "./memory-guard.ts";
-import { latestOf, type Viewpoint } from "./retention.ts";
-import { type Candidate, cautionMs, pauseMsAfter, whoseTurn } from "./schedule.ts";
-import { noteSettings } from "./settings-file.ts";
+import { type ClusterPosition, latestOf } from "./retention.ts";
+import { backoffMsAfter, type Candidate, cautionMs, nextBackupMember } from "./schedule.ts";
+import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate } from "./snapshot-capture.ts";
-import { type Ask, BackupWorkers } from "./worker-process.ts";
+import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 
-export interface BackupDutyOptions {
+export interface BackupControllerOptions {
   readonly config: BackupConfig;
   readonly dataDirectory: string;
   /** --force-new-cluster. */
@@ -48,14 +48,14 @@ export interface BackupDutyOptions {
   readonly log: Log;
 }
 
-const LOOK_MS_MAX = 2000;
-const ANSWER_MS = 2000;
+const POLL_INTERVAL_MS_MAX = 2000;
+const REPORT_TIMEOUT_MS = 2000;
 /** Causes travel in every report. */
 const CAUSE_LENGTH_MAX = 400;
 
 /** Times in its fields are monotonic, so that a clock that is set neither brings a backup about nor holds one back. */
-export class BackupDuty {
-  readonly #options: BackupDutyOptions;
+export class BackupController {
+  readonly #options: BackupControllerOptions;
   readonly #scratch: string;
   readonly #workers: BackupWorkers;
   readonly #ledger: Ledger;
@@ -67,33 +67,34 @@ export class BackupDuty {
   #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
   #removalProblem: string | null = null;
   /** The latest listing of the place. */
-  #seen: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null = null;
+  #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
+    null;
   /** Every other member has answered the latest request for its report. */
-  #hasHeardAll = false;
+  #hasAllReports = false;
   #failureCount = 0;
-  #restsUntilMs = 0;
+  #backoffUntilMs = 0;
   /** How often in a row this member was killed during a backup while memory was tight, and until when it pauses for that. */
   #kills = { count: 0, pauseUntilMs: 0 };
   /** A member may have died of a backup. Until then this one makes none if its own memory is tight. */
   #cautiousUntilMs = 0;
   /** The ids of the members with --backup-to that answered the latest request. */
-  #answeringIds: readonly string[] = [];
+  #respondingIds: readonly string[] = [];
   /** The first look into the place counts as work: the others have to wait for what it finds. */
   #workingSinceMs: number | null = null;
   /** A linearizable read has succeeded since the work under way began. */
   #isConfirmed = false;
   #isStarted = false;
-  #isAsking = false;
+  #isFetchingReports = false;
   #listing: Promise<BackupListing> | null = null;
 
-  constructor(options: BackupDutyOptions) {
+  constructor(options: BackupControllerOptions) {
     const { timers } = options.member.options;
     this.#options = options;
     this.#scratch = resolve(options.dataDirectory, "backing-up");
     this.#workers = new BackupWorkers(timers);
     this.#memory = new MemoryGuard(timers, freeMemory);
     const { dataDirectory, isForked } = options;
-    const { clusterId } = this.#viewpoint();
+    const { clusterId } = this.#position();
     this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
     this.#intervals = new Intervals(timers);
     this.#startedMs = this.#nowMs();
@@ -109,21 +110,21 @@ export class BackupDuty {
     const { config, dataDirectory } = this.#options;
     this.#isStarted = true;
     void this.#work(async () => {
-      this.#noteKills(await killCountAt(this.#killMarkPath()));
+      this.#noteKills(await killCountAt(this.#killMarkerPath()));
       await this.#removeScratch();
-      noteSettings(dataDirectory, config.settings);
+      saveSettings(dataDirectory, config.settings);
       await this.#ledger.save();
-      const { clusterId } = this.#viewpoint();
-      const listed = await this.#withWorker(WORKER_BYTES, (ask) =>
-        ask(SHORT_WORK_MS, "prepare", config.destination, clusterId, this.#ledger.records),
+      const { clusterId } = this.#position();
+      const listed = await this.#withWorker(WORKER_BYTES, (callWorker) =>
+        callWorker(SHORT_TIMEOUT_MS, "prepare", config.destination, clusterId, this.#ledger.records),
       );
       await this.#noteListing(listed);
-      const viewpoint = this.#viewpoint();
+      const position = this.#position();
       const own = listed.filter((backup) => this.#isOwn(backup));
-      const latest = latestOf(own, viewpoint);
-      if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, viewpoint.nowMs - latest.timeMs) });
-    }).then(() => this.#look());
-    this.#intervals.every(Math.min(LOOK_MS_MAX, config.everyMs / 4), () => void this.#look());
+      const latest = latestOf(own, position);
+      if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, position.nowMs - latest.timeMs) });
+    }).then(() => this.#poll());
+    this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
   }
 
   /** Gives up an attempt under way. Resolves when its files on the member's own disk are gone. */
@@ -135,20 +136,22 @@ export class BackupDuty {
   }
 
   report(): BackupsReport {
-    const { destination: place, everyMs, settings } = this.#options.config;
+    const { destination, everyMs, settings } = this.#options.config;
     const nowMs = this.#nowMs();
     const last = this.#last;
     const failure = this.#failure;
     const obstacle = this.#obstacle();
-    const seen = this.#seen;
+    const seen = this.#lastListing;
     const workingSinceMs = this.#workingSinceMs;
     return {
-      place,
+      place: destination,
       everyMs,
       settings,
       watchedMs: nowMs - this.#startedMs,
       isReady:
-        obstacle === null && workingSinceMs === null && nowMs >= Math.max(this.#restsUntilMs, this.#kills.pauseUntilMs),
+        obstacle === null &&
+        workingSinceMs === null &&
+        nowMs >= Math.max(this.#backoffUntilMs, this.#kills.pauseUntilMs),
       ...(obstacle === null ? {} : { obstacle }),
       ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
       ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
@@ -164,14 +167,18 @@ export class BackupDuty {
 
   /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
-    const { destination: place } = this.#options.config;
-    this.#listing ??= this.#withWorker(WORKER_BYTES, (ask) => ask(SHORT_WORK_MS, "list", place))
+    const { destination } = this.#options.config;
+    this.#listing ??= this.#withWorker(WORKER_BYTES, (callWorker) => callWorker(SHORT_TIMEOUT_MS, "list", destination))
       .then(
         async (listed) => {
           await this.#noteListing(listed);
-          return { place, problem: "", backups: listed.map((backup) => ({ ...backup, isOwn: this.#isOwn(backup) })) };
+          return {
+            place: destination,
+            problem: "",
+            backups: listed.map((backup) => ({ ...backup, isOwn: this.#isOwn(backup) })),
+          };
         },
-        (error: Error) => ({ place, problem: error.message, backups: [] }),
+        (error: Error) => ({ place: destination, problem: error.message, backups: [] }),
       )
       .finally(() => {
         this.#listing = null;
@@ -179,56 +186,57 @@ export class BackupDuty {
     void this.#listing.then(done);
   };
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { config, member } = this.#options;
     const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs;
-    if (!isDue || this.#isAsking || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
-    this.#isAsking = true;
-    const others = await this.#askOthers();
-    this.#isAsking = false;
+    if (!isDue || this.#isFetchingReports || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
+    this.#isFetchingReports = true;
+    const others = await this.#fetchPeerReports();
+    this.#isFetchingReports = false;
     for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
     const id = idText(member.id);
-    if (this.#stopping.signal.aborted || whoseTurn([...others, { id, backups: this.report() }]) !== id) return;
+    if (this.#stopping.signal.aborted || nextBackupMember([...others, { id, backups: this.report() }]) !== id) return;
     await this.#work(() => this.#backUp());
   }
 
   /** Asks the other members after the listing, so that their records cover every listed backup that they made. */
   async #noteListing(listed: readonly Backup[]): Promise<void> {
     const atMs = this.#nowMs();
-    await this.#askOthers();
-    this.#seen = { listed, kept: this.#review(listed).kept, atMs };
+    await this.#fetchPeerReports();
+    this.#lastListing = { listed, kept: this.#review(listed).kept, atMs };
   }
 
   #review(listed: readonly Backup[]): Review {
     const runningMs = this.#nowMs() - this.#startedMs;
-    return review(listed, this.#ledger.records, this.#viewpoint(), this.#options.config, runningMs);
+    return review(listed, this.#ledger.records, this.#position(), this.#options.config, runningMs);
   }
 
   #isOwn(backup: Backup): boolean {
-    return backup.clusterId === this.#viewpoint().clusterId && isRecorded(backup, this.#ledger.records);
+    return backup.clusterId === this.#position().clusterId && isRecorded(backup, this.#ledger.records);
   }
 
   /**
    * Asks for the other members' reports, and adds their records to the ledger. Members of etcd, of earlier releases and without the flag
    * tell nothing of backups, like those that do not answer.
    */
-  async #askOthers(): Promise<Candidate[]> {
+  async #fetchPeerReports(): Promise<Candidate[]> {
     const { config, member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
-    const { answers } = await fanOut(others, (other) => client.report(other, membership.clusterId, ANSWER_MS));
+    const { answers } = await fanOut(others, (other) => client.report(other, membership.clusterId, REPORT_TIMEOUT_MS));
     const candidates = [...answers.values()].flatMap((answer) => {
       if (answer.kind !== "reported") return [];
       const { id, backups } = answer.report;
-      return isUnderstood(backups) ? [{ id, backups }] : [];
+      return isValidReport(backups) ? [{ id, backups }] : [];
     });
-    this.#hasHeardAll = others.every((other) => answers.get(other)?.kind === "reported");
-    const pauseMs = cautionMs(this.#answeringIds, candidates, config.everyMs);
+    this.#hasAllReports = others.every((other) => answers.get(other)?.kind === "reported");
+    const pauseMs = cautionMs(this.#respondingIds, candidates, config.everyMs);
     this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
-    this.#answeringIds = candidates.map(({ id }) => id);
+    this.#respondingIds = candidates.map(({ id }) => id);
     const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
     if (news.length > 0 && !this.#stopping.signal.aborted) {
-      if (this.#seen !== null) this.#seen = { ...this.#seen, kept: this.#review(this.#seen.listed).kept };
+      if (this.#lastListing !== null)
+        this.#lastListing = { ...this.#lastListing, kept: this.#review(this.#lastListing.listed).kept };
       // The next backup saves the ledger again, and fails with the cause.
       await this.#ledger.save().catch(() => {});
     }
@@ -244,18 +252,18 @@ export class BackupDuty {
     this.#isConfirmed = !isCautious && (await isUpToDate(member));
     if (!this.#isConfirmed) {
       // That is no failure of backups. The rest lets another member have its turn.
-      this.#restsUntilMs = this.#nowMs() + pauseMsAfter(1, config.everyMs);
+      this.#backoffUntilMs = this.#nowMs() + backoffMsAfter(1, config.everyMs);
       return;
     }
     const beganMs = this.#nowMs();
-    const attempt = (): Promise<Made> => this.#attempt(neededBytes);
+    const attempt = (): Promise<AttemptResult> => this.#attempt(neededBytes);
     const killCount = this.#kills.count;
     const { backup, listed, removalProblem } = await (isTight
-      ? withKillMark(this.#killMarkPath(), killCount, attempt)
+      ? withKillMarker(this.#killMarkerPath(), killCount, attempt)
       : attempt());
     const tookMs = this.#nowMs() - beganMs;
     this.#last = { backup: summaryOf(backup), atMs: beganMs };
-    this.#seen = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
+    this.#lastListing = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
     this.#failure = null;
     this.#kills = { count: 0, pauseUntilMs: 0 };
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
@@ -267,27 +275,30 @@ export class BackupDuty {
     });
   }
 
-  #attempt(neededBytes: number): Promise<Made> {
+  #attempt(neededBytes: number): Promise<AttemptResult> {
     assert(this.#isConfirmed, "a quorum has confirmed the state of a member that makes or deletes a backup");
     const { config, member, log } = this.#options;
-    return this.#withWorker(neededBytes, (ask, signal) =>
+    return this.#withWorker(neededBytes, (callWorker, signal) =>
       attemptBackup({
         config,
         scratch: this.#scratch,
-        ask,
+        callWorker,
         log,
         records: this.#ledger.records,
-        viewpoint: () => this.#viewpoint(),
+        position: () => this.#position(),
         expired: (listed) => this.#review(listed).expired,
-        record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasHeardAll),
+        record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
         capture: (path) => capture(member, path, this.#options.config.settings, signal),
       }),
     );
   }
 
-  #withWorker<Result>(neededBytes: number, work: (ask: Ask, signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  #withWorker<Result>(
+    neededBytes: number,
+    work: (callWorker: CallWorker, signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
     return this.#memory.run(neededBytes, this.#stopping.signal, (signal) =>
-      this.#workers.with((ask) => work(ask, signal), signal),
+      this.#workers.with((callWorker) => work(callWorker, signal), signal),
     );
   }
 
@@ -302,7 +313,7 @@ export class BackupDuty {
     log.warn("failed to make a backup", { place: config.destination, error: cause });
   }
 
-  #killMarkPath(): string {
+  #killMarkerPath(): string {
     return join(this.#scratch, "kills");
   }
 
@@ -318,7 +329,7 @@ export class BackupDuty {
       const cause = (error as Error).message.slice(0, CAUSE_LENGTH_MAX);
       this.#failureCount++;
       this.#failure = { cause, count: (this.#failure?.count ?? 0) + 1, atMs: this.#nowMs() };
-      this.#restsUntilMs = this.#failure.atMs + pauseMsAfter(this.#failure.count, config.everyMs);
+      this.#backoffUntilMs = this.#failure.atMs + backoffMsAfter(this.#failure.count, config.everyMs);
       log.warn("failed to make a backup", { place: config.destination, error: cause });
     } finally {
       this.#workingSinceMs = null;
@@ -344,7 +355,7 @@ export class BackupDuty {
     return isCorrupt ? "its data differ from the others'" : null;
   }
 
-  #viewpoint(): Viewpoint {
+  #position(): ClusterPosition {
     const { state, options } = this.#options.member;
     return {
       clusterId: idText(state.membership.clusterId),
@@ -367,7 +378,7 @@ function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"
 }
 
 /** Reports come from other releases too. One that makes no sense must neither end this member nor keep it from its turn. */
-function isUnderstood(backups: BackupsReport | undefined): backups is BackupsReport {
+function isValidReport(backups: BackupsReport | undefined): backups is BackupsReport {
   if (typeof backups?.everyMs !== "number") return false;
   return [backups.last, backups.failure].every((each) => each === undefined || typeof each?.ageMs === "number");
 }

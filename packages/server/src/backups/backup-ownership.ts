@@ -20,7 +20,7 @@ import type { BackupSeries, KeptBackups } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
-import { expiredOf, type Viewpoint } from "./retention.ts";
+import { type ClusterPosition, expiredOf } from "./retention.ts";
 
 /** --backup-every and --backup-keep. */
 export interface Policy {
@@ -51,25 +51,25 @@ export interface Review {
 export function review(
   listed: readonly Backup[],
   records: readonly BackupSeries[],
-  viewpoint: Viewpoint,
+  position: ClusterPosition,
   policy: Policy,
   runningMs: number,
 ): Review {
-  const withId = listed.filter(({ clusterId }) => clusterId === viewpoint.clusterId);
+  const withId = listed.filter(({ clusterId }) => clusterId === position.clusterId);
   const own = withId.filter((backup) => isRecorded(backup, records));
   const foreign = withId.filter((backup) => !isRecorded(backup, records));
-  const due = expiredOf(own, viewpoint, policy.keep, policy.everyMs);
+  const due = expiredOf(own, position, policy.keep, policy.everyMs);
   const deletable = new Set(
     records.flatMap((record) => {
       const isOfSeries = ({ series }: Backup): boolean => series === record.id;
       if (!due.some(isOfSeries) || isContested(record, foreign)) return [];
       if (!record.isInherited) return due.filter(isOfSeries);
       if (runningMs < 2 * record.everyMs + GRACE_MS) return [];
-      return expiredOf(own, viewpoint, record.keep, record.everyMs).filter(isOfSeries);
+      return expiredOf(own, position, record.keep, record.everyMs).filter(isOfSeries);
     }),
   );
   const kept = [...foreign, ...due.filter((backup) => !deletable.has(backup))];
-  const startedMs = viewpoint.nowMs - runningMs;
+  const startedMs = position.nowMs - runningMs;
   const summary = {
     count: kept.length,
     sizeBytes: kept.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
@@ -96,18 +96,18 @@ function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean 
 /**
  * The series of the next backup; null if that has to begin a new one.
  *
- * `hasHeardAll`: every other member has just reported its records. A backup beyond them is then from a clone that was made with the
+ * `hasAllReports`: every other member has just reported its records. A backup beyond them is then from a clone that was made with the
  * machine's memory. Otherwise it is taken for the last one of a member that has gone down since.
  */
 export function seriesToContinue(
   records: readonly BackupSeries[],
   listed: readonly Backup[],
-  hasHeardAll: boolean,
+  hasAllReports: boolean,
 ): string | null {
   const isForked = ({ id }: BackupSeries): boolean =>
     listed.some((backup) => backup.series === id && !isRecorded(backup, records));
   const latest = records.findLast(({ isInherited }) => !isInherited);
-  return latest === undefined || (hasHeardAll && isForked(latest)) ? null : latest.id;
+  return latest === undefined || (hasAllReports && isForked(latest)) ? null : latest.id;
 }
 
 /** Joins two lists of records. The result has the most recently written series last. */

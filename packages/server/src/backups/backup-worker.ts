@@ -8,32 +8,32 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { isRecorded } from "./backup-ownership.ts";
 import { tailOf } from "./directory-destination.ts";
-import { openPlace } from "./index.ts";
+import { openDestination } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
-import type { Answer, Order, Works } from "./worker-process.ts";
+import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
-const WORKS: Works = {
-  list: async (place) => listWithSeries(await openPlace(place)),
-  prepare: async (place, clusterId, records) =>
-    prepareAndList(await openPlace(place), clusterId, Date.now(), (backup) =>
+const COMMANDS: WorkerCommands = {
+  list: async (destination) => listWithSeries(await openDestination(destination)),
+  prepare: async (destination, clusterId, records) =>
+    prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) =>
       records === undefined ? backup.series === "" : isRecorded(backup, records),
     ),
   try: async (path, expected) => {
-    const { appendDigest, tryRestoring } = await import("./restore-verification.ts");
-    giveWay();
+    const { appendDigest, verifyByRestore } = await import("./restore-verification.ts");
+    lowerPriority();
     await appendDigest(path);
-    return tryRestoring(path, expected);
+    return verifyByRestore(path, expected);
   },
-  claim: async (place, path, backup) => {
-    if (await claim(await openPlace(place), backup, await tailOf(path, DIGEST_BYTES))) return true;
+  claim: async (destination, path, backup) => {
+    if (await claim(await openDestination(destination), backup, await tailOf(path, DIGEST_BYTES))) return true;
     // The next name has the next second. The jitter separates two writers that have both given way.
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },
-  put: async (place, path, name, wantsProgress) =>
-    (await openPlace(place)).put(path, name, wantsProgress ? progressReporter() : undefined),
-  expire: async (place, backup) => expire(await openPlace(place), backup),
-  remove: async (place, name) => (await openPlace(place)).remove(name),
+  put: async (destination, path, name, wantsProgress) =>
+    (await openDestination(destination)).put(path, name, wantsProgress ? progressReporter() : undefined),
+  expire: async (destination, backup) => expire(await openDestination(destination), backup),
+  remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };
 
 const CLAIM_JITTER_MS = 500;
@@ -45,12 +45,12 @@ function progressReporter(): () => void {
   return () => {
     if (performance.now() - reportedAtMs < PROGRESS_EVERY_MS) return;
     reportedAtMs = performance.now();
-    process.send!({ isProgress: true } satisfies Answer, () => {});
+    process.send!({ isProgress: true } satisfies WorkerResponse, () => {});
   };
 }
 
 /** Lets the member have the processor first. */
-function giveWay(): void {
+function lowerPriority(): void {
   try {
     setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   } catch {
@@ -67,9 +67,9 @@ try {
 disableV8HelperThreads();
 // An orderly exit would wait for a thread that hangs in a file server's call.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
-process.on("message", ({ kind, args }: Order) => {
-  const answer = (message: Answer): void => void process.send!(message, () => {});
-  (WORKS[kind] as (...args: readonly unknown[]) => Promise<unknown>)(...args).then(
+process.on("message", ({ kind, args }: WorkerRequest) => {
+  const answer = (message: WorkerResponse): void => void process.send!(message, () => {});
+  (COMMANDS[kind] as (...args: readonly unknown[]) => Promise<unknown>)(...args).then(
     (result) => answer({ result }),
     (error: Error) => answer({ problem: error.message }),
   );

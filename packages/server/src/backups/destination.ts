@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import type { Backup } from "../config/backup-names.ts";
 
 /** All methods reject with an Error for people, which holds no credentials. */
-export interface Place {
+export interface BackupDestination {
   /** An absolute path, or s3://BUCKET/PREFIX. A backup is found at this, a slash and its name. */
   readonly text: string;
   /** The backups of all clusters, the oldest first. Files with other names are left out. owner-markers.ts adds the series. */

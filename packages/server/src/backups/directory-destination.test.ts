@@ -15,57 +15,57 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { compare } from "./destination.ts";
-import { checkRoom, Folder } from "./directory-destination.ts";
+import { checkFreeSpace, DirectoryDestination } from "./directory-destination.ts";
 
 const nameOf = (revision: number, clusterId = "c1"): string =>
   `quorate-20260101T000000Z-rev${revision}-${clusterId}.db`;
 
-async function prepared(t: TestContext): Promise<{ folder: Folder; file: string }> {
+async function prepared(t: TestContext): Promise<{ folder: DirectoryDestination; file: string }> {
   const root = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(root, { recursive: true }));
-  const folder = new Folder(join(root, "made/backups"));
-  await folder.prepare("c1", Date.now());
+  const directory = new DirectoryDestination(join(root, "made/backups"));
+  await directory.prepare("c1", Date.now());
   writeFileSync(join(root, "file"), "contents", { mode: 0o644 });
-  return { folder, file: join(root, "file") };
+  return { folder: directory, file: join(root, "file") };
 }
 
 test("what is put is listed and fetched, and only its owner may read it", async (t) => {
-  const { folder, file } = await prepared(t);
-  await folder.put(file, nameOf(1));
-  assert.deepEqual(readdirSync(folder.text), [nameOf(1)]);
-  assert.equal((await folder.list())[0]?.sizeBytes, 8);
-  await folder.fetch(nameOf(1), `${file}.fetched`);
+  const { folder: directory, file } = await prepared(t);
+  await directory.put(file, nameOf(1));
+  assert.deepEqual(readdirSync(directory.text), [nameOf(1)]);
+  assert.equal((await directory.list())[0]?.sizeBytes, 8);
+  await directory.fetch(nameOf(1), `${file}.fetched`);
   assert.equal(readFileSync(`${file}.fetched`, "utf8"), "contents");
-  for (const path of [folder.text, join(folder.text, nameOf(1)), `${file}.fetched`])
+  for (const path of [directory.text, join(directory.text, nameOf(1)), `${file}.fetched`])
     assert.equal(statSync(path).mode & 0o077, 0, path);
 });
 
 test("other files, folders and links are no backups, whatever their names", async (t) => {
-  const { folder, file } = await prepared(t);
-  writeFileSync(join(folder.text, "notes.txt"), "");
-  mkdirSync(join(folder.text, nameOf(1)));
-  symlinkSync(file, join(folder.text, nameOf(2)));
-  assert.deepEqual(await folder.list(), []);
+  const { folder: directory, file } = await prepared(t);
+  writeFileSync(join(directory.text, "notes.txt"), "");
+  mkdirSync(join(directory.text, nameOf(1)));
+  symlinkSync(file, join(directory.text, nameOf(2)));
+  assert.deepEqual(await directory.list(), []);
 });
 
 test("a put that fails leaves nothing", async (t) => {
-  const { folder, file } = await prepared(t);
-  mkdirSync(join(folder.text, nameOf(1)));
-  await assert.rejects(folder.put(file, nameOf(1)));
-  assert.deepEqual(readdirSync(folder.text), [nameOf(1)]);
+  const { folder: directory, file } = await prepared(t);
+  mkdirSync(join(directory.text, nameOf(1)));
+  await assert.rejects(directory.put(file, nameOf(1)));
+  assert.deepEqual(readdirSync(directory.text), [nameOf(1)]);
 });
 
 test("unfinished files are removed if they are this cluster's and nobody writes them", async (t) => {
-  const { folder } = await prepared(t);
+  const { folder: directory } = await prepared(t);
   const [abandoned, ...others] = [nameOf(1), nameOf(2, "c2"), "mine.db", nameOf(3)].map(
     (name) => `${name}.0123abcd.partial`,
   );
   for (const name of [abandoned!, ...others]) {
-    writeFileSync(join(folder.text, name), "");
-    utimesSync(join(folder.text, name), 1000, name === others.at(-1) ? 2000 : 1000);
+    writeFileSync(join(directory.text, name), "");
+    utimesSync(join(directory.text, name), 1000, name === others.at(-1) ? 2000 : 1000);
   }
-  await folder.prepare("c1", 2_001_000);
-  assert.deepEqual(readdirSync(folder.text).sort(), others.sort());
+  await directory.prepare("c1", 2_001_000);
+  assert.deepEqual(readdirSync(directory.text).sort(), others.sort());
 });
 
 test("bytes that come back changed are noticed", async () => {
@@ -78,7 +78,7 @@ test("bytes that come back changed are noticed", async () => {
 
 test("what would fill the member's disk is refused", () => {
   assert.throws(
-    () => checkRoom(tmpdir(), "it", 2 ** 60),
+    () => checkFreeSpace(tmpdir(), "it", 2 ** 60),
     /no space left on the member's disk: it needs \d+ MiB and leaves 256 MiB free/,
   );
 });

@@ -11,15 +11,15 @@ import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { type Backup, backupOf, byTime } from "../config/backup-names.ts";
 import { freeBytes } from "../storage/storage-disk.ts";
-import { compare, type Place, RESERVE_BYTES } from "./destination.ts";
+import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
 /** An unfinished file that has not grown for so long has no writer any more. */
 const ABANDONED_MS = 60_000;
 /** Each stretch is synced by itself, so that a log on the same disk never waits behind gigabytes. */
-const STRETCH_BYTES = 4 * 1024 * 1024;
+const SYNC_CHUNK_BYTES = 4 * 1024 * 1024;
 
-export class Folder implements Place {
+export class DirectoryDestination implements BackupDestination {
   readonly text: string;
 
   constructor(path: string) {
@@ -69,7 +69,7 @@ export class Folder implements Place {
   }
 
   async put(path: string, name: string): Promise<void> {
-    await this.#checkRoom(path);
+    await this.#checkFreeSpace(path);
     const partial = join(this.text, `${name}.${randomBytes(4).toString("hex")}.partial`);
     try {
       await copyDurably(path, partial);
@@ -88,14 +88,14 @@ export class Folder implements Place {
   }
 
   /** The file at `path` lies on the member's own disk. If the folder does too, backups must not take the room that the log needs. */
-  async #checkRoom(path: string): Promise<void> {
-    const [file, folder] = await Promise.all([stat(path), stat(this.text)]);
-    if (file.dev === folder.dev) checkRoom(this.text, "the backup", file.size);
+  async #checkFreeSpace(path: string): Promise<void> {
+    const [file, directory] = await Promise.all([stat(path), stat(this.text)]);
+    if (file.dev === directory.dev) checkFreeSpace(this.text, "the backup", file.size);
   }
 }
 
 /** Throws unless `neededBytes` can be written in a directory of the member's own disk, with {@link RESERVE_BYTES} left. */
-export function checkRoom(directory: string, purpose: string, neededBytes: number): void {
+export function checkFreeSpace(directory: string, purpose: string, neededBytes: number): void {
   const free = freeBytes(directory);
   if (free >= neededBytes + RESERVE_BYTES) return;
   const [needed, reserve, left] = [neededBytes, RESERVE_BYTES, free].map(
@@ -127,8 +127,8 @@ async function renameExclusively(from: string, to: string): Promise<void> {
 async function copyDurably(from: string, to: string): Promise<void> {
   const target = await open(to, "wx", 0o600);
   try {
-    for await (const stretch of createReadStream(from, { highWaterMark: STRETCH_BYTES })) {
-      await target.writeFile(stretch as Buffer);
+    for await (const chunk of createReadStream(from, { highWaterMark: SYNC_CHUNK_BYTES })) {
+      await target.writeFile(chunk as Buffer);
       await target.datasync();
     }
   } finally {

@@ -43,20 +43,20 @@ class Member {
   }
 
   /** Makes a backup at each of these hours, as backup-attempt.ts does. Resolves with the last. */
-  async backUp(hours: readonly number[], hasHeardAll = true): Promise<Backup> {
+  async backUp(hours: readonly number[], hasAllReports = true): Promise<Backup> {
     const policy = { everyMs: HOUR_MS, keep: parseRetention(this.#keep) };
     for (const hour of hours) {
-      const viewpoint = { clusterId: "c1", revision: Math.floor(10 * hour) + 1, nowMs: START_MS + hour * HOUR_MS };
+      const position = { clusterId: "c1", revision: Math.floor(10 * hour) + 1, nowMs: START_MS + hour * HOUR_MS };
       const expire = (): void => {
         const runningMs = (hour - this.#startHour) * HOUR_MS;
-        const { expired, kept } = review(this.#destination, this.ledger.records, viewpoint, policy, runningMs);
+        const { expired, kept } = review(this.#destination, this.ledger.records, position, policy, runningMs);
         for (const backup of expired) this.#destination.splice(this.#destination.indexOf(backup), 1);
         this.deleted.push(...expired);
         this.kept = kept;
       };
       expire();
-      const snapshot = { timeMs: viewpoint.nowMs, revision: viewpoint.revision, clusterId: "c1", sizeBytes: 1 };
-      this.#destination.push(await this.ledger.add(snapshot, policy, this.#destination, hasHeardAll));
+      const snapshot = { timeMs: position.nowMs, revision: position.revision, clusterId: "c1", sizeBytes: 1 };
+      this.#destination.push(await this.ledger.add(snapshot, policy, this.#destination, hasAllReports));
       expire();
     }
     return this.#destination.at(-1)!;

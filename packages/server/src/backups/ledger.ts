@@ -71,15 +71,15 @@ export class Ledger {
 
   /**
    * Names a backup and records it durably, before it is stored: no crash then leaves a backup that its cluster does not know.
-   * `listed` and `hasHeardAll`: see {@link seriesToContinue}. Rejects with the system's error.
+   * `listed` and `hasAllReports`: see {@link seriesToContinue}. Rejects with the system's error.
    */
   async add(
     snapshot: Omit<Backup, "name" | "series">,
     { everyMs, keep }: Policy,
     listed: readonly Backup[],
-    hasHeardAll: boolean,
+    hasAllReports: boolean,
   ): Promise<Backup> {
-    const continued = seriesToContinue(this.#records, listed, hasHeardAll);
+    const continued = seriesToContinue(this.#records, listed, hasAllReports);
     const isOwn = this.#records.some(({ id, isInherited }) => id === continued && !isInherited);
     assert(continued === null || isOwn, "an inherited series is not continued");
     const id = continued ?? randomBytes(4).toString("hex");

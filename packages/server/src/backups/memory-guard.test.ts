@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
-import { killCountAt, MemoryGuard, pauseMsAfterKills, withKillMark } from "./memory-guard.ts";
+import { killCountAt, MemoryGuard, pauseMsAfterKills, withKillMarker } from "./memory-guard.ts";
 
 const MIB = 1024 * 1024;
 const NEVER = new AbortController().signal;
@@ -58,11 +58,11 @@ test("a member that stops aborts the work too", async () => {
 });
 
 test("only a kill leaves the mark, and the pause grows with each", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const path = join(folder, "scratch/kills");
-  assert.equal(await withKillMark(path, 2, () => killCountAt(path)), 3);
-  await assert.rejects(withKillMark(path, 2, () => Promise.reject(new Error("failed"))));
+  const directory = mkdtempSync(join(tmpdir(), "quorate-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, "scratch/kills");
+  assert.equal(await withKillMarker(path, 2, () => killCountAt(path)), 3);
+  await assert.rejects(withKillMarker(path, 2, () => Promise.reject(new Error("failed"))));
   assert.equal(await killCountAt(path), 0);
   assert.deepEqual(
     [1, 2, 3, 9999].map((count) => pauseMsAfterKills(count) / 60_000),

@@ -100,7 +100,7 @@ export class MemoryGuard {
 }
 
 /** Runs `work` with a file at `path` that only a kill leaves behind. It is not synced, because the page cache survives a kill. */
-export async function withKillMark<Result>(
+export async function withKillMarker<Result>(
   path: string,
   earlierKillCount: number,
   work: () => Promise<Result>,
@@ -114,7 +114,7 @@ export async function withKillMark<Result>(
   }
 }
 
-/** How often in a row the process was killed in {@link withKillMark}; 0 if it was not the last time. Never rejects. */
+/** How often in a row the process was killed in {@link withKillMarker}; 0 if it was not the last time. Never rejects. */
 export async function killCountAt(path: string): Promise<number> {
   const text = await readFile(path, "utf8").catch(() => "");
   return /^\d{1,6}$/.test(text) ? Number(text) : 0;

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import type { Place } from "./destination.ts";
-import { openPlace } from "./index.ts";
+import type { BackupDestination } from "./destination.ts";
+import { openDestination } from "./index.ts";
 import { claim, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
 
 const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
@@ -19,7 +19,8 @@ const at = (hour: number, series: string): Backup => ({
   series,
 });
 const digestOf = (text: string): Buffer => createHash("sha256").update(text).digest();
-const seriesIn = async (place: Place): Promise<string[]> => (await listWithSeries(place)).map(({ series }) => series);
+const seriesIn = async (destination: BackupDestination): Promise<string[]> =>
+  (await listWithSeries(destination)).map(({ series }) => series);
 
 function scratch(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), "quorate-"));
@@ -27,92 +28,94 @@ function scratch(t: TestContext): string {
   return path;
 }
 
-function bucketAt({ endpoint }: FakeS3): Promise<Place> {
+function bucketAt({ endpoint }: FakeS3): Promise<BackupDestination> {
   const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "key" };
-  return openPlace("s3://vault/a", { ...keys, AWS_ENDPOINT_URL_S3: endpoint });
+  return openDestination("s3://vault/a", { ...keys, AWS_ENDPOINT_URL_S3: endpoint });
 }
 
 /** Stores a file that ends with its digest, as a snapshot does. A backup without a series is stored as by an earlier release. */
-async function store(t: TestContext, place: Place, backup: Backup): Promise<void> {
+async function store(t: TestContext, destination: BackupDestination, backup: Backup): Promise<void> {
   const text = `written by "${backup.series}"`;
   const path = join(scratch(t), "snapshot.db");
   writeFileSync(path, Buffer.concat([Buffer.from(text), digestOf(text)]));
-  if (backup.series !== "") assert.ok(await claim(place, backup, digestOf(text)));
-  await place.put(path, backup.name);
+  if (backup.series !== "") assert.ok(await claim(destination, backup, digestOf(text)));
+  await destination.put(path, backup.name);
 }
 
-const DESTINATIONS: Readonly<Record<string, (t: TestContext) => Promise<Place>>> = {
-  folder: (t) => openPlace(scratch(t)),
+const DESTINATIONS: Readonly<Record<string, (t: TestContext) => Promise<BackupDestination>>> = {
+  folder: (t) => openDestination(scratch(t)),
   bucket: async (t) => bucketAt(await FakeS3.start(t)),
 };
 
 for (const [kind, open] of Object.entries(DESTINATIONS)) {
   test(`in a ${kind}, a listing tells who wrote each backup, and an expired one goes with its marker`, async (t) => {
-    const place = await open(t);
-    for (const [hour, series] of [OURS, CLONE, ""].entries()) await store(t, place, at(hour, series));
-    assert.deepEqual(await seriesIn(place), [OURS, CLONE, ""]);
-    const [ours] = await listWithSeries(place);
-    assert.equal(await expire(place, ours!), true);
-    assert.equal(await expire(place, ours!), true, "another member has deleted it first");
-    assert.deepEqual([await seriesIn(place), (await place.names("")).length], [[CLONE, ""], 3]);
+    const destination = await open(t);
+    for (const [hour, series] of [OURS, CLONE, ""].entries()) await store(t, destination, at(hour, series));
+    assert.deepEqual(await seriesIn(destination), [OURS, CLONE, ""]);
+    const [ours] = await listWithSeries(destination);
+    assert.equal(await expire(destination, ours!), true);
+    assert.equal(await expire(destination, ours!), true, "another member has deleted it first");
+    assert.deepEqual([await seriesIn(destination), (await destination.names("")).length], [[CLONE, ""], 3]);
   });
 
   test(`in a ${kind}, nobody gets a name that is stored or claimed, and two never get the same`, async (t) => {
-    const place = await open(t);
-    await store(t, place, at(0, ""));
-    assert.equal(await claim(place, at(0, CLONE), digestOf("")), false);
-    assert.equal(await claim(place, at(1, OURS), digestOf("")), true);
-    assert.equal(await claim(place, at(1, CLONE), digestOf("")), false);
+    const destination = await open(t);
+    await store(t, destination, at(0, ""));
+    assert.equal(await claim(destination, at(0, CLONE), digestOf("")), false);
+    assert.equal(await claim(destination, at(1, OURS), digestOf("")), true);
+    assert.equal(await claim(destination, at(1, CLONE), digestOf("")), false);
     for (let hour = 2; hour < 6; hour++) {
-      const results = await Promise.all([OURS, CLONE].map((series) => claim(place, at(hour, series), digestOf(""))));
-      const markers = await place.names(`.owner-20260101T0${hour}`);
+      const results = await Promise.all(
+        [OURS, CLONE].map((series) => claim(destination, at(hour, series), digestOf(""))),
+      );
+      const markers = await destination.names(`.owner-20260101T0${hour}`);
       assert.ok(markers.length <= 1);
       assert.equal(results.filter((hasWon) => hasWon).length, markers.length);
     }
   });
 
   test(`in a ${kind}, a file that an earlier release has stored under our name is not deleted`, async (t) => {
-    const place = await open(t);
-    assert.ok(await claim(place, at(0, OURS), digestOf("ours")));
-    await store(t, place, at(0, ""));
-    assert.equal(await expire(place, (await listWithSeries(place))[0]!), false);
-    assert.deepEqual(await seriesIn(place), [""]);
+    const destination = await open(t);
+    assert.ok(await claim(destination, at(0, OURS), digestOf("ours")));
+    await store(t, destination, at(0, ""));
+    assert.equal(await expire(destination, (await listWithSeries(destination))[0]!), false);
+    assert.deepEqual(await seriesIn(destination), [""]);
   });
 
   test(`in a ${kind}, a cluster deletes its own markers that have had no backup for a day`, async (t) => {
-    const place = await open(t);
-    await store(t, place, at(0, OURS));
-    for (const backup of [at(1, OURS), at(2, CLONE), at(4, OURS)]) await claim(place, backup, digestOf(""));
-    await prepareAndList(place, "c1", at(3, "").timeMs + DAY_MS, ({ series }) => series === OURS);
-    const hours = (await place.names(".owner-")).map((name) => /T0(\d)/.exec(name)![1]);
+    const destination = await open(t);
+    await store(t, destination, at(0, OURS));
+    for (const backup of [at(1, OURS), at(2, CLONE), at(4, OURS)]) await claim(destination, backup, digestOf(""));
+    await prepareAndList(destination, "c1", at(3, "").timeMs + DAY_MS, ({ series }) => series === OURS);
+    const hours = (await destination.names(".owner-")).map((name) => /T0(\d)/.exec(name)![1]);
     assert.deepEqual(hours.sort(), ["0", "2", "4"]);
   });
 }
 
 test("a backup with markers of two series is nobody's", async (t) => {
-  const place = await openPlace(scratch(t));
-  await store(t, place, at(0, OURS));
-  await place.putEmpty((await place.names(".owner-"))[0]!.replace(OURS, CLONE));
-  assert.deepEqual(await seriesIn(place), [""]);
+  const destination = await openDestination(scratch(t));
+  await store(t, destination, at(0, OURS));
+  await destination.putEmpty((await destination.names(".owner-"))[0]!.replace(OURS, CLONE));
+  assert.deepEqual(await seriesIn(destination), [""]);
 });
 
 test("a file in a folder is never overwritten", async (t) => {
-  const place = await openPlace(scratch(t));
-  await store(t, place, at(0, OURS));
-  await assert.rejects(store(t, place, at(0, "")), /has just been written by another/);
-  assert.match(readFileSync(join(place.text, at(0, "").name), "latin1"), /^written by "aaaaaaaa"/);
-  assert.equal((await place.names("")).length, 2);
+  const destination = await openDestination(scratch(t));
+  await store(t, destination, at(0, OURS));
+  await assert.rejects(store(t, destination, at(0, "")), /has just been written by another/);
+  assert.match(readFileSync(join(destination.text, at(0, "").name), "latin1"), /^written by "aaaaaaaa"/);
+  assert.equal((await destination.names("")).length, 2);
 });
 
 test("an object that cannot be read stays, unless it is archived", async (t) => {
   const s3 = await FakeS3.start(t);
-  const place = await bucketAt(s3);
-  await store(t, place, at(0, OURS));
-  const [backup] = await listWithSeries(place);
+  const destination = await bucketAt(s3);
+  await store(t, destination, at(0, OURS));
+  const [backup] = await listWithSeries(destination);
   s3.faults.GetObject = (call) => call.refuse(403, "AccessDenied");
-  await assert.rejects(expire(place, backup!), /needs s3:GetObject/);
+  await assert.rejects(expire(destination, backup!), /needs s3:GetObject/);
   assert.equal(s3.objects.size, 2);
   s3.faults.GetObject = (call) => call.refuse(403, "InvalidObjectState");
-  assert.equal(await expire(place, backup!), true);
+  assert.equal(await expire(destination, backup!), true);
   assert.equal(s3.objects.size, 0);
 });

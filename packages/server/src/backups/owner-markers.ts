@@ -14,7 +14,7 @@
  * backup-ownership.ts asserts the third. The others are about a destination that other writers change, so owner-markers.test.ts checks them.
  */
 import { type Backup, backupOf } from "../config/backup-names.ts";
-import type { Place } from "./destination.ts";
+import type { BackupDestination } from "./destination.ts";
 
 /** A snapshot ends with its SHA-256. */
 export const DIGEST_BYTES = 32;
@@ -33,11 +33,11 @@ interface Marker {
   readonly digest: string;
 }
 
-/** Like `place.list()`, with the series of each backup. Rejects with the destination's error. */
-export async function listWithSeries(place: Place): Promise<Backup[]> {
+/** Like `destination.list()`, with the series of each backup. Rejects with the destination's error. */
+export async function listWithSeries(destination: BackupDestination): Promise<Backup[]> {
   // In this order every listed backup has its marker already.
-  const listed = await place.list();
-  const seriesOf = seriesLookup(await markersIn(place, PREFIX));
+  const listed = await destination.list();
+  const seriesOf = seriesLookup(await markersIn(destination, PREFIX));
   return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
 }
 
@@ -46,21 +46,21 @@ export async function listWithSeries(place: Place): Promise<Backup[]> {
  * the cluster has recorded a backup with its id. Resolves like {@link listWithSeries}.
  */
 export async function prepareAndList(
-  place: Place,
+  destination: BackupDestination,
   clusterId: string,
   nowMs: number,
   isOwn: (backup: Backup) => boolean,
 ): Promise<Backup[]> {
-  const listed = await place.list().catch(noneIfMissing);
-  const markers = await markersIn(place, PREFIX).catch(noneIfMissing);
+  const listed = await destination.list().catch(noneIfMissing);
+  const markers = await markersIn(destination, PREFIX).catch(noneIfMissing);
   const seriesOf = seriesLookup(markers);
-  await place.prepare(clusterId, nowMs, (backup) => isOwn({ ...backup, series: seriesOf(backup) }));
+  await destination.prepare(clusterId, nowMs, (backup) => isOwn({ ...backup, series: seriesOf(backup) }));
   const names = new Set(listed.map(({ name }) => name));
   const orphans = markers.filter(
     ({ backup }) =>
       !names.has(backup.name) && backup.clusterId === clusterId && isOwn(backup) && nowMs - backup.timeMs > ORPHANED_MS,
   );
-  await removeMarkers(place, orphans.slice(0, ORPHANS_MAX));
+  await removeMarkers(destination, orphans.slice(0, ORPHANS_MAX));
   return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
 }
 
@@ -68,13 +68,13 @@ export async function prepareAndList(
  * Reserves the name of `backup` for its series. `digest`: the last {@link DIGEST_BYTES} of the file that will be stored. Resolves with
  * false if another writer has the name or wants it too; both may then get false. Rejects with the destination's error.
  */
-export async function claim(place: Place, backup: Backup, digest: Buffer): Promise<boolean> {
+export async function claim(destination: BackupDestination, backup: Backup, digest: Buffer): Promise<boolean> {
   const prefix = prefixOf(backup);
-  if ((await place.names(prefix)).length > 0 || (await exists(place, backup))) return false;
+  if ((await destination.names(prefix)).length > 0 || (await exists(destination, backup))) return false;
   const name = `${prefix}${backup.series}-${shortened(digest)}`;
-  await place.putEmpty(name);
-  if ((await place.names(prefix)).every((each) => each === name)) return true;
-  await removeMarkers(place, [{ name }]);
+  await destination.putEmpty(name);
+  if ((await destination.names(prefix)).every((each) => each === name)) return true;
+  await removeMarkers(destination, [{ name }]);
   return false;
 }
 
@@ -82,23 +82,23 @@ export async function claim(place: Place, backup: Backup, digest: Buffer): Promi
  * Deletes a listed backup and its marker. Resolves with false, and deletes only the marker, if the file is not the one that the marker
  * was written for. Rejects with the destination's error.
  */
-export async function expire(place: Place, backup: Backup): Promise<boolean> {
-  const markers = await markersIn(place, `${prefixOf(backup)}${backup.series}-`);
+export async function expire(destination: BackupDestination, backup: Backup): Promise<boolean> {
+  const markers = await markersIn(destination, `${prefixOf(backup)}${backup.series}-`);
   let isMarked = true;
   try {
-    const digest = await place.tail(backup, DIGEST_BYTES);
+    const digest = await destination.tail(backup, DIGEST_BYTES);
     isMarked = markers.some((marker) => digest === null || marker.digest === shortened(digest));
-    if (isMarked) await place.remove(backup.name);
+    if (isMarked) await destination.remove(backup.name);
   } catch (error) {
     // Another member may have deleted the backup since the listing.
-    if (await exists(place, backup)) throw error;
+    if (await exists(destination, backup)) throw error;
   }
-  await removeMarkers(place, markers);
+  await removeMarkers(destination, markers);
   return isMarked;
 }
 
-async function markersIn(place: Place, prefix: string): Promise<Marker[]> {
-  return (await place.names(prefix)).flatMap((name) => {
+async function markersIn(destination: BackupDestination, prefix: string): Promise<Marker[]> {
+  return (await destination.names(prefix)).flatMap((name) => {
     const [, stem, series = "", digest = ""] = MARKER.exec(name) ?? [];
     const backup = backupOf(`quorate-${stem}.db`);
     return backup === null ? [] : [{ name, backup: { ...backup, series }, digest }];
@@ -114,16 +114,16 @@ function seriesLookup(markers: readonly Marker[]): (backup: Backup) => string {
 }
 
 /** Stops at the first failure, and never rejects. */
-async function removeMarkers(place: Place, markers: readonly Pick<Marker, "name">[]): Promise<void> {
+async function removeMarkers(destination: BackupDestination, markers: readonly Pick<Marker, "name">[]): Promise<void> {
   try {
-    for (const { name } of markers) await place.remove(name);
+    for (const { name } of markers) await destination.remove(name);
   } catch {
     // A later attempt deletes the markers that have no backup.
   }
 }
 
-async function exists(place: Place, { name }: Backup): Promise<boolean> {
-  return (await place.names(name)).includes(name);
+async function exists(destination: BackupDestination, { name }: Backup): Promise<boolean> {
+  return (await destination.names(name)).includes(name);
 }
 
 function prefixOf({ name }: Backup): string {

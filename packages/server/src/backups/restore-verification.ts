@@ -7,7 +7,7 @@ import { CompactedError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { keysHashOf } from "../offline-tools/snapshot-file.ts";
-import { checkRoom } from "./directory-destination.ts";
+import { checkFreeSpace } from "./directory-destination.ts";
 
 /** The member's own HashKV. */
 export interface ExpectedHash {
@@ -31,9 +31,9 @@ export async function appendDigest(path: string): Promise<void> {
 }
 
 /** Restores into a directory beside the file, and removes that again. Rejects if the restore fails or the hashes differ. */
-export async function tryRestoring(snapshotPath: string, expected: ExpectedHash): Promise<Verdict> {
+export async function verifyByRestore(snapshotPath: string, expected: ExpectedHash): Promise<Verdict> {
   const dataDirectory = `${snapshotPath}.restored`;
-  checkRoom(dirname(snapshotPath), "trying the backup", (await stat(snapshotPath)).size);
+  checkFreeSpace(dirname(snapshotPath), "trying the backup", (await stat(snapshotPath)).size);
   try {
     await restoreSnapshot(
       {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseRetention } from "../config/backups.ts";
-import { expiredOf, latestOf, type Viewpoint } from "./retention.ts";
+import { type ClusterPosition, expiredOf, latestOf } from "./retention.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);
@@ -11,7 +11,7 @@ function at(hour: number, revision = hour + 1, clusterId = "c1"): Backup {
   return backupOf(backupName({ timeMs: START_MS + hour * HOUR_MS, revision, clusterId }))!;
 }
 
-function seenAt(hour: number, revision = 1e9): Viewpoint {
+function seenAt(hour: number, revision = 1e9): ClusterPosition {
   return { clusterId: "c1", revision, nowMs: START_MS + hour * HOUR_MS };
 }
 

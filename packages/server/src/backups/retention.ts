@@ -10,36 +10,36 @@ import { type Backup, byTime } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
 
 /** Who looks at a place, and when. */
-export interface Viewpoint {
+export interface ClusterPosition {
   readonly clusterId: string;
   readonly revision: number;
   readonly nowMs: number;
 }
 
 /** By so much may the clock of the member that has named a backup be ahead. */
-const CLOCKS_DIFFER_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 
 /**
  * The latest of the cluster's backups; null if it has none. The revision decides before the time, which a clock that was set back has
  * made ambiguous.
  */
-export function latestOf(backups: readonly Backup[], viewpoint: Viewpoint): Backup | null {
-  return ownOf(backups, viewpoint).sort((a, b) => b.revision - a.revision || b.timeMs - a.timeMs)[0] ?? null;
+export function latestOf(backups: readonly Backup[], position: ClusterPosition): Backup | null {
+  return ownOf(backups, position).sort((a, b) => b.revision - a.revision || b.timeMs - a.timeMs)[0] ?? null;
 }
 
 /** The backups that `keep` does not cover, the oldest first. `everyMs`: the time between two backups. */
 export function expiredOf(
   backups: readonly Backup[],
-  viewpoint: Viewpoint,
+  position: ClusterPosition,
   keep: RetentionPolicy,
   everyMs: number,
 ): Backup[] {
-  const own = ownOf(backups, viewpoint).sort(byTime);
+  const own = ownOf(backups, position).sort(byTime);
   const newestFirst = own.toReversed();
   const kept = new Set([
-    latestOf(own, viewpoint),
+    latestOf(own, position),
     ...newestFirst.slice(0, Math.max(1, Math.floor(keep.allMs / everyMs))),
-    ...own.filter(({ timeMs }) => viewpoint.nowMs - timeMs < keep.allMs),
+    ...own.filter(({ timeMs }) => position.nowMs - timeMs < keep.allMs),
   ]);
   for (const { periodMs, count } of keep.thinned) {
     const lastByPeriod = new Map(own.map((backup) => [Math.floor(backup.timeMs / periodMs), backup]));
@@ -54,9 +54,8 @@ export function expiredOf(
  * Those that count. One with a revision that the cluster has not reached holds writes that the cluster has lost.
  * One from the future has no age that could be trusted.
  */
-function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: Viewpoint): Backup[] {
+function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: ClusterPosition): Backup[] {
   return backups.filter(
-    (backup) =>
-      backup.clusterId === clusterId && backup.revision <= revision && backup.timeMs <= nowMs + CLOCKS_DIFFER_MS,
+    (backup) => backup.clusterId === clusterId && backup.revision <= revision && backup.timeMs <= nowMs + CLOCK_SKEW_MS,
   );
 }

@@ -8,7 +8,7 @@ import { after, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
 import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
-import type { Place } from "./destination.ts";
+import type { BackupDestination } from "./destination.ts";
 import { TIMING, type Timing } from "./s3-client.ts";
 import { openBucket, partsOf } from "./s3-destination.ts";
 
@@ -20,18 +20,18 @@ const KEY = `a/${NAME}`;
 const MIB = 1024 * 1024;
 const STALLING = { stallMs: 50, slowestBytesPerSecond: 2 ** 40 };
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-"));
-after(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "quorate-"));
+after(() => rmSync(directory, { recursive: true }));
 const SMALL = fileOf("small", 300_000);
 const IN_PARTS = fileOf("in-parts", 8 * MIB + 1000);
 
 function fileOf(name: string, sizeBytes: number): { path: string; bytes: Buffer } {
-  const file = { path: join(folder, name), bytes: randomBytes(sizeBytes) };
+  const file = { path: join(directory, name), bytes: randomBytes(sizeBytes) };
   writeFileSync(file.path, file.bytes);
   return file;
 }
 
-function open(s3: FakeS3, timing: Partial<Timing> = {}, more: NodeJS.ProcessEnv = {}): Promise<Place> {
+function open(s3: FakeS3, timing: Partial<Timing> = {}, more: NodeJS.ProcessEnv = {}): Promise<BackupDestination> {
   const environment = { ...KEYS, AWS_ENDPOINT_URL: s3.endpoint, ...more };
   return openBucket(ADDRESS, environment, { ...TIMING, backoffMs: 1, ...timing });
 }
@@ -56,9 +56,9 @@ function begin({ response }: S3Call, sizeBytes: number, then: () => void = () =>
   response.write(SMALL.bytes.subarray(0, sizeBytes), then);
 }
 
-async function fetched(place: Place): Promise<Buffer> {
-  const path = join(mkdtempSync(join(folder, "fetched-")), NAME);
-  await place.fetch(NAME, path).catch((error) => {
+async function fetched(destination: BackupDestination): Promise<Buffer> {
+  const path = join(mkdtempSync(join(directory, "fetched-")), NAME);
+  await destination.fetch(NAME, path).catch((error) => {
     assert.ok(!existsSync(path), "a part of the backup has stayed");
     throw error;
   });
@@ -66,19 +66,19 @@ async function fetched(place: Place): Promise<Buffer> {
 }
 
 test("uploads carry the MD5 that Object Lock requires, and none of the checksums that other servers reject", async (t) => {
-  const { s3, place } = await bucket(t);
+  const { s3, place: destination } = await bucket(t);
   for (const { path, bytes } of [SMALL, IN_PARTS]) {
-    await place.put(path, NAME);
-    assert.ok((await fetched(place)).equals(bytes));
-    assert.equal((await place.list())[0]!.sizeBytes, bytes.length);
+    await destination.put(path, NAME);
+    assert.ok((await fetched(destination)).equals(bytes));
+    assert.equal((await destination.list())[0]!.sizeBytes, bytes.length);
   }
   assert.equal(s3.operations.filter((each) => each === "UploadPart").length, 2);
 });
 
 test("the SDK's checksum takes the place of the MD5 if a variable asks for it", async (t) => {
   const { s3 } = await bucket(t);
-  const place = await open(s3, {}, { AWS_REQUEST_CHECKSUM_CALCULATION: "when_supported" });
-  await assert.rejects(place.put(SMALL.path, NAME), /501 NotImplemented: A header you provided/);
+  const destination = await open(s3, {}, { AWS_REQUEST_CHECKSUM_CALCULATION: "when_supported" });
+  await assert.rejects(destination.put(SMALL.path, NAME), /501 NotImplemented: A header you provided/);
   const { headers } = s3.calls[0]!.request;
   assert.deepEqual([headers["content-md5"], headers["x-amz-checksum-crc32"]?.length], [undefined, 8]);
 });
@@ -95,7 +95,7 @@ test("a listing has all pages, and sizes beyond 2^32", async (t) => {
   const page = (name: string, rest: string): string =>
     `<ListBucketResult><Contents><Key>a/${name}</Key><Size>${2 ** 32 + 5}</Size></Contents>${rest}</ListBucketResult>`;
   const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>next</NextContinuationToken>";
-  const { place } = await bucket(t, {
+  const { place: destination } = await bucket(t, {
     ListObjectsV2: ({ url, answer }) =>
       answer(
         200,
@@ -103,7 +103,7 @@ test("a listing has all pages, and sizes beyond 2^32", async (t) => {
       ),
   });
   assert.deepEqual(
-    (await place.list()).map(({ revision, sizeBytes }) => [revision, sizeBytes]),
+    (await destination.list()).map(({ revision, sizeBytes }) => [revision, sizeBytes]),
     [1, 2].map((revision) => [revision, 2 ** 32 + 5]),
   );
 });
@@ -111,16 +111,19 @@ test("a listing has all pages, and sizes beyond 2^32", async (t) => {
 test("a page that is no listing, or only the start of one, is not taken for the bucket's contents", async (t) => {
   const cut = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>";
   for (const page of ["Welcome", "", "<html><body>Welcome</body></html>", cut, Buffer.alloc(17 * MIB)]) {
-    const { place } = await bucket(t, { ListObjectsV2: (call) => call.answer(200, page) });
-    await assert.rejects(place.list(), /the server/);
+    const { place: destination } = await bucket(t, { ListObjectsV2: (call) => call.answer(200, page) });
+    await assert.rejects(destination.list(), /the server/);
   }
 });
 
 test("transient errors of every step are retried", async (t) => {
   const steps = ["CreateMultipartUpload", "UploadPart", "CompleteMultipartUpload", "GetObject"];
   for (const fault of [unavailable, ({ response }: S3Call) => response.destroy()]) {
-    const { s3, place } = await bucket(t, Object.fromEntries(steps.map((step) => [step, atFirst(3, fault)])));
-    await place.put(IN_PARTS.path, NAME);
+    const { s3, place: destination } = await bucket(
+      t,
+      Object.fromEntries(steps.map((step) => [step, atFirst(3, fault)])),
+    );
+    await destination.put(IN_PARTS.path, NAME);
     assert.ok(s3.objects.get(KEY)!.equals(IN_PARTS.bytes));
   }
 });
@@ -136,30 +139,35 @@ const FAILED_READS: Readonly<Record<string, (call: S3Call) => unknown>> = {
 for (const [what, fault] of Object.entries(FAILED_READS)) {
   test(`${what} during verification: once is no failure, and always does not delete the backup`, async (t) => {
     await (await bucket(t, { GetObject: atFirst(1, fault) })).place.put(SMALL.path, NAME);
-    const { s3, place } = await bucket(t, { GetObject: fault });
-    await assert.rejects(place.put(SMALL.path, NAME), /was uploaded and is kept/);
+    const { s3, place: destination } = await bucket(t, { GetObject: fault });
+    await assert.rejects(destination.put(SMALL.path, NAME), /was uploaded and is kept/);
     assert.ok(s3.objects.get(KEY)!.equals(SMALL.bytes));
   });
 }
 
 test("an object that is read back changed twice is deleted, or the error says that it could not be", async (t) => {
-  const { s3, place } = await bucket(t, { GetObject: (call) => call.answer(200, "something else") });
-  await assert.rejects(place.put(SMALL.path, NAME), /other bytes than it was given; quorate-\S+ was deleted/);
+  const { s3, place: destination } = await bucket(t, { GetObject: (call) => call.answer(200, "something else") });
+  await assert.rejects(destination.put(SMALL.path, NAME), /other bytes than it was given; quorate-\S+ was deleted/);
   assert.deepEqual(s3.operations, ["PutObject", "GetObject", "GetObject", "DeleteObject"]);
   s3.faults.DeleteObject = (call) => call.refuse(403, "AccessDenied");
-  await assert.rejects(place.put(SMALL.path, NAME), /could not be deleted: .* needs s3:DeleteObject/);
+  await assert.rejects(destination.put(SMALL.path, NAME), /could not be deleted: .* needs s3:DeleteObject/);
 });
 
 test("an error inside the 200 that completes an upload is retried, and fails the backup if it stays", async (t) => {
   const error = '<?xml version="1.0" encoding="UTF-8"?>\n  \n<Error><Code>InternalError</Code></Error>';
   for (const body of [error, ` \n${error}\n`, "  "]) {
     const fault = (call: S3Call): Promise<void> => call.answer(200, body);
-    const { s3, place } = await bucket(t, { CompleteMultipartUpload: fault });
-    await assert.rejects(place.put(IN_PARTS.path, NAME), /the server answers 200 with an error( InternalError)?$/);
+    const { s3, place: destination } = await bucket(t, { CompleteMultipartUpload: fault });
+    await assert.rejects(
+      destination.put(IN_PARTS.path, NAME),
+      /the server answers 200 with an error( InternalError)?$/,
+    );
     assert.deepEqual([s3.objects.size, s3.uploads.size], [0, 0]);
   }
-  const { place } = await bucket(t, { CompleteMultipartUpload: atFirst(1, (call) => call.answer(200, `${error}\n`)) });
-  await place.put(IN_PARTS.path, NAME);
+  const { place: destination } = await bucket(t, {
+    CompleteMultipartUpload: atFirst(1, (call) => call.answer(200, `${error}\n`)),
+  });
+  await destination.put(IN_PARTS.path, NAME);
 });
 
 test("an upload whose completion lost its answer is verified like any other", async (t) => {
@@ -167,29 +175,29 @@ test("an upload whose completion lost its answer is verified like any other", as
     t.mock.method(call.response, "end", () => call.response.destroy());
     return call.serve();
   };
-  const { s3, place } = await bucket(t, { CompleteMultipartUpload: atFirst(1, lost) });
-  await place.put(IN_PARTS.path, NAME);
+  const { s3, place: destination } = await bucket(t, { CompleteMultipartUpload: atFirst(1, lost) });
+  await destination.put(IN_PARTS.path, NAME);
   assert.equal(s3.operations.at(-1), "GetObject");
 });
 
 test("a failed upload is aborted, and its own error is told even if the abort fails", async (t) => {
-  const { s3, place } = await bucket(t, { UploadPart: (call) => call.refuse(507, "QuotaExceeded") });
-  await assert.rejects(place.put(IN_PARTS.path, NAME), { message: "the server answers 507 QuotaExceeded" });
+  const { s3, place: destination } = await bucket(t, { UploadPart: (call) => call.refuse(507, "QuotaExceeded") });
+  await assert.rejects(destination.put(IN_PARTS.path, NAME), { message: "the server answers 507 QuotaExceeded" });
   assert.equal(s3.uploads.size, 0);
   s3.faults.AbortMultipartUpload = (call) => call.refuse(403, "AccessDenied");
-  await assert.rejects(place.put(IN_PARTS.path, NAME), /507 QuotaExceeded/);
+  await assert.rejects(destination.put(IN_PARTS.path, NAME), /507 QuotaExceeded/);
 });
 
 test("uploads are aborted later if they are this cluster's, old, and have got no part lately", async (t) => {
   const names = [NAME, NAME.replace("c1", "c2"), NAME.replace("0101", "0102"), "quorate-mine", NAME, OF_A_CLONE];
   const uploads = names.map((name, i) => `<Upload><Key>a/${name}</Key><UploadId>u${i}</UploadId></Upload>`).join("");
   const moving = "<ListPartsResult><Part><LastModified>2026-01-01T23:00:00Z</LastModified></Part></ListPartsResult>";
-  const { s3, place } = await bucket(t, {
+  const { s3, place: destination } = await bucket(t, {
     ListMultipartUploads: (call) =>
       call.answer(200, `<ListMultipartUploadsResult>${uploads}</ListMultipartUploadsResult>`),
     ListParts: (call) => (call.count === 2 ? call.answer(200, moving) : call.refuse(403, "AccessDenied")),
   });
-  await place.prepare("c1", Date.UTC(2026, 0, 2), ({ name }) => name !== OF_A_CLONE);
+  await destination.prepare("c1", Date.UTC(2026, 0, 2), ({ name }) => name !== OF_A_CLONE);
   const aborted = s3.calls.filter(({ operation }) => operation === "AbortMultipartUpload");
   assert.deepEqual(
     aborted.map(({ key, url }) => [key, url.searchParams.get("uploadId")]),
@@ -203,39 +211,39 @@ test("a server that refuses to list uploads, or hangs in that, still takes backu
 });
 
 test("a download that breaks goes on where it was, also at a server without ranges", async (t) => {
-  const { s3, place } = await bucket(t, {
+  const { s3, place: destination } = await bucket(t, {
     GetObject: atFirst(1, (call) => begin(call, 1000, () => call.response.socket!.end())),
   });
   s3.objects.set(KEY, SMALL.bytes);
-  assert.ok((await fetched(place)).equals(SMALL.bytes));
+  assert.ok((await fetched(destination)).equals(SMALL.bytes));
   assert.equal(s3.calls[1]!.request.headers.range, "bytes=1000-");
   s3.faults.GetObject = (call) => begin(call, (call.count - 2) * 30_000, () => call.response.socket!.end());
-  assert.ok((await fetched(place)).equals(SMALL.bytes));
+  assert.ok((await fetched(destination)).equals(SMALL.bytes));
 });
 
 test("a download is not pieced together from two versions of an object", async (t) => {
-  const { s3, place } = await bucket(t, {
+  const { s3, place: destination } = await bucket(t, {
     GetObject: atFirst(1, (call) => begin(call, 1000, () => call.response.socket!.end())),
   });
   s3.objects.set(KEY, randomBytes(SMALL.bytes.length));
-  await assert.rejects(fetched(place), /replaced while it was read/);
+  await assert.rejects(fetched(destination), /replaced while it was read/);
 });
 
 test("a request that stalls fails with the server's name, wherever it stalls", async (t) => {
   const stalled = /http:\/\/127\.0\.0\.1:\d+: no answer for \d+ s$/;
   const halfway = (call: S3Call): void => begin(call, 1000, silent);
   const faults = { ListObjectsV2: silent, PutObject: silent, GetObject: halfway };
-  const { s3, place } = await bucket(t, faults, STALLING);
-  await assert.rejects(place.list(), stalled);
-  await assert.rejects(place.put(SMALL.path, NAME), stalled);
-  await assert.rejects(fetched(place), stalled);
+  const { s3, place: destination } = await bucket(t, faults, STALLING);
+  await assert.rejects(destination.list(), stalled);
+  await assert.rejects(destination.put(SMALL.path, NAME), stalled);
+  await assert.rejects(fetched(destination), stalled);
   s3.faults.ListObjectsV2 = halfway;
-  await assert.rejects(place.list(), stalled);
+  await assert.rejects(destination.list(), stalled);
 });
 
 test("over HTTPS, transfers that move take as long as they need, and report their progress", async (t) => {
   const { pem, keyPem } = buildCertificate({ name: "s3", extensions: [alternativeNames("IP:7f000001")] });
-  const caPath = join(folder, "ca.pem");
+  const caPath = join(directory, "ca.pem");
   writeFileSync(caPath, `\uFEFF${pem.replaceAll("\n", "\r\n")}`);
   const s3 = await FakeS3.start(t, { cert: pem, key: keyPem });
   // The kernel takes the whole upload at once, so the client sees no progress until the answer comes.
@@ -261,7 +269,7 @@ test("errors name their cause, and hold nothing that the server quotes of the cr
   const token = "FwoGZXIvYXdzEBYaDHqa0AP1/abc+def==";
   const quoted = `the-id the-secret ${token} ${encodeURIComponent(token)} ${token.slice(3, 30)} \u001b[2J`;
   const { s3 } = await bucket(t);
-  const place = await open(s3, {}, { AWS_SESSION_TOKEN: token });
+  const destination = await open(s3, {}, { AWS_SESSION_TOKEN: token });
   const rows = [
     [403, "InvalidAccessKeyId", "403 InvalidAccessKeyId: it does not know the access key id"],
     [
@@ -283,11 +291,11 @@ test("errors name their cause, and hold nothing that the server quotes of the cr
   ] as const;
   for (const [status, code, expected] of rows) {
     s3.faults.ListObjectsV2 = (call) => call.refuse(status, code, quoted);
-    await assert.rejects(place.list(), { message: `the server answers ${expected}` });
+    await assert.rejects(destination.list(), { message: `the server answers ${expected}` });
   }
   s3.faults.ListObjectsV2 = (call) => call.answer(502, `<html>${quoted}`);
-  await assert.rejects(place.list(), { message: "the server answers 502" });
+  await assert.rejects(destination.list(), { message: "the server answers 502" });
   const elsewhere = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>";
   s3.faults.ListObjectsV2 = (call) => call.answer(400, elsewhere);
-  await assert.rejects(place.list(), /set AWS_REGION to eu-west-1$/);
+  await assert.rejects(destination.list(), /set AWS_REGION to eu-west-1$/);
 });

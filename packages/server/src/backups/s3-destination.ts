@@ -21,7 +21,7 @@ import {
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
-import type { Place } from "./destination.ts";
+import type { BackupDestination } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
@@ -44,8 +44,8 @@ export async function openBucket(
   address: BucketAddress,
   environment: NodeJS.ProcessEnv,
   timing: Timing = TIMING,
-): Promise<Place> {
-  return new Bucket(address, await openClient(address.bucket, environment, timing), timing);
+): Promise<BackupDestination> {
+  return new S3Destination(address, await openClient(address.bucket, environment, timing), timing);
 }
 
 /** How a file is cut into parts, and how many of them are sent at a time. */
@@ -54,7 +54,7 @@ export function partsOf(sizeBytes: number): { partSize: number; queueSize: numbe
   return { partSize, queueSize: Math.max(1, Math.floor(SENDING_BYTES_MAX / partSize)) };
 }
 
-class Bucket implements Place {
+class S3Destination implements BackupDestination {
   readonly text: string;
   readonly #bucket: string;
   readonly #prefix: string;

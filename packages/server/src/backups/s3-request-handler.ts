@@ -51,10 +51,10 @@ export class BucketRequests extends NodeHttpHandler {
     const { stallMs, completionMs } = this.#timeouts;
     const isCompletion = request.method === "POST" && request.query.uploadId !== undefined;
     const watch = new StallWatch(`${request.protocol}//${request.headers.host}`);
-    const silenceMs = isCompletion ? completionMs : stallMs;
+    const idleTimeoutMs = isCompletion ? completionMs : stallMs;
     const sent =
-      request.body instanceof Uint8Array ? Readable.from(this.#slices(request.body, watch, silenceMs)) : null;
-    watch.allow(silenceMs);
+      request.body instanceof Uint8Array ? Readable.from(this.#slices(request.body, watch, idleTimeoutMs)) : null;
+    watch.allow(idleTimeoutMs);
     abortSignal?.addEventListener("abort", () => watch.end(), { signal: watch.signal });
     try {
       abortSignal?.throwIfAborted();
@@ -63,11 +63,11 @@ export class BucketRequests extends NodeHttpHandler {
       sent?.destroy();
       if (request.query["x-id"] === "GetObject" && response.statusCode < 300) {
         watch.pause();
-        const body = Readable.from(this.#received(response.body, watch, silenceMs), { objectMode: false });
+        const body = Readable.from(this.#received(response.body, watch, idleTimeoutMs), { objectMode: false });
         response.body = body.once("close", () => watch.end());
         return { response };
       }
-      const document = await documentOf(this.#received(response.body, watch, silenceMs));
+      const document = await documentOf(this.#received(response.body, watch, idleTimeoutMs));
       // The SDK finds an error inside a 200 only if the very last bytes are </Error>.
       response.body = Readable.from([Buffer.from(document.trim())]);
       watch.end();
@@ -78,25 +78,25 @@ export class BucketRequests extends NodeHttpHandler {
     }
   }
 
-  *#slices(bytes: Uint8Array, watch: StallWatch, silenceMs: number): Generator<Uint8Array> {
+  *#slices(bytes: Uint8Array, watch: StallWatch, idleTimeoutMs: number): Generator<Uint8Array> {
     for (let offset = 0; offset < bytes.length; offset += SLICE_BYTES) {
       const slice = bytes.subarray(offset, offset + SLICE_BYTES);
       const bufferedBytes = Math.min(offset + slice.length, BUFFERED_BYTES_MAX);
-      watch.allow(silenceMs + (1000 * bufferedBytes) / this.#timeouts.slowestBytesPerSecond);
+      watch.allow(idleTimeoutMs + (1000 * bufferedBytes) / this.#timeouts.slowestBytesPerSecond);
       this.onProgress();
       yield slice;
     }
   }
 
   /** The time in which the reader is busy, as with a slow disk, does not count as a stall. */
-  async *#received(body: Readable, watch: StallWatch, silenceMs: number): AsyncGenerator<Buffer> {
+  async *#received(body: Readable, watch: StallWatch, idleTimeoutMs: number): AsyncGenerator<Buffer> {
     try {
-      watch.allow(silenceMs);
+      watch.allow(idleTimeoutMs);
       for await (const chunk of body) {
         watch.pause();
         this.onProgress();
         yield chunk;
-        watch.allow(silenceMs);
+        watch.allow(idleTimeoutMs);
       }
     } catch (error) {
       throw watch.explain(error as Error);

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import { openPlace } from "./index.ts";
+import { openDestination } from "./index.ts";
 import { cleanValue, settingsOf } from "./s3-settings.ts";
 
 const KEYS = { AWS_ACCESS_KEY_ID: "the-id", AWS_SECRET_ACCESS_KEY: "the-secret" };
@@ -41,7 +41,7 @@ test("variables from a Secret or an env file are sent as clean ones are", async 
   const clean = { ...KEYS, AWS_SESSION_TOKEN: "the-token", AWS_REGION: "my_region", AWS_ENDPOINT_URL: s3.endpoint };
   for (const save of SAVED) {
     const environment = Object.fromEntries(Object.entries(clean).map(([name, value]) => [name, save(value)]));
-    await (await openPlace("s3://vault", environment)).list();
+    await (await openDestination("s3://vault", environment)).list();
     const { headers } = s3.calls.at(-1)!.request;
     assert.match(
       headers.authorization!,
@@ -64,7 +64,7 @@ test("keys that cannot be right are refused by the name of their variable", asyn
     ],
   ] as const;
   for (const [wrong, message] of rows)
-    await assert.rejects(openPlace("s3://vault", { ...KEYS, ...wrong }), { message });
+    await assert.rejects(openDestination("s3://vault", { ...KEYS, ...wrong }), { message });
 });
 
 test("the bucket is in Amazon's host name and in the path of other servers, unless a setting says otherwise", async () => {
@@ -93,8 +93,12 @@ test("requests go to the endpoint's path, or to the bucket's own host", async (t
     lookup("127.0.0.1", ...rest),
   );
   const AWS_ENDPOINT_URL = s3.endpoint.replace("127.0.0.1", "localhost");
-  await (await openPlace("s3://vault", { ...KEYS, AWS_ENDPOINT_URL: `${AWS_ENDPOINT_URL}/storage/` })).remove("x");
-  await (await openPlace("s3://vault", { ...KEYS, AWS_ENDPOINT_URL, AWS_S3_ADDRESSING_STYLE: "virtual" })).remove("x");
+  await (await openDestination("s3://vault", { ...KEYS, AWS_ENDPOINT_URL: `${AWS_ENDPOINT_URL}/storage/` })).remove(
+    "x",
+  );
+  await (await openDestination("s3://vault", { ...KEYS, AWS_ENDPOINT_URL, AWS_S3_ADDRESSING_STYLE: "virtual" })).remove(
+    "x",
+  );
   assert.deepEqual(
     s3.calls.map(({ url }) => url.hostname + url.pathname),
     ["localhost/storage/vault/x", "vault.localhost/x"],
@@ -107,7 +111,7 @@ test("a profile gives the keys and the server, also as Windows saves it and with
   const config = `\uFEFF[profile backup]\r\nregion = eu-west-1\r\nendpoint_url = "${s3.endpoint}"\r\n`;
   for (const encoding of ["utf8", "utf16le"] as const) {
     const HOME = home(t, { credentials: Buffer.from(credentials, encoding), config: Buffer.from(config, encoding) });
-    await (await openPlace("s3://vault", { HOME, AWS_PROFILE: "backup\n" })).list();
+    await (await openDestination("s3://vault", { HOME, AWS_PROFILE: "backup\n" })).list();
     assert.match(s3.calls.at(-1)!.request.headers.authorization!, /Credential=profile-id\/\d+\/eu-west-1\//);
   }
 });
@@ -124,7 +128,7 @@ test("keys in variables come before those of a profile, whose settings count onl
   const unnamed = await settingsOf("vault", { ...KEYS, HOME });
   assert.deepEqual([unnamed.region, unnamed.endpoint], ["us-east-1", undefined]);
   const more = { AWS_PROFILE: "default", AWS_ENDPOINT_URL: s3.endpoint, AWS_S3_ADDRESSING_STYLE: "path" };
-  await (await openPlace("s3://vault", { ...KEYS, HOME, ...more })).list();
+  await (await openDestination("s3://vault", { ...KEYS, HOME, ...more })).list();
   assert.deepEqual(s3.signers, ["the-id"]);
 });
 
@@ -133,10 +137,10 @@ test("a file of credentials that was rotated is read again when the server says 
   const keys = (id: string): string =>
     `[default]\naws_access_key_id=${id}\naws_secret_access_key=x\naws_session_token=y`;
   const HOME = home(t, { credentials: keys("old") });
-  const place = await openPlace("s3://vault", { HOME, AWS_ENDPOINT_URL: s3.endpoint });
+  const destination = await openDestination("s3://vault", { HOME, AWS_ENDPOINT_URL: s3.endpoint });
   writeFileSync(join(HOME, ".aws/credentials"), keys("new"));
   s3.faults.ListObjectsV2 = (call) => (s3.signers.at(-1) === "old" ? call.refuse(400, "ExpiredToken") : call.serve());
-  await place.list();
+  await destination.list();
   assert.deepEqual(s3.signers, ["old", "new"]);
 });
 
@@ -144,12 +148,12 @@ test("without credentials the error says where they were looked for", async (t) 
   const HOME = home(t, {});
   const environment = { HOME, AWS_EC2_METADATA_DISABLED: "true", AWS_SHARED_CREDENTIALS_FILE: join(HOME, "gone") };
   await assert.rejects(
-    openPlace("s3://vault", environment),
+    openDestination("s3://vault", environment),
     /there are no credentials: .*\(AWS_EC2_METADATA_DISABLED is set\); \S+gone cannot be read \(ENOENT\)$/,
   );
-  await assert.rejects(openPlace("s3://vault", { HOME, AWS_PROFILE: "typo" }), /AWS_PROFILE names is neither in/);
+  await assert.rejects(openDestination("s3://vault", { HOME, AWS_PROFILE: "typo" }), /AWS_PROFILE names is neither in/);
   await assert.rejects(
-    openPlace("s3://vault", { ...KEYS, HOME, AWS_CONFIG_FILE: HOME }),
+    openDestination("s3://vault", { ...KEYS, HOME, AWS_CONFIG_FILE: HOME }),
     /AWS_CONFIG_FILE names .*EISDIR/,
   );
 });

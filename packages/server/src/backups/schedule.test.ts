@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupsReport } from "@quorate/health";
-import { cautionMs, pauseMsAfter, whoseTurn } from "./schedule.ts";
+import { backoffMsAfter, cautionMs, nextBackupMember } from "./schedule.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** Members a, b and c, in an order that is not that of their ids. null: it does not answer, or has no --backup-to. */
 function turnOf(...told: readonly (Partial<BackupsReport> | null)[]): string | null {
   const usual = { place: "/backups", everyMs: HOUR_MS, watchedMs: 0, isReady: true };
-  return whoseTurn(
+  return nextBackupMember(
     told.flatMap((each, i) => (each === null ? [] : { id: "abc"[i]!, backups: { ...usual, ...each } })).reverse(),
   );
 }
@@ -51,10 +51,10 @@ test("nobody waits for a member whose own interval has not passed", () => {
 
 test("pauses after failures double, up to a quarter of an hour or the interval", () => {
   assert.deepEqual(
-    [1, 2, 3, 5000].map((count) => pauseMsAfter(count, HOUR_MS)),
+    [1, 2, 3, 5000].map((count) => backoffMsAfter(count, HOUR_MS)),
     [5000, 10_000, 20_000, 900_000],
   );
-  assert.equal(pauseMsAfter(3, 1000), 1000);
+  assert.equal(backoffMsAfter(3, 1000), 1000);
 });
 
 test("members with little memory wait for one that has fallen silent, and while one pauses after a kill", () => {

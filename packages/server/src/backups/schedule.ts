@@ -15,15 +15,19 @@ export interface Candidate {
 }
 
 /** The others wait for a member at work for one interval, and at least this long. */
-const PATIENCE_MS = 10 * 60_000;
+const PEER_BACKUP_TIMEOUT_MS = 10 * 60_000;
 const RESTART_MS = 5 * 60_000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
 const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
 
 /** The id of the member that should begin a backup; null if none is due, one is under way, or nobody can. */
-export function whoseTurn(candidates: readonly Candidate[]): string | null {
+export function nextBackupMember(candidates: readonly Candidate[]): string | null {
   const reports = candidates.map(({ backups }) => backups);
-  if (reports.some(({ workingMs, everyMs }) => workingMs !== undefined && workingMs < Math.max(everyMs, PATIENCE_MS)))
+  if (
+    reports.some(
+      ({ workingMs, everyMs }) => workingMs !== undefined && workingMs < Math.max(everyMs, PEER_BACKUP_TIMEOUT_MS),
+    )
+  )
     return null;
   const ageMs = Math.min(...reports.map(({ last }) => last?.ageMs ?? Number.POSITIVE_INFINITY));
   const [first] = candidates
@@ -53,6 +57,6 @@ export function cautionMs(earlierIds: readonly string[], others: readonly Candid
 }
 
 /** How long a member rests after `failureCount` failures in a row. Each attempt may cost it a whole snapshot. */
-export function pauseMsAfter(failureCount: number, everyMs: number): number {
+export function backoffMsAfter(failureCount: number, everyMs: number): number {
   return Math.min(BACKOFF.delayMs(failureCount), everyMs);
 }

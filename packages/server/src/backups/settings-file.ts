@@ -3,14 +3,14 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { type BackupSettings, backupSettingsIn } from "@quorate/health";
 
 /** Not synced: every start writes it anew. Throws the system's error. */
-export function noteSettings(dataDirectory: string, settings: BackupSettings): void {
+export function saveSettings(dataDirectory: string, settings: BackupSettings): void {
   writeFileSync(pathIn(dataDirectory), `${settings.to}\n`, { mode: 0o600 });
   writeFileSync(`${pathIn(dataDirectory)}.json`, `${JSON.stringify(settings)}\n`, { mode: 0o600 });
 }
 
-/** Undefined where {@link notedPlace} is null. An earlier release has noted only the destination. */
-export function notedSettings(dataDirectory: string): BackupSettings | undefined {
-  const to = notedPlace(dataDirectory);
+/** Undefined where {@link savedDestination} is null. An earlier release has noted only the destination. */
+export function savedSettings(dataDirectory: string): BackupSettings | undefined {
+  const to = savedDestination(dataDirectory);
   if (to === null) return undefined;
   try {
     const settings = backupSettingsIn(readFileSync(`${pathIn(dataDirectory)}.json`, "utf8"));
@@ -21,7 +21,7 @@ export function notedSettings(dataDirectory: string): BackupSettings | undefined
 }
 
 /** Null if the member has never run with --backup-to, or the note cannot be read. */
-export function notedPlace(dataDirectory: string): string | null {
+export function savedDestination(dataDirectory: string): string | null {
   try {
     return readFileSync(pathIn(dataDirectory), "utf8").replace(/\n$/, "") || null;
   } catch {

@@ -32,11 +32,11 @@ export async function capture(
   signal.throwIfAborted();
   let writing: SnapshotTask | null = null;
   let isWanted = true;
-  const giveUp = (): void => {
+  const cancel = (): void => {
     isWanted = false;
     writing?.cancel();
   };
-  signal.addEventListener("abort", giveUp);
+  signal.addEventListener("abort", cancel);
   const hashed = new Promise<ExpectedHash>((resolve, reject) => {
     hashKv(
       member,
@@ -59,9 +59,9 @@ export async function capture(
     const [{ revision, sizeBytes }, expected] = await Promise.all([written, hashed]);
     return { revision, sizeBytes, expected };
   } catch (error) {
-    giveUp();
+    cancel();
     throw error;
   } finally {
-    signal.removeEventListener("abort", giveUp);
+    signal.removeEventListener("abort", cancel);
   }
 }

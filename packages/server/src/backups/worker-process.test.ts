@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import { BackupWorkers, type Order } from "./worker-process.ts";
+import { BackupWorkers, type WorkerRequest } from "./worker-process.ts";
 
 test("a worker that does not answer in time is given up, and the next one works", async () => {
   let timeIsUp = (): void => {};
@@ -17,7 +17,8 @@ test("a worker that does not answer in time is given up, and the next one works"
     nextTurn: () => {},
   };
   const workers = new BackupWorkers(timers);
-  const list = (place: string): Promise<unknown> => workers.with((ask) => ask(60_000, "list", place));
+  const list = (destination: string): Promise<unknown> =>
+    workers.with((callWorker) => callWorker(60_000, "list", destination));
   const late = list(import.meta.dirname);
   timeIsUp();
   await assert.rejects(late, { message: "no answer within 1m0s" });
@@ -38,7 +39,7 @@ test("a member of an earlier release, whose files were upgraded under it, hears 
   const worker = fork(new URL("./backup-worker.ts", import.meta.url), { env, execArgv: [] });
   t.after(() => worker.kill("SIGKILL"));
   const firstMessage = async (...args: unknown[]): Promise<unknown> => {
-    worker.send({ kind: "put", args: ["s3://vault", import.meta.filename, ...args] } satisfies Order);
+    worker.send({ kind: "put", args: ["s3://vault", import.meta.filename, ...args] } satisfies WorkerRequest);
     return (await once(worker, "message"))[0];
   };
   assert.deepEqual(await firstMessage("earlier.db"), {});

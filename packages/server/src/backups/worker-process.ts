@@ -11,40 +11,40 @@ import { nodeProgram } from "../system/node-executable.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 
-/** What the worker can be asked. `place` is the text of one; owner-markers.ts and the methods of Place say the rest. */
-export interface Works {
-  list(place: string): Promise<Backup[]>;
+/** What the worker can be asked. `destination` is the text of one; owner-markers.ts and the methods of Place say the rest. */
+export interface WorkerCommands {
+  list(destination: string): Promise<Backup[]>;
   /** Lists the place afterwards. A member of an earlier release, under which the files were upgraded, sends no `records`. */
-  prepare(place: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
+  prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Makes a snapshot file of the database at `path`, and tries it. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
   /** Reserves a name for the snapshot file at `path`. If the name is taken, resolves with false when its second is over. */
-  claim(place: string, path: string, backup: Backup): Promise<boolean>;
+  claim(destination: string, path: string, backup: Backup): Promise<boolean>;
   /** A member of an earlier release takes any message for the answer, and sends no `wantsProgress`. */
-  put(place: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
-  expire(place: string, backup: Backup): Promise<boolean>;
+  put(destination: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
+  expire(destination: string, backup: Backup): Promise<boolean>;
   /** Only a member of an earlier release asks for this. */
-  remove(place: string, name: string): Promise<void>;
+  remove(destination: string, name: string): Promise<void>;
 }
 
-export interface Order {
-  readonly kind: keyof Works;
+export interface WorkerRequest {
+  readonly kind: keyof WorkerCommands;
   readonly args: readonly unknown[];
 }
 
-export interface Answer {
+export interface WorkerResponse {
   readonly result?: unknown;
   readonly problem?: string;
   /** This is not the answer yet: the work still moves. */
   readonly isProgress?: true;
 }
 
-/** One order at a time. Rejects with the worker's error, or if it has ended or has for `limitMs` neither answered nor reported progress. */
-export type Ask = <Kind extends keyof Works>(
-  limitMs: number,
+/** One order at a time. Rejects with the worker's error, or if it has ended or has for `timeoutMs` neither answered nor reported progress. */
+export type CallWorker = <Kind extends keyof WorkerCommands>(
+  timeoutMs: number,
   kind: Kind,
-  ...args: Parameters<Works[Kind]>
-) => ReturnType<Works[Kind]>;
+  ...args: Parameters<WorkerCommands[Kind]>
+) => ReturnType<WorkerCommands[Kind]>;
 
 /** A process that hangs in the kernel does not even end when it is killed. No more than so many pile up. */
 const PROCESSES_MAX = 4;
@@ -60,24 +60,24 @@ export class BackupWorkers {
   }
 
   /** Runs `work` with a worker of its own, which is killed afterwards, or when `signal` is aborted. */
-  async with<Result>(work: (ask: Ask) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  async with<Result>(work: (callWorker: CallWorker) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     if (this.#isStopped) throw new Error("the member stops");
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be ended`);
     const child = startWorker();
     const { promise: gone, reject } = rejection();
-    const giveUp = (reason: string): void => {
+    const cancel = (reason: string): void => {
       reject(new Error(reason));
       child.kill("SIGKILL");
       child.unref();
       child.channel?.unref();
     };
-    this.#alive.set(child, giveUp);
-    const abort = (): void => giveUp("the work was aborted");
+    this.#alive.set(child, cancel);
+    const abort = (): void => cancel("the work was aborted");
     signal?.addEventListener("abort", abort);
     child.on("error", (error) => {
       if (child.pid === undefined) this.#alive.delete(child);
-      giveUp(`the process for backups failed: ${error.message}`);
+      cancel(`the process for backups failed: ${error.message}`);
     });
     child.on("exit", (code, killer) => {
       this.#alive.delete(child);
@@ -86,20 +86,20 @@ export class BackupWorkers {
       reject(new Error(`the process for backups ended ${how}${hint}`));
     });
 
-    const ask = async (limitMs: number, kind: Order["kind"], ...args: unknown[]): Promise<unknown> => {
+    const callWorker = async (timeoutMs: number, kind: WorkerRequest["kind"], ...args: unknown[]): Promise<unknown> => {
       const startTimer = (): Timer =>
-        this.#timers.after(limitMs, () => giveUp(`no answer within ${formatDuration(limitMs)}`));
+        this.#timers.after(timeoutMs, () => cancel(`no answer within ${formatDuration(timeoutMs)}`));
       let timer = startTimer();
       try {
-        const answered = new Promise<Answer>((resolve) => {
-          child.on("message", (answer: Answer) => {
+        const answered = new Promise<WorkerResponse>((resolve) => {
+          child.on("message", (answer: WorkerResponse) => {
             if (answer.isProgress !== true) return resolve(answer);
             timer.cancel();
             timer = startTimer();
           });
         });
         // A worker that cannot be written to has ended, and "exit" says why.
-        if (child.connected) child.send({ kind, args } satisfies Order, () => {});
+        if (child.connected) child.send({ kind, args } satisfies WorkerRequest, () => {});
         const { result, problem } = await Promise.race([gone, answered]);
         if (problem !== undefined) throw new Error(problem);
         return result;
@@ -109,17 +109,17 @@ export class BackupWorkers {
       }
     };
     try {
-      return await work(ask as Ask);
+      return await work(callWorker as CallWorker);
     } finally {
       signal?.removeEventListener("abort", abort);
-      giveUp("the work is done");
+      cancel("the work is done");
     }
   }
 
   /** Kills the workers without waiting for their end, and starts no more. */
   stop(): void {
     this.#isStopped = true;
-    for (const giveUp of this.#alive.values()) giveUp("the member stops");
+    for (const cancel of this.#alive.values()) cancel("the member stops");
   }
 }
 

@@ -12,38 +12,38 @@ import { openRegistry } from "./v3-discovery-client.ts";
 export function discover(
   stored: WalIdentity | null,
   config: Config,
-  world: Platform,
+  platform: Platform,
   client: PeerClient,
 ): Promise<Bootstrap> {
-  const outside = discoveryWorldOf(world, client);
-  return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
+  const deps = discoveryDepsOf(platform, client);
+  return stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps);
 }
 
-export function discoveryWorldOf(world: Platform, client: PeerClient): DiscoveryWorld {
+export function discoveryDepsOf(platform: Platform, client: PeerClient): DiscoveryWorld {
   return {
     peers: peerQueriesOf(client),
     names: machineNames,
-    openRegistry: (discovery) => openRegistry(discovery, world),
-    clock: world.clock,
-    timers: world.timers,
-    log: world.log,
+    openRegistry: (discovery) => openRegistry(discovery, platform),
+    clock: platform.clock,
+    timers: platform.timers,
+    log: platform.log,
   };
 }
 
 function peerQueriesOf(client: PeerClient): DiscoveryWorld["peers"] {
   return {
-    members: async (url, limitMs) => {
-      const answer = await client.members([url], limitMs);
+    members: async (url, timeoutMs) => {
+      const answer = await client.members([url], timeoutMs);
       if (answer.kind === "unreachable") throw new Error(answer.message);
       return answer;
     },
-    version: async (url, limitMs) => {
-      const answer = await client.version([url], limitMs);
+    version: async (url, timeoutMs) => {
+      const answer = await client.version([url], timeoutMs);
       if (answer.kind === "unreachable") throw new Error(answer.message);
       return { server: answer.server, cluster: answer.cluster ?? "not_decided" };
     },
-    downgradeEnabled: async (url, limitMs) => {
-      const answer = await client.downgradeEnabled([url], limitMs);
+    downgradeEnabled: async (url, timeoutMs) => {
+      const answer = await client.downgradeEnabled([url], timeoutMs);
       if (answer.kind !== "answered") throw new Error(answer.message);
       return answer.isEnabled;
     },

@@ -7,7 +7,7 @@ import { connect, createServer as createTlsServer } from "node:tls";
 import type { HostPort } from "../config/join-flags.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./discovery-handshake.ts";
-import { passingCertificate } from "./pre-join-listeners.ts";
+import { temporaryCertificate } from "./pre-join-listeners.ts";
 
 const STATUS = { kind: "cluster", invitation: "q1-code" } as const;
 const handshakes = await Handshakes.of("a secret of the tests alone", new MachineTimers());
@@ -23,7 +23,7 @@ function member(t: TestContext, asked: () => void): Promise<HostPort> {
     asked();
     return STATUS;
   };
-  return placeOf(t, createServer(passingCertificate(), handshakes.router(status)));
+  return placeOf(t, createServer(temporaryCertificate(), handshakes.router(status)));
 }
 
 test("who knows the secret is told how a machine stands", async (t) => {
@@ -37,7 +37,7 @@ test("another secret gets no invitation, and is named as the cause", async (t) =
 
 test("a proxy that ends TLS and passes everything on gets no invitation", async (t) => {
   const place = await member(t, assert.fail);
-  const proxy = createTlsServer(passingCertificate(), (near) => {
+  const proxy = createTlsServer(temporaryCertificate(), (near) => {
     const far = connect({ ...place, rejectUnauthorized: false });
     near
       .on("error", () => far.destroy())
@@ -48,6 +48,6 @@ test("a proxy that ends TLS and passes everything on gets no invitation", async 
 });
 
 test("an answer without the proof is not believed", async (t) => {
-  const stranger = createServer(passingCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
+  const stranger = createServer(temporaryCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
   await assert.rejects(handshakes.handshake(await placeOf(t, stranger)), /another --join-secret/);
 });

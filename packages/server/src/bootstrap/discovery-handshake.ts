@@ -24,7 +24,7 @@ import { ROUTES } from "../peers/routes.ts";
 import { machineNames } from "../system/dns.ts";
 
 const PROOF_HEADER = "x-quorate-proof";
-const ANSWER_MS = 3000;
+const RESPONSE_TIMEOUT_MS = 3000;
 const PURPOSE = "EXPORTER-quorate-greeting";
 const ID_HEADER = "x-server-from";
 
@@ -53,7 +53,7 @@ export class Handshakes implements DiscoveryNetwork {
   async handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
     const url = { scheme: "https", host, port, path: "", text: `${host}, port ${port}` } as const;
     let material: Buffer = Buffer.alloc(0);
-    const answer = await new HttpClient(new Dialer(() => null, ANSWER_MS, this.#timers)).exchange(url, {
+    const answer = await new HttpClient(new Dialer(() => null, RESPONSE_TIMEOUT_MS, this.#timers)).exchange(url, {
       method: "POST",
       path: ROUTES.greet.path,
       headers: { [ID_HEADER]: idText(id) },
@@ -61,7 +61,7 @@ export class Handshakes implements DiscoveryNetwork {
         material = materialOf(socket);
         return { [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))) };
       },
-      limitMs: ANSWER_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
       limitBytes: SMALL_BODY_BYTES,
     });
     if (!this.#isProven(answer, "answers", material, answer.body))

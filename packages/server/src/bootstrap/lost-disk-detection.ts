@@ -20,8 +20,8 @@ export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Pr
   return new Promise((resolve) => {
     const callers = new Set<string>();
     const server = createServer((socket) => {
-      const silence = timers.after(LISTEN_MS, () => socket.destroy());
-      socket.on("error", () => {}).on("close", () => silence.cancel());
+      const idleTimer = timers.after(LISTEN_MS, () => socket.destroy());
+      socket.on("error", () => {}).on("close", () => idleTimer.cancel());
       socket.once("data", (bytes: Buffer) => {
         const caller = plainAddress(socket.remoteAddress ?? "");
         socket.destroy();

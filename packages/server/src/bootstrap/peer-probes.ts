@@ -6,28 +6,28 @@ import type { Timers } from "@quorate/platform";
 import { WAITING_NAME } from "../config/address-flag.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 
-const ANSWER_MS = 1_000;
+const RESPONSE_TIMEOUT_MS = 1_000;
 
 export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, timers: Timers): PeerProbes {
   return {
     isListening: (url) => isListening(url, timers),
-    members: (url) => client.members([url], ANSWER_MS),
+    members: (url) => client.members([url], RESPONSE_TIMEOUT_MS),
     hangsUp: (url) => hangsUp(url, timers),
-    isWaitingToJoin: (url) => isWaitingRoom(url, timers),
+    isWaitingToJoin: (url) => isWaitingToJoin(url, timers),
     report: async (url, id, clusterId) => {
-      const outcome = await client.report({ id, peerUrls: [url] }, clusterId, ANSWER_MS);
+      const outcome = await client.report({ id, peerUrls: [url] }, clusterId, RESPONSE_TIMEOUT_MS);
       return outcome.kind === "reported" ? outcome.report : null;
     },
   };
 }
 
 /** A machine that has lost its data and waits to be let in (bootstrap/pre-join-listeners.ts) answers by the name on its certificate. */
-async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
+async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   if (!isTls(url) || url.path !== "") return false;
   const { glanceAt } = await import("@quorate/certificates/machine");
   const socket = connect({ host: url.host || "localhost", port: url.port });
-  const timer = timers.after(ANSWER_MS, () => socket.destroy(new Error("no answer in time")));
+  const timer = timers.after(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error("no answer in time")));
   const [own] = await glanceAt(socket, url.host).catch(() => []);
   timer.cancel();
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
@@ -36,7 +36,7 @@ async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
 function hangsUp(url: string, timers: Timers): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTo(url).resume();
-    const timer = timers.after(ANSWER_MS, () => {
+    const timer = timers.after(RESPONSE_TIMEOUT_MS, () => {
       resolve(false);
       socket.destroy();
     });
@@ -56,7 +56,7 @@ function connectTo(text: string): Socket {
 function isListening(url: string, timers: Timers): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTo(url);
-    const timer = timers.after(ANSWER_MS, () => socket.destroy());
+    const timer = timers.after(RESPONSE_TIMEOUT_MS, () => socket.destroy());
     socket.on("error", () => {});
     socket.on("connect", () => {
       resolve(true);

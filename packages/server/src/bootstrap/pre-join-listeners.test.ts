@@ -9,10 +9,10 @@ import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
-import { Authority } from "../pki/built-in-ca.ts";
+import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { WaitingRoom } from "./pre-join-listeners.ts";
+import { PreJoinListeners } from "./pre-join-listeners.ts";
 
 test("a machine that waits notices a member that calls it, though the member hangs up on its certificate", async (t) => {
   const [clock, timers] = [new MachineClock(), new MachineTimers()];
@@ -24,15 +24,15 @@ test("a machine that waits notices a member that calls it, though the member han
   free.close();
   const settings = { address: "127.0.0.1", "data-dir": directory, "listen-peer-urls": url };
   const config = configOf(new Map(Object.entries(settings)), false);
-  const authority = new Authority(config.builtInCa!.directory);
+  const authority = new BuiltInCa(config.builtInCa!.directory);
   mkdirSync(authority.directory);
   authority.create(clock);
   authority.renew("127.0.0.1", clock);
-  const room = new WaitingRoom(clock);
-  t.after(() => room.close());
-  await room.open(config, () => assert.fail("a member says nothing to a stranger"));
+  const listeners = new PreJoinListeners(clock);
+  t.after(() => listeners.close());
+  await listeners.open(config, () => assert.fail("a member says nothing to a stranger"));
 
-  const caller = (): string | undefined => room.lastCall?.from;
+  const caller = (): string | undefined => listeners.lastCall?.from;
   await once(connect(config.listenPeerUrls[0]!.port, "127.0.0.1").end().resume(), "close");
   assert.equal(caller(), undefined, "a probe that only connects is no member");
 

@@ -17,10 +17,10 @@ import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 
-const SILENCE_MS = 5000;
+const IDLE_TIMEOUT_MS = 5000;
 const CONNECTIONS_MAX = 256;
 
-export class WaitingRoom {
+export class PreJoinListeners {
   /** The last who has hung up on seeing our certificate, as members do, and when (monotonic): a cluster takes this machine for one of its own. */
   lastCall: { readonly from: string; readonly atMs: number } | null = null;
   readonly #servers: Server[] = [];
@@ -31,16 +31,16 @@ export class WaitingRoom {
   }
 
   /** Rejects with a ListenError. {@link close} has to follow in any case. */
-  async open({ listenPeerUrls, listenMetricsUrls }: Addresses, greeted: RequestListener): Promise<void> {
+  async open({ listenPeerUrls, listenMetricsUrls }: Addresses, handshakeListener: RequestListener): Promise<void> {
     const https = process.getBuiltinModule("node:https");
-    const tls = { ...passingCertificate(), handshakeTimeout: SILENCE_MS };
+    const tls = { ...temporaryCertificate(), handshakeTimeout: IDLE_TIMEOUT_MS };
     for (const url of listenPeerUrls.filter(isTls)) {
       const observers = new WeakSet<TLSSocket>();
       function ALPNCallback(this: TLSSocket, { protocols }: { protocols: string[] }): string | undefined {
         if (protocols.includes(OBSERVER_MARK)) observers.add(this);
         return protocols.find((each) => each === "http/1.1");
       }
-      const server = https.createServer({ ...tls, ALPNCallback }, greeted);
+      const server = https.createServer({ ...tls, ALPNCallback }, handshakeListener);
       // Node tells of a handshake that has begun by no other event. Probes that only connect have none.
       const callers = new WeakMap<TLSSocket, string>();
       server.on("keylog", (_line, secure) => callers.set(secure, plainAddress(secure.remoteAddress ?? "")));
@@ -64,7 +64,7 @@ export class WaitingRoom {
   async #listen(server: Server, url: ServiceUrl): Promise<void> {
     if (url.path !== "") return;
     server.maxConnections = CONNECTIONS_MAX;
-    server.setTimeout(SILENCE_MS);
+    server.setTimeout(IDLE_TIMEOUT_MS);
     this.#servers.push(server);
     const host = url.host === "localhost" ? "127.0.0.1" : url.host;
     // Without a host Node takes all addresses of IPv4, and of IPv6 if the machine has that.
@@ -80,7 +80,7 @@ export class WaitingRoom {
 }
 
 /** TLS needs one, though nobody is asked to trust it. */
-export function passingCertificate(): { readonly cert: string; readonly key: string } {
+export function temporaryCertificate(): { readonly cert: string; readonly key: string } {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const name = { organization: "quorate", commonName: WAITING_NAME };
   const contents = {

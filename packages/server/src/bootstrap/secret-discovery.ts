@@ -10,7 +10,7 @@ import type { Config } from "../config/config.ts";
 import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { Handshakes } from "./discovery-handshake.ts";
-import { WaitingRoom } from "./pre-join-listeners.ts";
+import { PreJoinListeners } from "./pre-join-listeners.ts";
 
 type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedToken"> & {
   readonly gathering: AutoBootstrapConfig;
@@ -25,13 +25,13 @@ export async function findCluster(
   const { secret, places: endpoints, count, pod, followsStatefulSet } = gathering;
   const network = await Handshakes.of(secret, timers);
   const set = followsStatefulSet ? new StatefulSet(pod!.set, { timers, log }) : null;
-  const room = new WaitingRoom(clock);
+  const listeners = new PreJoinListeners(clock);
   const listener: DiscoveryListener = {
-    open: (status) => room.open(config, network.router(status)),
+    open: (status) => listeners.open(config, network.router(status)),
     get lastCall() {
-      return room.lastCall;
+      return listeners.lastCall;
     },
-    close: () => room.close(),
+    close: () => listeners.close(),
   };
   const own = { name: config.name, peerUrl: config.advertisePeerUrls[0]!, run: randomUUID() };
   const replicas = async (): Promise<number | null> => (await set?.replicas()) ?? null;

@@ -23,14 +23,14 @@ import type { Clock, Timers } from "@quorate/platform";
 import { type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import { ClientTls, type ServerAddress } from "../tls/client-tls.ts";
 
-export interface RegistryWorld {
+export interface RegistryDeps {
   readonly clock: Clock;
   readonly timers: Timers;
 }
 
 /** Throws BootstrapError for an invalid endpoint or a file that cannot be read. Does not connect yet. */
-export function openRegistry(discovery: DiscoveryConfig, world: RegistryWorld): Registry {
-  return new EtcdRegistry(discovery, world);
+export function openRegistry(discovery: DiscoveryConfig, platform: RegistryDeps): Registry {
+  return new EtcdRegistry(discovery, platform);
 }
 
 class EtcdRegistry implements Registry {
@@ -40,7 +40,7 @@ class EtcdRegistry implements Registry {
   #current = 0;
   #token: string | null = null;
 
-  constructor(discovery: DiscoveryConfig, { clock, timers }: RegistryWorld) {
+  constructor(discovery: DiscoveryConfig, { clock, timers }: RegistryDeps) {
     this.#discovery = discovery;
     this.#clock = clock;
     const tls = openTls(discovery, clock);
@@ -90,7 +90,7 @@ class EtcdRegistry implements Registry {
   ): Promise<Response> {
     if (this.#discovery.user !== null && this.#token === null) this.#token = await this.#authenticate();
     try {
-      return responseType.decode(await this.#ask(path, requestType.encode(request)));
+      return responseType.decode(await this.#request(path, requestType.encode(request)));
     } catch (error) {
       // The token may have expired: the next try asks for a new one.
       this.#token = null;
@@ -100,11 +100,11 @@ class EtcdRegistry implements Registry {
 
   async #authenticate(): Promise<string> {
     const request = AuthenticateRequest.encode({ name: this.#discovery.user!, password: this.#discovery.password });
-    return AuthenticateResponse.decode(await this.#ask("/etcdserverpb.Auth/Authenticate", request)).token;
+    return AuthenticateResponse.decode(await this.#request("/etcdserverpb.Auth/Authenticate", request)).token;
   }
 
   /** Rejects with the last endpoint's RpcError if none could be reached, or with the first answer that is an error. */
-  async #ask(path: string, message: Uint8Array): Promise<Uint8Array> {
+  async #request(path: string, message: Uint8Array): Promise<Uint8Array> {
     const deadlineMs = this.#clock.monotonicMs() + this.#discovery.requestTimeoutMs;
     for (let tries = 1; ; tries++) {
       try {

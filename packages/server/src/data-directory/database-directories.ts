@@ -28,8 +28,8 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   }
 
   /** True if there is a database. */
-  holdState(): boolean {
-    return holdDatabase(this.#directory);
+  hasState(): boolean {
+    return hasDatabase(this.#directory);
   }
 
   /**
@@ -67,7 +67,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
 }
 
 /** True if there is a database in a member's directory. */
-export function holdDatabase(directory: string): boolean {
+export function hasDatabase(directory: string): boolean {
   return databasesIn(storageDisk(true).disk, directory).some((each) => readdirSync(each).length > 0);
 }
 

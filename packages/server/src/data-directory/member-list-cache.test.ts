@@ -5,15 +5,15 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
 import { property } from "@quorate/platform/testing";
-import { readRoster, writeRoster } from "./member-list-cache.ts";
+import { readCachedMemberList, writeCachedMemberList } from "./member-list-cache.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-roster-"));
 mkdirSync(join(directory, "member"));
 after(() => rmSync(directory, { recursive: true }));
 
 function readAs(text: string): Roster | null {
-  writeRoster(directory, text);
-  return readRoster(directory);
+  writeCachedMemberList(directory, text);
+  return readCachedMemberList(directory);
 }
 
 property("a roster is read as it was written, and a damaged one is none or has ids of 64 bits", (round) => {

@@ -10,13 +10,13 @@ import { writePrivateFile } from "../system/private-file.ts";
  * Durably, because a member whose WAL is corrupt after a power failure rejoins by it. A start that finds the same roster writes nothing.
  * Throws the system's error.
  */
-export function writeRoster(dataDirectory: string, encoded: string): void {
-  const kept = readRoster(dataDirectory);
+export function writeCachedMemberList(dataDirectory: string, encoded: string): void {
+  const kept = readCachedMemberList(dataDirectory);
   if (kept === null || encodeRoster(kept) !== encoded) writePrivateFile(pathIn(dataDirectory), encoded);
 }
 
 /** Null if there is none that can be read. */
-export function readRoster(dataDirectory: string): Roster | null {
+export function readCachedMemberList(dataDirectory: string): Roster | null {
   try {
     return decodeRoster(readFileSync(pathIn(dataDirectory), "utf8"));
   } catch {

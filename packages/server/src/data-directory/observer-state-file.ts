@@ -6,20 +6,20 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
 import { writePrivateFile } from "../system/private-file.ts";
 
-export interface ObserverNote {
+export interface ObserverState {
   /** The cluster to follow, hexadecimal; "" if that is not known. */
   readonly clusterId: string;
   readonly peerUrls: readonly string[];
 }
 
-export function hasObserverNote(dataDirectory: string): boolean {
+export function hasObserverState(dataDirectory: string): boolean {
   return existsSync(observerFilePath(dataDirectory));
 }
 
 /** One that is missing or cannot be read says nothing. */
-export function readObserverNote(dataDirectory: string): ObserverNote {
+export function readObserverState(dataDirectory: string): ObserverState {
   try {
-    const { clusterId, peerUrls } = JSON.parse(readFileSync(observerFilePath(dataDirectory), "utf8")) as ObserverNote;
+    const { clusterId, peerUrls } = JSON.parse(readFileSync(observerFilePath(dataDirectory), "utf8")) as ObserverState;
     if ([clusterId, ...peerUrls].every((each) => typeof each === "string"))
       return { clusterId, peerUrls: [...peerUrls] };
   } catch {}
@@ -27,10 +27,10 @@ export function readObserverNote(dataDirectory: string): ObserverNote {
 }
 
 /** Durably. Throws the system's error. */
-export function writeObserverNote(dataDirectory: string, note: ObserverNote): void {
-  writePrivateFile(observerFilePath(dataDirectory), `${JSON.stringify(note)}\n`);
+export function writeObserverState(dataDirectory: string, state: ObserverState): void {
+  writePrivateFile(observerFilePath(dataDirectory), `${JSON.stringify(state)}\n`);
 }
 
-export function removeObserverNote(dataDirectory: string): void {
+export function removeObserverState(dataDirectory: string): void {
   rmSync(observerFilePath(dataDirectory), { force: true });
 }

@@ -72,8 +72,8 @@ function configuredIdentity({ name, initialCluster, initialClusterToken }: Confi
   return identityOf(name, urls, initialClusterToken);
 }
 
-function openFor(config: Config, world: Platform): Promise<OpenedMember> {
-  return openDataDirectory(config, world, () => Promise.resolve(configuredIdentity(config)));
+function openFor(config: Config, platform: Platform): Promise<OpenedMember> {
+  return openDataDirectory(config, platform, () => Promise.resolve(configuredIdentity(config)));
 }
 
 async function close({ parts, locks }: OpenedMember): Promise<void> {
@@ -262,12 +262,12 @@ test("a directory with the data of both, ours and an etcd's, is refused, and the
 // covers: WA-07
 test("a start that ended with an empty log goes on as the member that the log names, or is refused", async () => {
   const config = configFor(join(root, "begun-early"));
-  const world = worldOf(new NodeDisk());
+  const platform = worldOf(new NodeDisk());
   const identity = configuredIdentity(config);
   mkdirSync(config.walDirectory, { recursive: true });
-  createWal(identity, config.walDirectory, world);
+  createWal(identity, config.walDirectory, platform);
   const opened = (found: Bootstrap): Promise<OpenedMember> =>
-    openDataDirectory(config, world, (stored) => {
+    openDataDirectory(config, platform, (stored) => {
       const { kind, memberId, clusterId } = identity;
       assert.deepEqual(stored, { kind, memberId, clusterId });
       return Promise.resolve(found);

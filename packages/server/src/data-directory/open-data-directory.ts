@@ -51,7 +51,7 @@ import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
-import { DatabaseDirectories, holdDatabase } from "./database-directories.ts";
+import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 export interface OpenedMember {
@@ -75,48 +75,48 @@ export function snapshotDirectoryOf(config: Config): string {
  */
 export async function openDataDirectory(
   config: Config,
-  world: Platform,
+  platform: Platform,
   discover: (stored: WalIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
-  refuseForeign(config, world.disk);
-  makePrivate(config.dataDirectory, world);
-  makePrivate(memberDirectory, world);
+  rejectEtcdData(config, platform.disk);
+  makePrivate(config.dataDirectory, platform);
+  makePrivate(memberDirectory, platform);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
-    freeSpaceForStart(world.disk, memberDirectory, world.log);
-    const machine = storageMachine(config.isSynced, world.disk);
-    const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), world.log, machine);
-    const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
-    if (!hasLog() && databases.holdState()) {
+    freeSpaceForStart(platform.disk, memberDirectory, platform.log);
+    const machine = storageMachine(config.isSynced, platform.disk);
+    const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), platform.log, machine);
+    const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
+    if (!hasLog() && databases.hasState()) {
       throw new DataDirectoryError(
         `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it; if the log is lost for good and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
       );
     }
     // Two members with data directories of their own could still share one log, by --wal-dir or by a copied symbolic link.
-    makePrivate(config.walDirectory, world);
+    makePrivate(config.walDirectory, platform);
     const owner = ownerOf(config.walDirectory);
     if (owner !== null && owner !== realpathSync(memberDirectory)) locks.push(await DirectoryLock.acquire(owner));
     locks.push(await DirectoryLock.acquire(config.walDirectory));
     let created: Bootstrap | null = null;
     if (!hasLog()) {
       created = await discover(null);
-      new MemberIdFile({ disk: world.disk, directory: memberDirectory, log: world.log }).remove();
-      createWal(created, config.walDirectory, world);
+      new MemberIdFile({ disk: platform.disk, directory: memberDirectory, log: platform.log }).remove();
+      createWal(created, config.walDirectory, platform);
     }
-    const leftover = etcdLeftover({ memberDirectory, walDirectory: config.walDirectory, disk: world.disk });
+    const leftover = etcdLeftover({ memberDirectory, walDirectory: config.walDirectory, disk: platform.disk });
     if (leftover !== null) {
       const text =
         "an etcd was started on this data directory by mistake; the empty database that it left can be removed";
-      world.log.warn(text, { path: leftover });
+      platform.log.warn(text, { path: leftover });
     }
     await databases.convert(onConverting);
     const storages = databases.open();
-    const options = { settings: config, storages, databases, memberDirectory, world, created, findSurvivors };
+    const options = { settings: config, storages, databases, memberDirectory, world: platform, created, findSurvivors };
     const onForcing = (forcing: ForceNewClusterPlan): void =>
-      recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, world);
+      recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, platform);
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {
     for (const lock of locks) lock.release();
@@ -131,7 +131,7 @@ function ownerOf(walDirectory: string): string | null {
 }
 
 /** Throws {@link DataDirectoryError} for a directory in which an etcd has data. */
-export function refuseForeign({ dataDirectory, walDirectory }: Config, disk: Disk): void {
+export function rejectEtcdData({ dataDirectory, walDirectory }: Config, disk: Disk): void {
   const obstacle = etcdObstacle({ memberDirectory: `${dataDirectory}/member`, walDirectory, disk });
   if (obstacle !== null) throw new DataDirectoryError(obstacle);
 }
@@ -142,7 +142,7 @@ export function refuseForeign({ dataDirectory, walDirectory }: Config, disk: Dis
  */
 export function makePrivate(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   makeDurably(directory, { disk, log });
-  const loose = describeLooseRights(directory);
+  const loose = describeLoosePermissions(directory);
   if (loose !== null) log.warn("check file permission", { error: loose });
 }
 
@@ -175,7 +175,7 @@ const STICKY = 0o1000;
  *
  * Null if the directory, which must exist, has the recommended rights.
  */
-function describeLooseRights(directory: string): string | null {
+function describeLoosePermissions(directory: string): string | null {
   const { mode } = statSync(directory);
   if ((mode & 0o777) === RECOMMENDED) return null;
   return `directory ${JSON.stringify(directory)} exist, but the permission is "${modeText(mode)}". The recommended permission is "${modeText(RECOMMENDED)}" to prevent possible unprivileged access to the data`;
@@ -192,7 +192,7 @@ function modeText(mode: number): string {
   return text;
 }
 
-interface MemberPlace {
+interface MemberLocation {
   readonly memberDirectory: string;
   /** Where the log is; null if the caller does not know. */
   readonly walDirectory: string | null;
@@ -217,7 +217,7 @@ const APPLIED_INDEX = Buffer.from("consistent_index");
  *
  * The empty database that an etcd has left beside our member's data; null if there is none.
  */
-export function etcdLeftover({ memberDirectory, disk }: MemberPlace): string | null {
+export function etcdLeftover({ memberDirectory, disk }: MemberLocation): string | null {
   const path = `${memberDirectory}/snap/db`;
   return existsSync(path) && contentsOf(path, disk) === "nothing" ? path : null;
 }
@@ -226,14 +226,14 @@ export function etcdLeftover({ memberDirectory, disk }: MemberPlace): string | n
  * Why a member of ours must not be opened or begun here: an etcd has data in the place, or was here first. Null if nothing speaks
  * against it.
  */
-export function etcdObstacle(place: MemberPlace): string | null {
-  const { memberDirectory, walDirectory, disk } = place;
+export function etcdObstacle(paths: MemberLocation): string | null {
+  const { memberDirectory, walDirectory, disk } = paths;
   const snapDirectory = `${memberDirectory}/snap`;
   const path = `${snapDirectory}/db`;
   const hasSnapshot = hasEtcdSnapshot(disk, memberDirectory);
   const wasHere = hasSnapshot || existsSync(path);
   const isOurs =
-    holdDatabase(memberDirectory) || (walDirectory !== null && Wal.exists({ disk, directory: walDirectory }));
+    hasDatabase(memberDirectory) || (walDirectory !== null && Wal.exists({ disk, directory: walDirectory }));
   if (isConversionUnfinished(disk, dirname(memberDirectory))) {
     return `${memberDirectory} is being converted from or to etcd's format, or that was interrupted: "quorate serve" and "quorate utl export-etcd --in-place" finish it`;
   }

@@ -5,26 +5,26 @@ import { shellQuote } from "@quorate/platform";
 import { NodeDisk } from "../system/disk.ts";
 
 /** As it is typed in a shell. */
-export function rescueCommandFor(place: MemberPaths): string {
-  const wal = hasWalElsewhere(place) ? ` --wal-dir ${shellQuote(place.walDirectory)}` : "";
-  return `quorate cluster rescue --data-dir ${shellQuote(place.dataDirectory)}${wal}`;
+export function rescueCommandFor(paths: MemberPaths): string {
+  const wal = hasWalElsewhere(paths) ? ` --wal-dir ${shellQuote(paths.walDirectory)}` : "";
+  return `quorate cluster rescue --data-dir ${shellQuote(paths.dataDirectory)}${wal}`;
 }
 
 /** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */
-export function salvageAdvice(place: MemberPaths): string {
-  if (stagedIn(place.dataDirectory, new NodeDisk()) !== null) {
+export function salvageAdvice(paths: MemberPaths): string {
+  if (stagedIn(paths.dataDirectory, new NodeDisk()) !== null) {
     return "a rescue or a restore has prepared new data here: start the member once, and it puts the corrupt files aside";
   }
   return (
     "if other members are healthy, start this one, which tells how it gets its data from them. Otherwise salvage the directory, and " +
-    `then start its member once: ${rescueCommandFor(place)}`
+    `then start its member once: ${rescueCommandFor(paths)}`
   );
 }
 
 /** For an error that takes the files for another release's, which one flipped bit can make them look like; null for any other error. */
-export function formatAdvice(error: unknown, place: MemberPaths): string | null {
+export function formatAdvice(error: unknown, paths: MemberPaths): string | null {
   const { kind } = (error ?? {}) as { kind?: unknown };
-  if (kind === "WalVersion") return `if no later release has run here, the file is corrupt: ${rescueCommandFor(place)}`;
+  if (kind === "WalVersion") return `if no later release has run here, the file is corrupt: ${rescueCommandFor(paths)}`;
   if (kind !== "StorageVersion") return null;
-  return `if no other release has run here, the file "version" there is corrupt: delete it, and run ${rescueCommandFor(place)}`;
+  return `if no other release has run here, the file "version" there is corrupt: delete it, and run ${rescueCommandFor(paths)}`;
 }

@@ -5,16 +5,16 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { silentLog } from "@quorate/platform";
-import { machineWorld } from "../offline-tools/staging-directory.ts";
+import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { adoptStaged, stagedIn, withdraw } from "./staging-and-quarantine.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
 after(() => fs.rmSync(root, { recursive: true }));
-const world = machineWorld(silentLog);
+const platform = machinePlatform(silentLog);
 
 /** A member with two segments, and a successor with one. Each file says whose it is. */
-function place(isLogElsewhere: boolean) {
+function paths(isLogElsewhere: boolean) {
   const dataDirectory = fs.mkdtempSync(join(root, "data-"));
   const walDirectory = isLogElsewhere ? `${dataDirectory}-log` : `${dataDirectory}/member/wal`;
   const successor = `${dataDirectory}/member.restored`;
@@ -39,7 +39,7 @@ function contents(directory: string): string[] {
 }
 
 /** Has the `count`th change of a file fail, as if the process had ended before it. */
-async function takeOverUntil(count: number, at: ReturnType<typeof place>): Promise<boolean> {
+async function takeOverUntil(count: number, at: ReturnType<typeof paths>): Promise<boolean> {
   const real = { renameSync: fs.renameSync, rmSync: fs.rmSync, copyFileSync: fs.copyFileSync };
   let left = count;
   for (const [name, change] of Object.entries(real)) {
@@ -51,7 +51,7 @@ async function takeOverUntil(count: number, at: ReturnType<typeof place>): Promi
   }
   syncBuiltinESMExports();
   try {
-    return await adoptStaged(at, world).then(
+    return await adoptStaged(at, platform).then(
       () => true,
       (error) => error.message !== "crash" && assert.fail(error),
     );
@@ -64,9 +64,9 @@ async function takeOverUntil(count: number, at: ReturnType<typeof place>): Promi
 for (const isLogElsewhere of [false, true]) {
   test(`after a crash at any step the successor takes over whole, and all old files are aside (log ${isLogElsewhere ? "elsewhere" : "within"})`, async () => {
     for (let count = 1, isDone = false; !isDone; count++) {
-      const at = place(isLogElsewhere);
+      const at = paths(isLogElsewhere);
       isDone = await takeOverUntil(count, at);
-      await adoptStaged(at, world);
+      await adoptStaged(at, platform);
       assert.equal(stagedIn(at.dataDirectory), null);
       assert.deepEqual(contents(`${at.dataDirectory}/member/db`), ["data new"], `step ${count}`);
       assert.deepEqual(contents(at.walDirectory), ["1.wal new"], `step ${count}`);
@@ -77,19 +77,19 @@ for (const isLogElsewhere of [false, true]) {
 }
 
 test("--force-new-cluster has done its work for the successor, too", async () => {
-  const at = place(false);
+  const at = paths(false);
   fs.writeFileSync(`${at.dataDirectory}/member/forced`, "");
-  await adoptStaged(at, world);
+  await adoptStaged(at, platform);
   assert.ok(fs.existsSync(`${at.dataDirectory}/member/forced`));
 });
 
 test("a member that runs is not touched, and its successor can be withdrawn", async () => {
-  const at = place(false);
+  const at = paths(false);
   const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);
-  await assert.rejects(adoptStaged(at, world), { kind: "DirectoryLock" });
+  await assert.rejects(adoptStaged(at, platform), { kind: "DirectoryLock" });
   lock.release();
   assert.ok(withdraw(at.dataDirectory, "restored"));
   assert.ok(!withdraw(at.dataDirectory, "restored"));
-  await adoptStaged(at, world);
+  await adoptStaged(at, platform);
   assert.deepEqual(contents(at.dataDirectory), ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"]);
 });

@@ -10,7 +10,7 @@ import { mountKindOf } from "../system/mounts.ts";
 import { volumeSpace } from "../system/volume-space.ts";
 import { makeDurably } from "./open-data-directory.ts";
 
-type FileWorld = Pick<Platform, "clock" | "disk" | "log">;
+type FileDeps = Pick<Platform, "clock" | "disk" | "log">;
 
 const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
   kindOf: mountKindOf,
@@ -38,13 +38,13 @@ export function withdraw(dataDirectory: string, kind: StagedKind): boolean {
 }
 
 /** Makes `directory`, which has to be durable and on the same file system, the only staged one. Throws the system's error. */
-export function stage(directory: string, dataDirectory: string, kind: StagedKind, world: FileWorld): void {
-  lifecycle.stage(directory, dataDirectory, kind, filesOf(world));
+export function stage(directory: string, dataDirectory: string, kind: StagedKind, platform: FileDeps): void {
+  lifecycle.stage(directory, dataDirectory, kind, filesOf(platform));
 }
 
 /** As lifecycle's, on the machine's disk. */
-export function buildFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, world: Platform): string {
-  return lifecycle.buildFollower(dataDirectory, identity, filesOf(world), world);
+export function buildFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, platform: Platform): string {
+  return lifecycle.buildFollower(dataDirectory, identity, filesOf(platform), platform);
 }
 
 /** As lifecycle's, on the machine's disk. */
@@ -53,35 +53,35 @@ export function discardFollower(dataDirectory: string): void {
 }
 
 /** Puts the staged directory in the member's place, if there is one. Rejects with DirectoryLockError or the system's error. */
-export async function adoptStaged(place: MemberPaths, world: FileWorld): Promise<void> {
-  const kind = stagedIn(place.dataDirectory);
-  if (kind !== null) await whileLocked(place, world, () => lifecycle.adopt(place, kind, filesOf(world)));
+export async function adoptStaged(paths: MemberPaths, platform: FileDeps): Promise<void> {
+  const kind = stagedIn(paths.dataDirectory);
+  if (kind !== null) await whileLocked(paths, platform, () => lifecycle.adopt(paths, kind, filesOf(platform)));
 }
 
 /** Leaves the directory without a member. `why`: for the name of its files' new place. Rejects as {@link adoptStaged} does. */
-export function setAside(place: MemberPaths, why: string, world: FileWorld): Promise<void> {
-  return whileLocked(place, world, () => lifecycle.quarantine(place, why, filesOf(world)));
+export function quarantine(paths: MemberPaths, why: string, platform: FileDeps): Promise<void> {
+  return whileLocked(paths, platform, () => lifecycle.quarantine(paths, why, filesOf(platform)));
 }
 
-/** Where {@link setAside} keeps members. */
-export function asideDirectoryOf(dataDirectory: string): string {
+/** Where {@link quarantine} keeps members. */
+export function quarantineDirectoryOf(dataDirectory: string): string {
   return lifecycle.asideDirectoryOf(dataDirectory, { mounts: MOUNTS });
 }
 
 /** Why mount points or links keep the member's files from being replaced; null if nothing does. */
-export function layoutProblem(place: MemberPaths, world: FileWorld): string | null {
-  return lifecycle.layoutProblem(place, filesOf(world));
+export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | null {
+  return lifecycle.layoutProblem(paths, filesOf(platform));
 }
 
 /**
  * Throws ENOSPC unless the volume of member/ has room for what adopting `directory` copies there: itself, and a WAL that has a directory
  * of its own. A member that found this out at its start could not start until there is room.
  */
-export function requireRoomToAdopt(place: MemberPaths, directory: string): void {
-  if (!lifecycle.needsSwap(place, { mounts: MOUNTS })) return;
-  const member = `${place.dataDirectory}/member`;
-  const isWalCopied = lifecycle.hasWalElsewhere(place) || mountKindOf(place.walDirectory) !== null;
-  const neededBytes = bytesIn(directory) + (isWalCopied ? bytesIn(place.walDirectory) : 0) + SPARE_BYTES;
+export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
+  if (!lifecycle.needsSwap(paths, { mounts: MOUNTS })) return;
+  const member = `${paths.dataDirectory}/member`;
+  const isWalCopied = lifecycle.hasWalElsewhere(paths) || mountKindOf(paths.walDirectory) !== null;
+  const neededBytes = bytesIn(directory) + (isWalCopied ? bytesIn(paths.walDirectory) : 0) + SPARE_BYTES;
   const { freeBytes } = volumeSpace(member);
   if (freeBytes >= neededBytes) return;
   throw Object.assign(new Error(`${member} has ${freeBytes} bytes free, and needs ${neededBytes}`), { code: "ENOSPC" });
@@ -101,8 +101,8 @@ function bytesIn(directory: string): number {
     }, 0);
 }
 
-async function whileLocked({ dataDirectory }: MemberPaths, world: FileWorld, work: () => void): Promise<void> {
-  makeDurably(`${dataDirectory}/member`, world);
+async function whileLocked({ dataDirectory }: MemberPaths, platform: FileDeps, work: () => void): Promise<void> {
+  makeDurably(`${dataDirectory}/member`, platform);
   const lock = await DirectoryLock.acquire(`${dataDirectory}/member`);
   try {
     work();
@@ -112,8 +112,8 @@ async function whileLocked({ dataDirectory }: MemberPaths, world: FileWorld, wor
 }
 
 /** The machine's disk, as the steps of packages/lifecycle use it. */
-export function filesOf(world: FileWorld): lifecycle.Files {
-  const { clock, disk, log } = world;
+export function filesOf(platform: FileDeps): lifecycle.Files {
+  const { clock, disk, log } = platform;
   return {
     clock,
     disk,
@@ -122,7 +122,7 @@ export function filesOf(world: FileWorld): lifecycle.Files {
     mounts: MOUNTS,
     removeAll,
     copyFile,
-    makeDurably: (directory) => makeDurably(directory, world),
+    makeDurably: (directory) => makeDurably(directory, platform),
   };
 }
 

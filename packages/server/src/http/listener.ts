@@ -222,7 +222,7 @@ export class Listener {
           begins();
           this.#decide(connection, secure, null, true);
         };
-        tls.accept(socket, accepted, { begins, mayAskHttp1: !wantsSlot });
+        tls.accept(socket, accepted, { begins, maySpeakHttp1: !wantsSlot });
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {

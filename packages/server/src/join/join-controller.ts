@@ -29,18 +29,18 @@ import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
-import { Authority, isFor, isObservers, randomId } from "../pki/built-in-ca.ts";
+import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../pki/built-in-ca.ts";
 import { JoinListener } from "./join-listener.ts";
-import { Newcomer } from "./joining-member.ts";
+import { JoiningMember } from "./joining-member.ts";
 
 /** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
 const RENEW_EVERY_MS = 5_000;
-const KEY_MS = 5_000;
-const AGAIN_MS = 200;
+const KEY_TIMEOUT_MS = 5_000;
+const RETRY_MS = 200;
 /** A member that starts has mostly heard of a leader by then. */
-const LOST_MS = 3_000;
+const LEADERLESS_POLL_MS = 3_000;
 
-interface DutiesWorld {
+interface JoinControllerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -51,11 +51,11 @@ class ForeignToken extends BootstrapError {
   readonly hasForeignToken = true;
 }
 
-export class AuthorityDuties {
-  readonly #authority: Authority;
+export class JoinController {
+  readonly #ca: BuiltInCa;
   readonly #config: BuiltInCaConfig;
   readonly #peerUrl: string;
-  readonly #world: DutiesWorld;
+  readonly #deps: JoinControllerDeps;
   #hasWarned = false;
   #isServing = false;
   /** Null, and not loaded, without --join-secret. */
@@ -64,11 +64,11 @@ export class AuthorityDuties {
   #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
   #scaleDown: ScaleDown | null = null;
 
-  private constructor(authority: Authority, config: BuiltInCaConfig, peerUrl: string, world: DutiesWorld) {
-    this.#authority = authority;
+  private constructor(ca: BuiltInCa, config: BuiltInCaConfig, peerUrl: string, deps: JoinControllerDeps) {
+    this.#ca = ca;
     this.#config = config;
     this.#peerUrl = peerUrl;
-    this.#world = world;
+    this.#deps = deps;
   }
 
   /**
@@ -78,28 +78,28 @@ export class AuthorityDuties {
   static async begin(
     all: Config & { readonly authority: BuiltInCaConfig },
     makePrivate: (directory: string) => void,
-    world: DutiesWorld & { readonly disk: Disk },
-  ): Promise<AuthorityDuties> {
+    deps: JoinControllerDeps & { readonly disk: Disk },
+  ): Promise<JoinController> {
     const { walDirectory, advertisePeerUrls, listenPeerUrls, builtInCa: config } = all;
-    const authority = new Authority(config.directory);
-    const duties = new AuthorityDuties(authority, config, advertisePeerUrls[0]!, world);
-    const { invitation, gathering } = config;
-    const hasWal = Wal.exists({ disk: world.disk, directory: walDirectory });
-    const plan = planStart({ hasWal, ca: authority, token: invitation, hasSecret: gathering !== null });
+    const ca = new BuiltInCa(config.directory);
+    const controller = new JoinController(ca, config, advertisePeerUrls[0]!, deps);
+    const { invitation: joinToken, gathering } = config;
+    const hasWal = Wal.exists({ disk: deps.disk, directory: walDirectory });
+    const plan = planStart({ hasWal, ca, token: joinToken, hasSecret: gathering !== null });
     if (plan.kind === "rejectOtherFlags") {
       throw new BootstrapError(
         "--address and --join are for a member's first start, and this one has begun without them: start it with the flags that it had",
       );
     }
-    const introduce = (code: string): Promise<void> => {
+    const obtainCertificate = (token: string): Promise<void> => {
       makePrivate(config.directory);
-      return duties.#newcomer(code).introduce(authority);
+      return controller.#joiningMember(token).obtainCertificate(ca);
     };
     const create = (): void => {
-      if (authority.hasKey) return;
+      if (ca.hasKey) return;
       makePrivate(config.directory);
-      authority.create(world.clock);
-      world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+      ca.create(deps.clock);
+      deps.log.info("made an authority for this cluster's certificates", { directory: config.directory });
     };
     if (plan.kind === "rejectForeignToken") {
       throw new ForeignToken(
@@ -111,15 +111,15 @@ export class AuthorityDuties {
         `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
       );
     } else if (plan.kind === "redeemToken") {
-      await introduce(plan.token).catch((error: unknown) => {
+      await obtainCertificate(plan.token).catch((error: unknown) => {
         if (!(error instanceof BootstrapError && plan.hasFallback)) throw error;
       });
     } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-      const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: introduce };
-      if ((await findCluster(all, { ...options, storedToken: authority.invitation }, world)) === null) create();
+      const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: obtainCertificate };
+      if ((await findCluster(all, { ...options, storedToken: ca.invitation }, deps)) === null) create();
     } else if (plan.kind === "bootstrapUnlessDialed") {
-      const caller = await callerAt(listenPeerUrls[0]!, world.timers);
+      const caller = await callerAt(listenPeerUrls[0]!, deps.timers);
       if (caller !== null) {
         throw new BootstrapError(
           `this machine has no data, but a member at ${caller} calls it as one of its cluster: if its disk was lost, ${BY_INVITATION}. ` +
@@ -128,25 +128,25 @@ export class AuthorityDuties {
       }
       create();
     }
-    duties.#renew();
-    if (gathering !== null) await duties.#load(gathering);
-    return duties;
+    controller.#renew();
+    if (gathering !== null) await controller.#load(gathering);
+    return controller;
   }
 
   async #load({ secret, pod, followsStatefulSet }: AutoBootstrapConfig): Promise<void> {
     const { Handshakes } = await import("../bootstrap/discovery-handshake.ts");
-    this.#handshakes = await Handshakes.of(secret, this.#world.timers);
+    this.#handshakes = await Handshakes.of(secret, this.#deps.timers);
     if (!followsStatefulSet) return;
     const { ScaleDown } = await import("@quorate/lifecycle/stateful-set/scale-down");
     const { StatefulSet } = await import("../kubernetes/stateful-set.ts");
     this.#makeScaleDown = (member, client) =>
-      new ScaleDown(member, client, new StatefulSet(pod!.set, this.#world), this.#world);
+      new ScaleDown(member, client, new StatefulSet(pod!.set, this.#deps), this.#deps);
   }
 
   /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
   async enter(stored: WalIdentity | null, name: string): Promise<Bootstrap | null> {
-    const { invitation } = this.#authority;
-    const entry = planEntry(stored, invitation);
+    const { invitation: joinToken } = this.#ca;
+    const entry = planEntry(stored, joinToken);
     if (entry === "bootstrap") {
       // Ids that follow from the address would be those of an earlier cluster here, whose members would take this one for theirs.
       const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
@@ -154,15 +154,15 @@ export class AuthorityDuties {
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
     }
     if (entry === "awaitLeader") return null;
-    return { ...(await this.#newcomer(invitation!).enter()), ...stored };
+    return { ...(await this.#joiningMember(joinToken!).enter()), ...stored };
   }
 
   /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
-  reception(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
-    const { clock, timers, log } = this.#world;
+  createJoinListener(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
+    const { clock, timers, log } = this.#deps;
     return new JoinListener({
       timers,
-      authority: this.#authority,
+      authority: this.#ca,
       host: hostOf(member),
       client,
       clock,
@@ -176,19 +176,23 @@ export class AuthorityDuties {
 
   /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
-    this.#authority.noteRun();
-    if (this.#config.gathering !== null) void this.#askIfRemoved(member, this.#config.gathering, removed);
+    this.#ca.markAsRun();
+    if (this.#config.gathering !== null) void this.#pollForRemoval(member, this.#config.gathering, removed);
     this.#scaleDown = this.#makeScaleDown?.(member, client) ?? null;
     this.#scaleDown?.start(intervals);
   }
 
-  async #askIfRemoved(member: Member, { places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
+  async #pollForRemoval(member: Member, { places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
     const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
-    const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
+    const isLeaderless = (): boolean => isStarting() && member.consensus.leader === 0n;
     while (isStarting()) {
-      await sleep(this.#world.timers, LOST_MS);
-      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#handshakes!)) && isLost())
+      await sleep(this.#deps.timers, LEADERLESS_POLL_MS);
+      if (
+        isLeaderless() &&
+        (await wasRemoved(member.id, this.#ca.fingerprint, places, this.#handshakes!)) &&
+        isLeaderless()
+      )
         return removed();
     }
   }
@@ -202,19 +206,19 @@ export class AuthorityDuties {
   serve(member: Member, client: PeerClient, intervals: Intervals): void {
     this.#isServing = true;
     intervals.every(RENEW_EVERY_MS, () => this.#renew());
-    if (!this.#authority.hasKey || this.#authority.invitation !== null) void this.#becomeVoter(member, client);
+    if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client);
   }
 
   /** Call when this member's own log says that it was removed. */
   removed(): void {
-    this.#authority.forgetKey();
+    this.#ca.deleteKey();
   }
 
   /** The routes of the peer port that need the cluster's own CA. */
   handlers(): RouteHandlers {
-    const authority = this.#authority;
+    const ca = this.#ca;
     return {
-      caKey: ({ respond }) => respond(authority.hasKey ? text(200, authority.keyPem) : text(404, "")),
+      caKey: ({ respond }) => respond(ca.hasKey ? text(200, ca.keyPem) : text(404, "")),
       renew: ({ respond }) => respond(text(this.#renew(true) ? 200 : 409, "")),
       leave: ({ request: { headers }, respond }) => {
         if (this.#scaleDown === null) return respond(NOT_FOUND);
@@ -227,21 +231,24 @@ export class AuthorityDuties {
 
   /** Returns the role that the caller's certificate proves. */
   roleOf(member: Member, { socket }: IncomingMessage): "observer" | "member" | "voter" {
-    const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
-    if (shown === undefined) return "member";
-    const certificate = { isObserver: isObservers(shown), isFor: (host: string) => isFor(shown, host) };
+    const presented = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+    if (presented === undefined) return "member";
+    const certificate = {
+      isObserver: isObserverCertificate(presented),
+      isFor: (host: string) => isValidForHost(presented, host),
+    };
     return peerRoleOf(certificate, member.state.membership.voters());
   }
 
-  #newcomer(code: string): Newcomer {
-    return new Newcomer(code, this.#peerUrl, { ...this.#world, isPatient: this.#config.gathering !== null });
+  #joiningMember(token: string): JoiningMember {
+    return new JoiningMember(token, this.#peerUrl, { ...this.#deps, isPatient: this.#config.gathering !== null });
   }
 
   /** Returns whether there is a new certificate. */
   #renew(isDue = false): boolean {
-    const { clock, log } = this.#world;
+    const { clock, log } = this.#deps;
     try {
-      const isRenewed = this.#authority.renew(this.#config.host, clock, isDue, this.#config.names) === "renewed";
+      const isRenewed = this.#ca.renew(this.#config.host, clock, isDue, this.#config.names) === "renewed";
       if (isRenewed) log.info("made this member's certificate", { directory: this.#config.directory });
       this.#hasWarned = false;
       return isRenewed;
@@ -254,29 +261,29 @@ export class AuthorityDuties {
   }
 
   async #becomeVoter(member: Member, client: PeerClient): Promise<void> {
-    const { timers, log } = this.#world;
-    const { invitation } = this.#authority;
+    const { timers, log } = this.#deps;
+    const { invitation: joinToken } = this.#ca;
     try {
       // After a rescue or a restore this machine has another member than it was invited as, which votes already.
-      if (invitation !== null && decodeJoinToken(invitation).memberId === member.id) {
-        await new Newcomer(invitation, this.#peerUrl, {
-          ...this.#world,
+      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
+        await new JoiningMember(joinToken, this.#peerUrl, {
+          ...this.#deps,
           isStopping: () => member.isStopping,
         }).untilVoter(member.state.membership);
       }
       while (!member.isStopping) {
         const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
         const urls = others.flatMap(({ peerUrls }) => peerUrls);
-        const answer = this.#authority.hasKey
-          ? ({ kind: "answered", keyPem: this.#authority.keyPem } as const)
-          : await client.authorityKey(urls, KEY_MS);
+        const answer = this.#ca.hasKey
+          ? ({ kind: "answered", keyPem: this.#ca.keyPem } as const)
+          : await client.caKey(urls, KEY_TIMEOUT_MS);
         if (answer.kind === "answered") {
-          this.#authority.becomeVoter(answer.keyPem);
+          this.#ca.becomeVoter(answer.keyPem);
           this.#renew();
           log.info("this member votes now, and can invite others");
           return;
         }
-        await sleep(timers, AGAIN_MS);
+        await sleep(timers, RETRY_MS);
       }
     } catch (error) {
       throwIfBroken(error);

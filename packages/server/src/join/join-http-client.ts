@@ -7,35 +7,35 @@ import { parseUrl } from "@quorate/membership";
 import { Dialer } from "../peers/dialer.ts";
 import { HttpClient } from "../peers/http-client.ts";
 import { ROUTES } from "../peers/routes.ts";
-import { isObservers } from "../pki/built-in-ca.ts";
+import { isObserverCertificate } from "../pki/built-in-ca.ts";
 import type { ServerCheck } from "../tls/dial.ts";
 
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 export function joinClientOf(
-  { authority, peers }: Pick<JoinToken, "authority" | "peers">,
-  world: JoinClientWorld,
+  { authority: ca, peers }: Pick<JoinToken, "authority" | "peers">,
+  deps: JoinClientWorld,
 ): JoinClient {
-  const { clock, timers } = world;
+  const { clock, timers } = deps;
   const post: PostJoin = async (peer, request) => {
     const url = parseUrl(`https://${peer}`);
-    const check: ServerCheck = (shown) => {
-      const own = shown.find(({ publicKey }) => fingerprintOf(publicKey).equals(authority));
-      if (own === undefined || isObservers(shown[0]!))
+    const check: ServerCheck = (presented) => {
+      const own = presented.find(({ publicKey }) => fingerprintOf(publicKey).equals(ca));
+      if (own === undefined || isObserverCertificate(presented[0]!))
         return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
       const authorities = new Authorities([readCertificate(own)]);
-      const verdict = judge(shown, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
+      const verdict = judge(presented, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
       return "refusal" in verdict ? verdict.refusal : null;
     };
-    const { status, body } = await new HttpClient(new Dialer(check, ANSWER_MS, timers)).exchange(url, {
+    const { status, body } = await new HttpClient(new Dialer(check, RESPONSE_TIMEOUT_MS, timers)).exchange(url, {
       method: "POST",
       path: ROUTES.join.path,
       headers: { "content-type": "application/json" },
       body: Buffer.from(JSON.stringify(request)),
-      limitMs: ANSWER_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
     });
     if (status !== 200) throw new Error(`status ${status}`, { cause: status });
     return JSON.parse(body.toString("utf8")) as JoinAnswer;
   };
-  return new JoinClient(peers, post, world);
+  return new JoinClient(peers, post, deps);
 }

@@ -20,19 +20,19 @@ import { PeerHttpServer } from "../http/peer-http-server.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
-import { answerSummary } from "../peers/split-brain-probe.ts";
-import type { Authority } from "../pki/built-in-ca.ts";
+import { handleSummary } from "../peers/split-brain-probe.ts";
+import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { observerRequestOf, verifyRenewal } from "./observer-certificate-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
-  readonly authority: Authority;
+  readonly authority: BuiltInCa;
   readonly timers: Timers;
   readonly splits: SplitDetector;
   /** Default: handshakes are rejected. */
   readonly handshakes?: Handshakes | null;
 }
 
-const SILENCE_MS = 5_000;
+const IDLE_TIMEOUT_MS = 5_000;
 const HEAD_MS = 5_000;
 
 export class JoinListener {
@@ -48,7 +48,7 @@ export class JoinListener {
     const raw = anonymousRouter({
       handlers: {
         join: (call) => this.#join(call),
-        summary: (call) => answerSummary(options.splits, call),
+        summary: (call) => handleSummary(options.splits, call),
         ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
       },
       timers,
@@ -63,7 +63,7 @@ export class JoinListener {
   }
 
   #join({ request, respond }: PeerCall): void {
-    readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
+    readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
       if (asked === null) return respond(json(400, ""));
       void this.#service.answer(asked).then((answer) => respond(json(200, JSON.stringify(answer))));
@@ -77,12 +77,12 @@ const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
 function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
   try {
     const fields = JSON.parse(text) as Record<string, unknown>;
-    const { code, peerUrl, wants, publicKey, nowMs } = fields;
+    const { code: token, peerUrl, wants, publicKey, nowMs } = fields;
     if (wants === "observer") return observerRequestOf(fields);
-    const isWhole = typeof code === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
-    if (!isWhole || (publicKey !== undefined && typeof publicKey !== "string")) return null;
+    const isComplete = typeof token === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
+    if (!isComplete || (publicKey !== undefined && typeof publicKey !== "string")) return null;
     return {
-      code,
+      code: token,
       peerUrl: parseUrl(peerUrl).text,
       wants: wants as JoinRequest["wants"],
       ...(publicKey === undefined ? {} : { publicKey }),

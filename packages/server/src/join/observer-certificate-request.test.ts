@@ -8,21 +8,21 @@ import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { silentLog } from "@quorate/platform";
-import { Authority, isFor, isObservers } from "../pki/built-in-ca.ts";
+import { BuiltInCa, isObserverCertificate, isValidForHost } from "../pki/built-in-ca.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
 import { observerRequestOf, signatureOf, verifyRenewal } from "./observer-certificate-request.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
-const [authority, foreign] = [newAuthority(), newAuthority()];
-const key = authority.memberKey();
+const [ca, foreign] = [newAuthority(), newAuthority()];
+const key = ca.memberKey();
 const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }) as string;
 const hosts = ["10.0.0.9", "readers.internal"];
 const VOTERS = ["https://10.0.0.1:2380"];
 
-function newAuthority(): Authority {
-  const made = new Authority(mkdtempSync(join(tmpdir(), "admission-")));
+function newAuthority(): BuiltInCa {
+  const made = new BuiltInCa(mkdtempSync(join(tmpdir(), "admission-")));
   after(() => rmSync(made.directory, { recursive: true }));
   made.create(clock);
   return made;
@@ -36,32 +36,34 @@ function hostWith(memberIds: readonly bigint[], removedIds: readonly bigint[]) {
 function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS, host = hostWith([], [])): string {
   const answer = admitObserver(
     { wants: "observer", hosts, nowMs, proof },
-    { authority, verifyRenewal, host, clock, log: silentLog },
+    { authority: ca, verifyRenewal, host, clock, log: silentLog },
   );
   if (answer.kind === "refused") return answer.why;
   const certificate = new X509Certificate(answer.certificate);
   assert.ok(
-    isObservers(certificate) && certificate.checkPrivateKey(key) && hosts.every((each) => isFor(certificate, each)),
+    isObserverCertificate(certificate) &&
+      certificate.checkPrivateKey(key) &&
+      hosts.every((each) => isValidForHost(certificate, each)),
   );
   return "admitted";
 }
 
 test("an invitation of either kind lets observers in until it ends", () => {
   for (const invite of ["invite", "inviteObservers"] as const) {
-    const code = authority[invite](VOTERS, NOW_MS);
-    assert.equal(verdictOn({ code, publicKey }), "admitted");
-    assert.match(verdictOn({ code, publicKey }, NOW_MS + 3_600_000), /clock is 60 minutes off/);
-    assert.match(verdictOn({ code, publicKey: "none" }), /key or certificate cannot be used/);
-    assert.match(verdictOn({ code: authority[invite](VOTERS, NOW_MS - 1000), publicKey }), /was good until/);
+    const token = ca[invite](VOTERS, NOW_MS);
+    assert.equal(verdictOn({ code: token, publicKey }), "admitted");
+    assert.match(verdictOn({ code: token, publicKey }, NOW_MS + 3_600_000), /clock is 60 minutes off/);
+    assert.match(verdictOn({ code: token, publicKey: "none" }), /key or certificate cannot be used/);
+    assert.match(verdictOn({ code: ca[invite](VOTERS, NOW_MS - 1000), publicKey }), /was good until/);
     assert.match(verdictOn({ code: foreign[invite](VOTERS, NOW_MS), publicKey }), /not by a member of this cluster/);
   }
 });
 
 test("an invitation by which a member has come lets no observer in", () => {
-  const code = authority.invite(VOTERS, NOW_MS);
-  const used = [decodeJoinToken(code).memberId];
+  const token = ca.invite(VOTERS, NOW_MS);
+  const used = [decodeJoinToken(token).memberId];
   for (const host of [hostWith(used, []), hostWith([], used)])
-    assert.match(verdictOn({ code, publicKey }, NOW_MS, host), /was used by a member/);
+    assert.match(verdictOn({ code: token, publicKey }, NOW_MS, host), /was used by a member/);
 });
 
 test("an observer that has crashed between a new authority and its certificate by that one asks again", () => {
@@ -79,20 +81,20 @@ test("an observer that has crashed between a new authority and its certificate b
   };
   const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });
   assert.ok(certificate.isBy(foreign.inviteObservers(VOTERS, NOW_MS)));
-  writeFileSync(join(own.directory, "authority.pem"), authority.certificatePem);
-  assert.ok(!certificate.isBy(authority.inviteObservers(VOTERS, NOW_MS)));
+  writeFileSync(join(own.directory, "authority.pem"), ca.certificatePem);
+  assert.ok(!certificate.isBy(ca.inviteObservers(VOTERS, NOW_MS)));
 });
 
 test("a certificate is renewed, ended or not and for new hosts, only for the observer that has its key", () => {
   const longAgo = { ...clock, wallMs: () => Date.UTC(2020, 0, 1) };
-  const certificate = authority.certifyObserver(createPublicKey(key), ["10.0.0.8"], longAgo);
+  const certificate = ca.certifyObserver(createPublicKey(key), ["10.0.0.8"], longAgo);
   const signature = signatureOf(hosts, key);
   assert.equal(verdictOn({ certificate, signature }), "admitted");
   for (const proof of [
     { certificate, signature: signatureOf(hosts, generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey) },
     { certificate, signature: signatureOf(["10.0.0.8"], key) },
     { certificate: foreign.certifyObserver(createPublicKey(key), hosts, clock), signature },
-    { certificate: authority.certify(createPublicKey(key), "10.0.0.9", clock), signature },
+    { certificate: ca.certify(createPublicKey(key), "10.0.0.9", clock), signature },
   ]) {
     assert.match(verdictOn(proof), /not that of an observer of this cluster/);
   }
@@ -114,10 +116,10 @@ test("a request with missing or odd fields is none", () => {
 });
 
 test("a voter whose clock is behind gives an observer no certificate that expires sooner than the one it has", () => {
-  const certificate = authority.certifyObserver(createPublicKey(key), hosts, clock);
+  const certificate = ca.certifyObserver(createPublicKey(key), hosts, clock);
   const proof = { certificate, signature: signatureOf(hosts, key) };
   const voter = {
-    authority,
+    authority: ca,
     verifyRenewal,
     host: hostWith([], []),
     clock: { ...clock, wallMs: () => 0 },

@@ -3,7 +3,7 @@ import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import type { Subject } from "@quorate/lifecycle/join/observer-admission";
 import { hostIn } from "../config/join-flags.ts";
-import { isObservers, validityOf } from "../pki/built-in-ca.ts";
+import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
 /** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */
 export function verifyRenewal(
@@ -11,12 +11,12 @@ export function verifyRenewal(
   hosts: readonly string[],
   caPem: string,
 ): Subject | null {
-  const shown = new X509Certificate(certificate);
+  const presented = new X509Certificate(certificate);
   const isKnown =
-    shown.verify(new X509Certificate(caPem).publicKey) &&
-    isObservers(shown) &&
-    verify("sha256", signedOf(hosts), shown.publicKey, Buffer.from(signature, "base64"));
-  return isKnown ? { key: shown.publicKey, previous: validityOf(shown) } : null;
+    presented.verify(new X509Certificate(caPem).publicKey) &&
+    isObserverCertificate(presented) &&
+    verify("sha256", signedOf(hosts), presented.publicKey, Buffer.from(signature, "base64"));
+  return isKnown ? { key: presented.publicKey, previous: validityOf(presented) } : null;
 }
 
 export function signatureOf(hosts: readonly string[], key: KeyObject): string {
@@ -31,9 +31,10 @@ function signedOf(hosts: readonly string[]): Buffer {
 export function observerRequestOf({ hosts, nowMs, proof }: Record<string, unknown>): ObserverRequest | null {
   const isHost = (each: unknown): each is string => typeof each === "string" && hostIn(each) === each;
   if (!Array.isArray(hosts) || !hosts.every(isHost) || typeof nowMs !== "number") return null;
-  const { code, publicKey, certificate, signature } = (proof ?? {}) as Record<string, unknown>;
+  const { code: token, publicKey, certificate, signature } = (proof ?? {}) as Record<string, unknown>;
   const asked = { wants: "observer", hosts, nowMs } as const;
-  if (typeof code === "string" && typeof publicKey === "string") return { ...asked, proof: { code, publicKey } };
+  if (typeof token === "string" && typeof publicKey === "string")
+    return { ...asked, proof: { code: token, publicKey } };
   if (typeof certificate !== "string" || typeof signature !== "string") return null;
   return { ...asked, proof: { certificate, signature } };
 }

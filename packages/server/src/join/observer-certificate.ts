@@ -7,7 +7,7 @@ import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
-import { Authority, isObservers } from "../pki/built-in-ca.ts";
+import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
 import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
@@ -18,18 +18,18 @@ import { signatureOf } from "./observer-certificate-request.ts";
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
 export class ObserverCertificate {
-  readonly #files: Authority;
+  readonly #files: BuiltInCa;
   readonly #hosts: readonly string[];
-  readonly #world: JoinClientWorld;
+  readonly #deps: JoinClientWorld;
   #isRenewing = false;
-  #restsUntilMs = 0;
+  #backoffUntilMs = 0;
   #failureCount = 0;
   #problem = "";
 
-  constructor({ directory, host, givenNames }: BuiltInCaConfig, world: JoinClientWorld) {
-    this.#files = new Authority(directory);
+  constructor({ directory, host, givenNames }: BuiltInCaConfig, deps: JoinClientWorld) {
+    this.#files = new BuiltInCa(directory);
     this.#hosts = [host, ...givenNames];
-    this.#world = world;
+    this.#deps = deps;
   }
 
   /** Whose certificate the directory has. One that cannot be read, or is not by the directory's authority, counts as none. */
@@ -38,7 +38,7 @@ export class ObserverCertificate {
     try {
       const own = this.#files.ownCertificate;
       if (own === null) return null;
-      if (!isObservers(own)) return "member";
+      if (!isObserverCertificate(own)) return "member";
       // A crash may have come between writing a new authority and the certificate by that one.
       const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
@@ -49,23 +49,23 @@ export class ObserverCertificate {
   }
 
   /** Whether the invitation is by the authority that this observer has its certificate from. */
-  isBy(code: string): boolean {
-    return this.holder === "observer" && decodeJoinToken(code).authority.equals(this.#files.fingerprint);
+  isBy(token: string): boolean {
+    return this.holder === "observer" && decodeJoinToken(token).authority.equals(this.#files.fingerprint);
   }
 
   /** Resolves with the call that puts the new certificate into the directory, which must exist. Rejects with BootstrapError. */
-  async obtain(code: string): Promise<() => void> {
+  async obtain(token: string): Promise<() => void> {
     const publicKey = createPublicKey(this.#files.memberKey()).export({ type: "spki", format: "pem" }) as string;
-    const caller = joinClientOf(decodeJoinToken(code), this.#world);
-    const proof = { code: codeIn(code), publicKey };
-    const { certificate, authority } = await caller.ask({ wants: "observer", hosts: this.#hosts, proof });
-    return () => this.#files.accept(certificate, authority, null);
+    const caller = joinClientOf(decodeJoinToken(token), this.#deps);
+    const proof = { code: codeIn(token), publicKey };
+    const { certificate, authority: ca } = await caller.ask({ wants: "observer", hosts: this.#hosts, proof });
+    return () => this.#files.accept(certificate, ca, null);
   }
 
   /** Asks the members at `peerUrls` once, if a new certificate is due. A failure is a warning. */
   async renewIfDue(peerUrls: readonly string[]): Promise<void> {
-    const { clock, log } = this.#world;
-    if (this.#isRenewing || clock.monotonicMs() < this.#restsUntilMs) return;
+    const { clock, log } = this.#deps;
+    if (this.#isRenewing || clock.monotonicMs() < this.#backoffUntilMs) return;
     this.#isRenewing = true;
     try {
       const reason = this.#files.renewalReason(this.#hosts, clock);
@@ -75,7 +75,7 @@ export class ObserverCertificate {
       }
       await this.#renew(peerUrls);
       log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory, reason });
-      this.#restsUntilMs = clock.monotonicMs() + BACKOFF.delayMs(++this.#failureCount);
+      this.#backoffUntilMs = clock.monotonicMs() + BACKOFF.delayMs(++this.#failureCount);
       this.#problem = "";
     } catch (error) {
       throwIfBroken(error);
@@ -90,9 +90,9 @@ export class ObserverCertificate {
   async #renew(peerUrls: readonly string[]): Promise<void> {
     const files = this.#files;
     const hosts = this.#hosts;
-    const caller = joinClientOf({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#world);
+    const caller = joinClientOf({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#deps);
     const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
-    const { certificate, authority } = await caller.ask({ wants: "observer", hosts, proof }, 0);
-    files.accept(certificate, authority, null);
+    const { certificate, authority: ca } = await caller.ask({ wants: "observer", hosts, proof }, 0);
+    files.accept(certificate, ca, null);
   }
 }

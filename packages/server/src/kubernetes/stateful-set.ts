@@ -102,7 +102,7 @@ export class StatefulSet implements StatefulSetView {
     return new Promise<string>((resolve, reject) => {
       request.on("error", reject).on("response", (response) => {
         onStatus?.(response.statusCode ?? 0);
-        readSmallBody(response, { silenceMs: RESPONSE_TIMEOUT_MS, sizeBytes: OBJECT_BYTES }, (body) => {
+        readSmallBody(response, { idleTimeoutMs: RESPONSE_TIMEOUT_MS, sizeBytes: OBJECT_BYTES }, (body) => {
           if (body !== null && response.statusCode === 200) resolve(body.toString("utf8"));
           else reject(new Error(`GET ${path} has the status ${response.statusCode} ${response.statusMessage}`));
         });

@@ -20,7 +20,7 @@ import { ClientTls } from "../tls/client-tls.ts";
 
 type TlsConfigs = Pick<Config, "peerTls" | "tls">;
 
-interface ApiWorld {
+interface ApiDeps {
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -31,13 +31,13 @@ type Call = <Request extends object, Response extends object>(
   request: Init<Request>,
 ) => Promise<Response>;
 
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Over TLS it shows and trusts what the observer's own client port does, or else its peer port. It has no user's password. */
-export function membersApiOf(list: MemberList, config: TlsConfigs, world: ApiWorld): MembersApi {
+export function membersApiOf(list: MemberList, config: TlsConfigs, deps: ApiDeps): MembersApi {
   return {
     addLearner: (peerURLs) =>
-      atVoter(list, config, world, async (call) => {
+      atVoter(list, config, deps, async (call) => {
         const added = await call("MemberAdd", [MemberAddRequest, MemberAddResponse], { peerURLs, isLearner: true });
         const members = added.members.map(
           ({ ID: id, name, isLearner, peerURLs: peerUrls, clientURLs: clientUrls }) => ({
@@ -51,7 +51,7 @@ export function membersApiOf(list: MemberList, config: TlsConfigs, world: ApiWor
         return { id: added.member!.ID, members };
       }),
     remove: (ID) =>
-      atVoter(list, config, world, async (call) => {
+      atVoter(list, config, deps, async (call) => {
         await call("MemberRemove", [MemberRemoveRequest, MemberRemoveResponse], { ID });
       }),
   };
@@ -60,7 +60,7 @@ export function membersApiOf(list: MemberList, config: TlsConfigs, world: ApiWor
 async function atVoter<T>(
   { clusterId, members }: MemberList,
   config: TlsConfigs,
-  world: ApiWorld,
+  deps: ApiDeps,
   work: (call: Call) => Promise<T>,
 ): Promise<T> {
   let problem = new Error("no member has told its client URLs yet");
@@ -68,8 +68,8 @@ async function atVoter<T>(
     let client: RpcClient | null = null;
     let isReached = false;
     try {
-      client = clientAt(url, config, world);
-      const call = callOf(client, world.clock);
+      client = clientAt(url, config, deps);
+      const call = callOf(client, deps.clock);
       const { header } = await call("MemberList", [MemberListRequest, MemberListResponse], {});
       // Members that advertise localhost are not found there from another machine, but some other cluster may be.
       if (header?.clusterId !== clusterId) throw new Error("another cluster answers there");
@@ -86,7 +86,7 @@ async function atVoter<T>(
   throw problem;
 }
 
-function clientAt(text: string, { tls, peerTls }: TlsConfigs, { clock, timers }: ApiWorld): RpcClient {
+function clientAt(text: string, { tls, peerTls }: TlsConfigs, { clock, timers }: ApiDeps): RpcClient {
   const url = parseUrl(text);
   const to = url.path === "" ? { host: url.host, port: url.port } : { path: url.path };
   const { dialKeyPair, trustedCaFile: caFile } = tls.trustedCaFile === null ? peerTls : tls;
@@ -104,7 +104,7 @@ function clientAt(text: string, { tls, peerTls }: TlsConfigs, { clock, timers }:
 function callOf(client: RpcClient, clock: Clock): Call {
   return (method, [requestType, responseType], request) =>
     new Promise<Uint8Array>((resolve, reject) => {
-      const options = { deadlineMs: clock.monotonicMs() + ANSWER_MS };
+      const options = { deadlineMs: clock.monotonicMs() + RESPONSE_TIMEOUT_MS };
       client.unary(`/etcdserverpb.Cluster/${method}`, requestType.encode(request), options, (error, response) =>
         error === null ? resolve(response!) : reject(error),
       );

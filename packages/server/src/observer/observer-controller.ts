@@ -28,16 +28,16 @@ import { idText, parseUrl } from "@quorate/membership";
 import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { discoveryWorldOf } from "../bootstrap/cluster-discovery.ts";
+import { discoveryDepsOf } from "../bootstrap/cluster-discovery.ts";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import {
-  hasObserverNote,
-  type ObserverNote,
-  readObserverNote,
-  removeObserverNote,
-  writeObserverNote,
+  hasObserverState,
+  type ObserverState,
+  readObserverState,
+  removeObserverState,
+  writeObserverState,
 } from "../data-directory/observer-state-file.ts";
 import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { ObserverCertificate } from "../join/observer-certificate.ts";
@@ -45,85 +45,89 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import { randomId } from "../pki/built-in-ca.ts";
 import { machineNames } from "../system/dns.ts";
 import { membersApiOf } from "./learner-registration.ts";
-import { beginAnew } from "./resync.ts";
+import { quarantineForResync } from "./resync.ts";
 import { givenSeeds, seedsInDns } from "./seed-urls.ts";
 
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 /** A machine that has slept for months has a good certificate again within this time. */
 const RENEW_EVERY_MS = 5000;
-const ANSWER_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 
-export class ObserverDuties {
+export class ObserverController {
   readonly #config: Config;
-  readonly #world: Platform & Waiting;
+  readonly #platform: Platform & Waiting;
   /** Null unless the cluster has an authority of its own. */
   readonly #certificate: ObserverCertificate | null;
-  #note: ObserverNote;
+  #state: ObserverState;
   #inDns: readonly string[] = [];
   /** Null, and not loaded, without --join-secret. */
   #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
-  #isAsking = false;
+  #isCheckingReplacement = false;
 
   private constructor(config: Config, world: Platform & Waiting) {
     this.#config = config;
-    this.#world = world;
+    this.#platform = world;
     this.#certificate = config.builtInCa === null ? null : new ObserverCertificate(config.builtInCa, world);
-    this.#note = readObserverNote(config.dataDirectory);
+    this.#state = readObserverState(config.dataDirectory);
   }
 
   /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
-  static async begin(config: Config, world: Platform, tell: (text: string) => void): Promise<ObserverDuties> {
-    const duties = new ObserverDuties(config, { ...world, tell });
+  static async begin(config: Config, world: Platform, onWaiting: (text: string) => void): Promise<ObserverController> {
+    const controller = new ObserverController(config, { ...world, tell: onWaiting });
     if (!config.observes)
       world.log.warn(
         "this data directory is an observer's, so it starts as one; for a member that votes, delete the directory first",
         { "data-dir": config.dataDirectory },
       );
     if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
-    if (config.builtInCa !== null) await duties.#certify(config.builtInCa, duties.#certificate!);
-    return duties;
+    if (config.builtInCa !== null) await controller.#certify(config.builtInCa, controller.#certificate!);
+    return controller;
   }
 
   /** The members as they were last known, and as the configuration names them. */
   get seeds(): string[] {
-    return [...new Set([...this.#note.peerUrls, ...givenSeeds(this.#config), ...this.#inDns])];
+    return [...new Set([...this.#state.peerUrls, ...givenSeeds(this.#config), ...this.#inDns])];
   }
 
   async #certify(
-    { directory, invitation, gathering }: BuiltInCaConfig,
+    { directory, invitation: joinToken, gathering }: BuiltInCaConfig,
     certificate: ObserverCertificate,
   ): Promise<void> {
     const { dataDirectory, walDirectory } = this.#config;
     const step = planObserverCertificate({
       holder: certificate.holder,
-      hasWal: Wal.exists({ disk: this.#world.disk, directory: walDirectory }),
-      isMarked: hasObserverNote(dataDirectory),
-      token: invitation === null ? "none" : certificate.isBy(invitation) ? "own" : "other",
+      hasWal: Wal.exists({ disk: this.#platform.disk, directory: walDirectory }),
+      isMarked: hasObserverState(dataDirectory),
+      token: joinToken === null ? "none" : certificate.isBy(joinToken) ? "own" : "other",
       hasSecret: gathering !== null,
     });
-    if (step === "rejectVoterData") throw this.#votersData();
+    if (step === "rejectVoterData") throw this.#voterDataError();
     if (gathering !== null) {
       const [{ askForJoinToken }, { Handshakes }] = await Promise.all([
         import("@quorate/lifecycle/bootstrap/secret-discovery"),
         import("../bootstrap/discovery-handshake.ts"),
       ]);
-      const handshakes = await Handshakes.of(gathering.secret, this.#world.timers);
+      const handshakes = await Handshakes.of(gathering.secret, this.#platform.timers);
       this.#askForJoinToken = () => askForJoinToken(gathering.places, handshakes);
     }
-    const obtain = (code: string): Promise<() => void> => {
-      makePrivate(directory, this.#world);
-      return certificate.obtain(code);
+    const obtain = (token: string): Promise<() => void> => {
+      makePrivate(directory, this.#platform);
+      return certificate.obtain(token);
     };
     if (step === "redeemToken" || step === "resyncByToken") {
-      const keep = await obtain(invitation!);
+      const keep = await obtain(joinToken!);
       // The data goes first, or a crash could leave it with the certificate of another cluster.
       if (step === "resyncByToken")
-        await beginAnew(this.#config, { cause: "superseded", why: "it has a new certificate by --join" }, this.#world);
-      this.#note = { clusterId: "", peerUrls: [] };
+        await quarantineForResync(
+          this.#config,
+          { cause: "superseded", why: "it has a new certificate by --join" },
+          this.#platform,
+        );
+      this.#state = { clusterId: "", peerUrls: [] };
       keep();
     } else if (step === "askBySecret") {
-      (await untilDone(() => this.#bySecret(obtain), this.#world))();
+      (await untilDone(() => this.#bySecret(obtain), this.#platform))();
     } else if (step === "rejectWithoutToken") {
       throw new BootstrapError(
         'an observer begins no cluster: start it with the --join that "quorate cluster invite --observer" prints',
@@ -131,7 +135,7 @@ export class ObserverDuties {
     } else await certificate.renewIfDue(this.seeds);
   }
 
-  async #bySecret(obtain: (code: string) => Promise<() => void>): Promise<(() => void) | string> {
+  async #bySecret(obtain: (token: string) => Promise<() => void>): Promise<(() => void) | string> {
     const decision = await this.#askForJoinToken!();
     if (decision.kind !== "join") return `waiting to be let in: ${"why" in decision ? decision.why : ""}`;
     return obtain(decision.token).catch((error: unknown) => {
@@ -145,9 +149,9 @@ export class ObserverDuties {
    * learner. Rejects with BootstrapError, or as that does.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
-    const world = discoveryWorldOf(this.#world, client);
+    const world = discoveryDepsOf(this.#platform, client);
     const { log } = world;
-    if (stored?.kind === "new") throw this.#votersData();
+    if (stored?.kind === "new") throw this.#voterDataError();
     this.#hasEntered = true;
     if (stored?.kind === "observer") return { ...stored, members: [], token: "" };
     if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
@@ -164,21 +168,21 @@ export class ObserverDuties {
       return joinAsLearner(learner, list, membersApiOf(list, config, world), log);
     };
     return untilDone(async () => {
-      const problems = await this.#askDns();
+      const problems = await this.#queryDns();
       const { seeds } = this;
       if (seeds.length === 0) return `waiting for DNS to name a member: ${problems.join("; ")}`;
       await this.#certificate?.renewIfDue(seeds);
       return observeCluster({
         config,
         seeds,
-        clusterId: this.#note.clusterId,
+        clusterId: this.#state.clusterId,
         client,
         world,
         mayBeLearner,
         becomeLearner,
         newId: randomId,
       });
-    }, this.#world);
+    }, this.#platform);
   }
 
   /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
@@ -186,54 +190,57 @@ export class ObserverDuties {
     const { dataDirectory, observes } = this.#config;
     const members = firstPeers.length > 0 ? firstPeers : membership.members();
     const isLearner = members.find((each) => each.id === id)?.isLearner;
-    if (isObserverDirectory({ isObserver, isLearner, isMarked: this.#hasEntered || hasObserverNote(dataDirectory) })) {
+    if (isObserverDirectory({ isObserver, isLearner, isMarked: this.#hasEntered || hasObserverState(dataDirectory) })) {
       const peerUrls = members.length > 0 ? members.flatMap((each) => each.peerUrls) : this.seeds;
-      return this.#keep({ clusterId: idText(membership.clusterId), peerUrls });
+      return this.#saveState({ clusterId: idText(membership.clusterId), peerUrls });
     }
-    if (observes) throw this.#votersData();
-    removeObserverNote(dataDirectory);
+    if (observes) throw this.#voterDataError();
+    removeObserverState(dataDirectory);
   }
 
   /** Call when the member has started. `obsolete` may be called more than once. */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
-    intervals.every(LOOK_MS, () => {
-      this.#keepMembersOf(member);
-      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isAsking) return;
-      this.#isAsking = true;
-      void this.#successorOf(member, client).then((why) => {
+    intervals.every(POLL_INTERVAL_MS, () => {
+      this.#saveMembersOf(member);
+      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isCheckingReplacement) return;
+      this.#isCheckingReplacement = true;
+      void this.#replacementOf(member, client).then((why) => {
         if (why !== null && !member.isStopping) obsolete({ cause: "superseded", why });
-        else this.#isAsking = false;
+        else this.#isCheckingReplacement = false;
       });
     });
   }
 
-  #keepMembersOf({ id, state: { membership } }: Member): void {
+  #saveMembersOf({ id, state: { membership } }: Member): void {
     const members = membership.members();
     try {
       // Somebody has promoted this learner, whose files must never again be taken for disposable.
-      if (membership.member(id)?.isLearner === false) removeObserverNote(this.#config.dataDirectory);
-      else if (members.length > 0 && !this.#isAsking) {
-        this.#keep({ clusterId: idText(membership.clusterId), peerUrls: members.flatMap(({ peerUrls }) => peerUrls) });
+      if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
+      else if (members.length > 0 && !this.#isCheckingReplacement) {
+        this.#saveState({
+          clusterId: idText(membership.clusterId),
+          peerUrls: members.flatMap(({ peerUrls }) => peerUrls),
+        });
       }
     } catch (error) {
       throwIfBroken(error);
-      this.#world.log.warn("cannot write down who the members are", { error });
+      this.#platform.log.warn("cannot write down who the members are", { error });
     }
   }
 
   /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
-  async #successorOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
+  async #replacementOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
     const connected = upstream!.connections.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
-    if (connected.length === 0) await this.#askDns();
+    if (connected.length === 0) await this.#queryDns();
     const { seeds } = this;
     const found = await findReplacement({
       seeds,
       connected,
       supersession: async (url) => {
-        const answer = await client.supersession([url], clusterId, id, ANSWER_MS);
-        return answer.kind === "answered" ? answer.news : null;
+        const answer = await client.supersession([url], clusterId, id, RESPONSE_TIMEOUT_MS);
+        return answer.kind === "answered" ? answer.events : null;
       },
       isOtherCaFound: async () => {
         // With --join CODE it would come back with the certificate that it has.
@@ -244,25 +251,25 @@ export class ObserverDuties {
     });
     if (found === null) return null;
     // Members of the old cluster may still answer at some of the seeds.
-    if (found.clusterId !== null) this.#keep({ clusterId: found.clusterId, peerUrls: seeds });
+    if (found.clusterId !== null) this.#saveState({ clusterId: found.clusterId, peerUrls: seeds });
     return found.why;
   }
 
   /** Resolves with why DNS names no member. */
-  async #askDns(): Promise<readonly string[]> {
+  async #queryDns(): Promise<readonly string[]> {
     const { urls, problems } = await seedsInDns(this.#config, machineNames);
     if (urls.length > 0) this.#inDns = urls;
     return problems;
   }
 
-  #keep(note: ObserverNote): void {
+  #saveState(state: ObserverState): void {
     const { dataDirectory } = this.#config;
-    const isSame = JSON.stringify(note) === JSON.stringify(this.#note);
-    this.#note = note;
-    if (!isSame) writeObserverNote(dataDirectory, note);
+    const isSame = JSON.stringify(state) === JSON.stringify(this.#state);
+    this.#state = state;
+    if (!isSame) writeObserverState(dataDirectory, state);
   }
 
-  #votersData(): BootstrapError {
+  #voterDataError(): BootstrapError {
     return new BootstrapError(
       `${this.#config.dataDirectory} is the data directory of a member that votes, which cannot become an observer: start it without ` +
         "--observer, or give the observer a --name or a --data-dir of its own",

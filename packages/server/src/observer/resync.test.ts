@@ -9,29 +9,29 @@ import { silentLog } from "@quorate/platform";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
-import { beginAnew } from "./resync.ts";
+import { quarantineForResync } from "./resync.ts";
 
 /** Each life ends for its cause, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
 async function keptAfter(t: TestContext, lives: readonly (readonly [ResyncCause, string])[]): Promise<string[]> {
   const dataDirectory = mkdtempSync(join(tmpdir(), "fresh-start-"));
   t.after(() => rmSync(dataDirectory, { recursive: true }));
-  const place = { dataDirectory, walDirectory: join(dataDirectory, "member/wal") };
+  const paths = { dataDirectory, walDirectory: join(dataDirectory, "member/wal") };
   let nowMs = Date.now();
   const clock = { wallMs: () => nowMs, monotonicMs: () => 0 };
   for (const [cause, text] of lives) {
     nowMs += 3_600_000;
     mkdirSync(join(dataDirectory, "member/db"), { recursive: true });
     writeFileSync(join(dataDirectory, "member/db/records"), text);
-    await beginAnew(
-      place,
+    await quarantineForResync(
+      paths,
       { cause, why: "" },
       { clock, disk: new NodeDisk(), log: silentLog, timers: new MachineTimers() },
     );
   }
-  const aside = join(dataDirectory, "aside");
-  return readdirSync(aside)
+  const quarantineDirectory = join(dataDirectory, "aside");
+  return readdirSync(quarantineDirectory)
     .sort()
-    .map((name) => readFileSync(join(aside, name, "member/db/records"), "utf8"));
+    .map((name) => readFileSync(join(quarantineDirectory, name, "member/db/records"), "utf8"));
 }
 
 test("the only copy of a lost cluster outlasts any number of empty ones, of which the last three are kept", async (t) => {
@@ -51,16 +51,16 @@ test("damaged files displace only damaged ones", async (t) => {
 test("a log at --wal-dir stays where it is, unless the observer has opened it before", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "fresh-start-"));
   t.after(() => rmSync(root, { recursive: true }));
-  const place = { dataDirectory: join(root, "data"), walDirectory: join(root, "log") };
-  const directory = join(place.dataDirectory, "member");
-  for (const each of [join(directory, "db"), place.walDirectory]) mkdirSync(each, { recursive: true });
+  const paths = { dataDirectory: join(root, "data"), walDirectory: join(root, "log") };
+  const directory = join(paths.dataDirectory, "member");
+  for (const each of [join(directory, "db"), paths.walDirectory]) mkdirSync(each, { recursive: true });
   const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
-  const world = { ...machine, disk: new NodeDisk(), log: silentLog, raftLog: silentLog, segmentBytes: 1024 * 1024 };
-  createWal({ kind: "join", memberId: 1n, clusterId: 2n, members: [], token: "" }, place.walDirectory, world);
-  const hasLog = (): boolean => readdirSync(place.walDirectory).some((name) => name.endsWith(".wal"));
-  await assert.rejects(beginAnew(place, { cause: "damaged", why: "" }, world), /may be a member's/);
+  const platform = { ...machine, disk: new NodeDisk(), log: silentLog, raftLog: silentLog, segmentBytes: 1024 * 1024 };
+  createWal({ kind: "join", memberId: 1n, clusterId: 2n, members: [], token: "" }, paths.walDirectory, platform);
+  const hasLog = (): boolean => readdirSync(paths.walDirectory).some((name) => name.endsWith(".wal"));
+  await assert.rejects(quarantineForResync(paths, { cause: "damaged", why: "" }, platform), /may be a member's/);
   assert.ok(hasLog());
-  new MemberIdFile({ ...world, directory }).write(1n);
-  await beginAnew(place, { cause: "damaged", why: "" }, world);
+  new MemberIdFile({ ...platform, directory }).write(1n);
+  await quarantineForResync(paths, { cause: "damaged", why: "" }, platform);
   assert.ok(!hasLog());
 });

@@ -7,30 +7,32 @@ import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
 import { DataDirectoryError, databasesIn, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { holdDatabase } from "../data-directory/database-directories.ts";
-import { asideDirectoryOf, setAside } from "../data-directory/staging-and-quarantine.ts";
+import { hasDatabase } from "../data-directory/database-directories.ts";
+import { quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
 
 /** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
-export async function beginAnew(
-  place: MemberPaths,
+export async function quarantineForResync(
+  paths: MemberPaths,
   { cause, why }: Resync,
-  world: Pick<Platform, "clock" | "disk" | "log" | "timers">,
+  platform: Pick<Platform, "clock" | "disk" | "log" | "timers">,
 ): Promise<void> {
-  const { clock, timers, log } = world;
-  refuseUnknownLog(place, world);
+  const { clock, timers, log } = platform;
+  rejectUnknownWal(paths, platform);
   log.warn("this observer begins anew, and gets its data from the members", { why });
-  const aside = asideDirectoryOf(place.dataDirectory);
-  const names = (existsSync(aside) ? readdirSync(aside) : []).filter((name) => SUFFIX.test(name));
-  const earlier = names.sort().map((name) => `${aside}/${name}`);
+  const quarantineDirectory = quarantineDirectoryOf(paths.dataDirectory);
+  const names = (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []).filter((name) =>
+    SUFFIX.test(name),
+  );
+  const earlier = names.sort().map((name) => `${quarantineDirectory}/${name}`);
   const lastMs = Math.max(0, ...earlier.map((path) => statSync(path).mtimeMs));
-  const hasData = holdDatabase(`${place.dataDirectory}/member`);
-  await setAside(place, `observer-${cause}`, world);
+  const hasData = hasDatabase(`${paths.dataDirectory}/member`);
+  await quarantine(paths, `observer-${cause}`, platform);
   const quarantined = earlier.map((path) => ({
     path,
     isCorrupt: path.endsWith("-damaged"),
-    sizeBytes: () => databaseBytes(`${path}/member`, world.disk),
+    sizeBytes: () => databaseBytes(`${path}/member`, platform.disk),
   }));
   for (const { path } of hasData ? displacedBy(cause, quarantined) : []) rmSync(path, { recursive: true, force: true });
   const pauseMs = resyncPauseMs(cause, clock.wallMs() - lastMs);
@@ -38,9 +40,9 @@ export async function beginAnew(
 }
 
 /** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
-function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
-  const { dataDirectory, walDirectory } = place;
-  if (!hasWalElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
+function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
+  const { dataDirectory, walDirectory } = paths;
+  if (!hasWalElsewhere(paths) || !Wal.exists({ disk, directory: walDirectory })) return;
   if (new MemberIdFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
   throw new DataDirectoryError(
     `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,

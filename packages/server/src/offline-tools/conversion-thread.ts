@@ -7,7 +7,7 @@ import { Worker } from "node:worker_threads";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { Log, LogFields } from "@quorate/platform";
 
-export interface ConversionOrder extends MemberPaths {
+export interface ConversionRequest extends MemberPaths {
   /** "finish": complete or undo an interrupted conversion. */
   readonly kind: "import" | "finish";
 }
@@ -25,12 +25,12 @@ export type ConversionReport =
 const MEBIBYTE = 1024 * 1024;
 
 /** The caller holds the directory's lock until this settles, which is after the thread has ended. Rejects with a copy of its error. */
-export function convertInThread(order: ConversionOrder, log: Log): Promise<void> {
+export function convertInThread(request: ConversionRequest, log: Log): Promise<void> {
   // The thread starts right after the process, so its script is still installed.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const worker = new Worker(new URL(`./conversion-worker.${extension}`, import.meta.url), {
     name: "quorate-conversion",
-    workerData: order,
+    workerData: request,
     execArgv: [],
     // The thread builds the key index, so it needs as much memory as the member.
     resourceLimits: { maxOldGenerationSizeMb: Math.floor(getHeapStatistics().heap_size_limit / MEBIBYTE) },

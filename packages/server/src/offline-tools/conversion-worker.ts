@@ -3,11 +3,11 @@ import { parentPort, workerData } from "node:worker_threads";
 import { finishConversion } from "@quorate/lifecycle";
 import { type Log, type LogFields, throwIfBroken } from "@quorate/platform";
 import { filesOf } from "../data-directory/staging-and-quarantine.ts";
-import type { ConversionOrder, ConversionReport } from "./conversion-thread.ts";
+import type { ConversionReport, ConversionRequest } from "./conversion-thread.ts";
 import { importLocked } from "./in-place-conversion.ts";
-import { machineWorld } from "./staging-directory.ts";
+import { machinePlatform } from "./staging-directory.ts";
 
-const order = workerData as ConversionOrder;
+const request = workerData as ConversionRequest;
 const post = (report: ConversionReport): void => parentPort!.postMessage(report);
 const logAt =
   (level: "info" | "warn" | "error") =>
@@ -22,8 +22,8 @@ const log: Log = {
 };
 
 try {
-  if (order.kind === "import") await importLocked(order, log);
-  else finishConversion(order, filesOf(machineWorld(log)));
+  if (request.kind === "import") await importLocked(request, log);
+  else finishConversion(request, filesOf(machinePlatform(log)));
 } catch (error) {
   throwIfBroken(error);
   const { message, kind, code, path } = error as NodeJS.ErrnoException & { kind?: string };

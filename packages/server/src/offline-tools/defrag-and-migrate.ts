@@ -35,10 +35,10 @@ export function withStoppedMember<Result>(
   options: StoppedMemberOptions,
   work: (storage: Storage) => Result | Promise<Result>,
 ): Promise<Result> {
-  return withSalvageAdvice(placeOf(options), () => withDatabase(options, work));
+  return withSalvageAdvice(positionOf(options), () => withDatabase(options, work));
 }
 
-function placeOf({ directory }: StoppedMemberOptions): MemberPaths {
+function positionOf({ directory }: StoppedMemberOptions): MemberPaths {
   return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
 }
 
@@ -52,7 +52,7 @@ async function withDatabase<Result>(
   const databases = existsSync(memberDirectory)
     ? new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log)
     : null;
-  if (databases === null || !databases.holdState()) {
+  if (databases === null || !databases.hasState()) {
     throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
   }
   const lock = isPrivate
@@ -123,7 +123,7 @@ export async function isRunningIn(dataDirectory: string): Promise<boolean> {
 export async function defragmentDirectory(options: StoppedMemberOptions): Promise<void> {
   const { log } = options;
   await withStoppedMember(options, async (storage) => {
-    await refuseCorrupt(placeOf(options));
+    await requireNotCorrupt(positionOf(options));
     const path = `${options.directory}/member/db`;
     const beforeBytes = storage.sizeBytes();
     log.info("defragmenting", {
@@ -147,7 +147,7 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
 }
 
 /** A defragmentation reads only the files that it rewrites, so its success would say nothing of the others. */
-async function refuseCorrupt(place: MemberPaths): Promise<void> {
+async function requireNotCorrupt(place: MemberPaths): Promise<void> {
   const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
   const paths = { memberDirectory: `${place.dataDirectory}/member`, walDirectory: place.walDirectory };
   const disk = new NodeDisk();

@@ -57,12 +57,12 @@ export async function withSystemErrors<Result>(action: () => Promise<Result>): P
 }
 
 /** Runs `action`, and rejects with a {@link RefusedError} that names the way out if it fails because the member's files are corrupt. */
-export async function withSalvageAdvice<Result>(place: MemberPaths, action: () => Promise<Result>): Promise<Result> {
+export async function withSalvageAdvice<Result>(paths: MemberPaths, action: () => Promise<Result>): Promise<Result> {
   try {
     return await action();
   } catch (error) {
     const advice =
-      isCorruption(error) || isCorruption((error as Error).cause) ? salvageAdvice(place) : formatAdvice(error, place);
+      isCorruption(error) || isCorruption((error as Error).cause) ? salvageAdvice(paths) : formatAdvice(error, paths);
     if (advice === null) throw error;
     throw new RefusedError(`${(error as Error).message}; ${advice}`, { cause: error });
   }

@@ -23,8 +23,8 @@ import type { Config } from "../config/config.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
-import type { ExchangeSummary } from "./import-etcd.ts";
-import { configOfDirectory, machineWorld, unfinishedMember } from "./staging-directory.ts";
+import type { MigrationSummary } from "./import-etcd.ts";
+import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
 
 export interface ExportOptions {
   /** Our data directory. */
@@ -44,23 +44,23 @@ export interface ExportOptions {
  * Rejects with RefusedError, with DirectoryLockError while our member runs, or with the error that a start on the directory would
  * meet. Nothing is left behind then.
  */
-export function exportEtcd(options: ExportOptions): Promise<ExchangeSummary> {
-  const place = configOfDirectory(options.from, options.fromWalDirectory);
-  return withSystemErrors(() => withSalvageAdvice(place, () => exportMember(options)));
+export function exportEtcd(options: ExportOptions): Promise<MigrationSummary> {
+  const paths = configOfDirectory(options.from, options.fromWalDirectory);
+  return withSystemErrors(() => withSalvageAdvice(paths, () => exportMember(options)));
 }
 
-async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
-  const world = machineWorld(options.log);
+async function exportMember(options: ExportOptions): Promise<MigrationSummary> {
+  const platform = machinePlatform(options.log);
   const member = await openForExport(
     configOfDirectory(options.from, options.fromWalDirectory),
     options.timeoutMs,
-    world,
+    platform,
   );
   try {
-    const theirs = await unfinishedMember(options.to, options.walDirectory, world.disk);
+    const theirs = await stagingDirectory(options.to, options.walDirectory, platform.disk);
     try {
-      const summary = await writeEtcdMember(member, `${theirs.directory}/member`, theirs.walDirectory, world.disk);
-      theirs.putInPlace();
+      const summary = await writeEtcdMember(member, `${theirs.directory}/member`, theirs.walDirectory, platform.disk);
+      theirs.commit();
       return summary;
     } catch (error) {
       theirs.discard();
@@ -75,24 +75,24 @@ async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
 export async function openForExport(
   config: Config,
   timeoutMs: number | undefined,
-  world: Platform,
+  platform: Platform,
 ): Promise<OpenedMember> {
   const from = config.dataDirectory;
   const obstacle = (): RefusedError | null => {
-    const why = exportObstacle(inspect(world.disk, config));
+    const why = exportObstacle(inspect(platform.disk, config));
     return why === null
       ? null
       : new RefusedError(`the member in ${from} cannot go on as it is, also not as etcd: ${why}`);
   };
   const known = obstacle();
   if (known !== null) throw known;
-  if (!Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
+  if (!Wal.exists({ disk: platform.disk, directory: config.walDirectory })) {
     throw new RefusedError(
       `${from} is not the data directory of a member of ours: there is no log in ${config.walDirectory}`,
     );
   }
   const member = await retryWhileBusy(timeoutMs, isInUse, () => {
-    return openDataDirectory(config, world, () => {
+    return openDataDirectory(config, platform, () => {
       throw new RefusedError(`${from} has no entries: this member has not begun, start a new one instead`);
     });
   });
@@ -114,7 +114,7 @@ export async function writeEtcdMember(
   memberDirectory: string,
   walDirectory: string,
   disk: Disk,
-): Promise<ExchangeSummary> {
+): Promise<MigrationSummary> {
   const { id: memberId, state, logStorage } = member.parts;
   const { membership, confState } = state;
   const { clusterId } = membership;

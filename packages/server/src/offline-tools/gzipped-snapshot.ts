@@ -45,7 +45,7 @@ export async function gunzipTo(path: string, to: string): Promise<void> {
  */
 export async function gunzipInto(path: string, descriptor: number, directory: string): Promise<void> {
   const free = freeBytes(directory);
-  const roomBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
+  const availableBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
   // The pipeline passes errors on to its last stream, whose reader gets them.
   const chunks: AsyncIterable<Buffer> = pipeline(
     createReadStream(path),
@@ -62,7 +62,7 @@ export async function gunzipInto(path: string, descriptor: number, directory: st
         if (format !== null) throw new RefusedError(`${path} is compressed with gzip, and what it holds ${format}`);
       }
       sizeBytes += chunk.length;
-      if (sizeBytes > roomBytes) {
+      if (sizeBytes > availableBytes) {
         throw new RefusedError(`no space left in ${directory} to unpack ${path}: unpack it elsewhere with "gunzip"`);
       }
       writeFileSync(descriptor, chunk);

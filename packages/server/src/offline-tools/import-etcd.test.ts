@@ -17,7 +17,7 @@ import { openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";
 import { importEtcd } from "./import-etcd.ts";
-import { configOfDirectory, machineWorld } from "./staging-directory.ts";
+import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "import-etcd-"));
 after(() => rmSync(root, { recursive: true }));
@@ -63,8 +63,8 @@ interface Made {
 let count = 0;
 
 /** A directory of etcd's: applied up to 5, log from 3 to 8, unless said otherwise. */
-function etcdDirectory(made: Made = {}): string {
-  const { startIndex = 2, appliedIndex = 5, appliedTerm = 3, members = [member(IDENTITY.memberId)] } = made;
+function etcdDirectory(staging: Made = {}): string {
+  const { startIndex = 2, appliedIndex = 5, appliedTerm = 3, members = [member(IDENTITY.memberId)] } = staging;
   const directory = join(root, `etcd${++count}`);
   const snapDirectory = `${directory}/member/snap`;
   mkdirSync(snapDirectory, { recursive: true });
@@ -76,15 +76,15 @@ function etcdDirectory(made: Made = {}): string {
     directory: `${directory}/member/wal`,
     identity: IDENTITY,
     start: metadata,
-    entries: made.entries ?? puts(startIndex + 1, 8),
-    hardState: made.hardState ?? { term: term(4), vote: OTHER, commit: index(4) },
+    entries: staging.entries ?? puts(startIndex + 1, 8),
+    hardState: staging.hardState ?? { term: term(4), vote: OTHER, commit: index(4) },
   });
   const rows: Row[] = [{ table: "meta", key: "consistent_index", value: eight(appliedIndex) }];
   if (appliedTerm !== null) rows.push({ table: "meta", key: "term", value: eight(appliedTerm) });
   for (const each of members) {
     rows.push({ table: "members", key: each.id.toString(16), value: Buffer.from(encodeMember(each)) });
   }
-  for (const id of made.removed ?? []) {
+  for (const id of staging.removed ?? []) {
     rows.push({ table: "members_removed", key: id.toString(16), value: Buffer.from("removed") });
   }
   database(`${snapDirectory}/db`, rows);
@@ -111,13 +111,13 @@ function database(path: string, rows: readonly Row[]): void {
   file.close();
 }
 
-const world: Platform = { ...machineWorld(silentLog), segmentBytes: SEGMENT_BYTES };
+const platform: Platform = { ...machinePlatform(silentLog), segmentBytes: SEGMENT_BYTES };
 
 /** Imports, and opens the result as a start would. */
 async function imported(from: string, check: (parts: MemberParts, to: string) => void): Promise<string> {
   const to = join(root, `ours${++count}`);
   await importEtcd({ from, to, segmentBytes: SEGMENT_BYTES, log: silentLog });
-  const { parts, locks } = await openDataDirectory(configOfDirectory(to), world, () => {
+  const { parts, locks } = await openDataDirectory(configOfDirectory(to), platform, () => {
     throw new Error("the log says who we are");
   });
   try {
@@ -175,7 +175,9 @@ test("a start without the database that came over is refused, wherever the log b
     const to = await imported(etcdDirectory({ startIndex }), () => {});
     rmSync(`${to}/member/db`, { recursive: true });
     const neverAsked = (): never => assert.fail("the log says who we are");
-    await assert.rejects(openDataDirectory(configOfDirectory(to), world, neverAsked), { kind: "WalSnapshotMissing" });
+    await assert.rejects(openDataDirectory(configOfDirectory(to), platform, neverAsked), {
+      kind: "WalSnapshotMissing",
+    });
   }
 });
 

@@ -30,7 +30,7 @@ import { lockedFiles } from "../system/proc-locks.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entry-conversion.ts";
-import { configOfDirectory, machineWorld, unfinishedMember } from "./staging-directory.ts";
+import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
 
 interface ImportOptions {
   /** etcd's data directory. */
@@ -49,7 +49,7 @@ interface ImportOptions {
 }
 
 /** The member that was carried over, and how far it has come. */
-export interface ExchangeSummary {
+export interface MigrationSummary {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /** The newest revision of the keys in the database; entries that are not applied yet may add to it. */
@@ -62,24 +62,24 @@ export interface ExchangeSummary {
  * Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotDamagedError or SnapshotError, whose messages name
  * the file and the place in it. Nothing is left behind then.
  */
-export function importEtcd(options: ImportOptions): Promise<ExchangeSummary> {
+export function importEtcd(options: ImportOptions): Promise<MigrationSummary> {
   return withSystemErrors(() => importMember(options));
 }
 
-async function importMember(options: ImportOptions): Promise<ExchangeSummary> {
+async function importMember(options: ImportOptions): Promise<MigrationSummary> {
   const { from, fromWalDirectory, to, walDirectory, timeoutMs, segmentBytes, log } = options;
-  const world: Platform = { ...machineWorld(log), ...(segmentBytes === undefined ? {} : { segmentBytes }) };
+  const platform: Platform = { ...machinePlatform(log), ...(segmentBytes === undefined ? {} : { segmentBytes }) };
   const etcd = etcdDirectoryOf(from, fromWalDirectory);
-  refuseUnlessEtcds(etcd, world.disk);
+  requireEtcdDirectory(etcd, platform.disk);
   const isRunning = (error: unknown): boolean => error instanceof EtcdRunningError;
-  await retryWhileBusy(timeoutMs, isRunning, async () => refuseWhileInUse(etcd, log));
-  const source = readSource(etcd, world.disk, log);
-  const ours = await unfinishedMember(to, walDirectory, world.disk);
+  await retryWhileBusy(timeoutMs, isRunning, async () => requireNotInUse(etcd, log));
+  const source = readSource(etcd, platform.disk, log);
+  const ours = await stagingDirectory(to, walDirectory, platform.disk);
   try {
-    const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, world);
+    const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, platform);
     // An etcd may have been started meanwhile.
-    refuseWhileInUse(etcd, silentLog);
-    ours.putInPlace();
+    requireNotInUse(etcd, silentLog);
+    ours.commit();
     return summary;
   } catch (error) {
     ours.discard();
@@ -92,10 +92,10 @@ export async function writeMember(
   source: Source,
   memberDirectory: string,
   walDirectory: string,
-  world: Platform,
-): Promise<ExchangeSummary> {
-  const { revision, confState } = await importDatabase(source, `${memberDirectory}/db`, world);
-  await importLog(source, confState, walDirectory, world);
+  platform: Platform,
+): Promise<MigrationSummary> {
+  const { revision, confState } = await importDatabase(source, `${memberDirectory}/db`, platform);
+  await importLog(source, confState, walDirectory, platform);
   const { memberId, clusterId } = source.log.identity;
   return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
 }
@@ -181,8 +181,8 @@ function chooseDatabase(
 ): { path: string; appliedIndex: number; appliedTerm: number } {
   for (const path of [etcd.databasePath, receivedDatabasePath(etcd, startIndex)]) {
     if (!existsSync(path)) continue;
-    const place = placeOf(path, disk);
-    if (place.appliedIndex >= startIndex) return { path, ...place };
+    const paths = positionOf(path, disk);
+    if (paths.appliedIndex >= startIndex) return { path, ...paths };
   }
   throw new RefusedError(
     `the log in ${etcd.walDirectory} begins behind entry ${startIndex}, and no database in ${etcd.snapDirectory} has come so far`,
@@ -190,7 +190,7 @@ function chooseDatabase(
 }
 
 /** Which entry the database has applied last. Checks the structure of the whole file. */
-function placeOf(path: string, disk: Disk): { appliedIndex: number; appliedTerm: number } {
+function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTerm: number } {
   const file = disk.open(path, "read");
   try {
     const reader = new BboltReader(file);
@@ -218,11 +218,11 @@ interface ImportedDatabase {
   readonly confState: ConfState;
 }
 
-async function importDatabase(source: Source, directory: string, world: Platform): Promise<ImportedDatabase> {
+async function importDatabase(source: Source, directory: string, platform: Platform): Promise<ImportedDatabase> {
   const storage = await databaseFromSnapshot(source.databasePath, directory, storageMachine());
   try {
     const { memberId, clusterId } = source.log.identity;
-    const options = { ...configOfDirectory(directory), clusterId, clock: world.clock, log: world.log };
+    const options = { ...configOfDirectory(directory), clusterId, clock: platform.clock, log: platform.log };
     // Opened as by a start, so that rows which a start could not read are found now.
     const { membership, store, storageVersion } = AppliedState.open(storage, options);
     if (!storageVersion.isSupported)
@@ -253,14 +253,14 @@ function numberBytes(value: number): Uint8Array {
   return bytes;
 }
 
-async function importLog(source: Source, confState: ConfState, directory: string, world: Platform): Promise<void> {
+async function importLog(source: Source, confState: ConfState, directory: string, platform: Platform): Promise<void> {
   const { start, entries, hardState, log } = source;
-  createWal({ kind: "new", ...log.identity, members: [], token: "" }, directory, world);
-  const { disk, segmentBytes } = world;
+  createWal({ kind: "new", ...log.identity, members: [], token: "" }, directory, platform);
+  const { disk, segmentBytes } = platform;
   const { wal } = Wal.open({
     disk,
     directory,
-    log: world.log,
+    log: platform.log,
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
   });
   try {
@@ -311,7 +311,7 @@ function receivedDatabasePath({ snapDirectory }: EtcdDirectory, index: number): 
 }
 
 /** @throws RefusedError if the directory is not that of an etcd member. */
-function refuseUnlessEtcds(directory: EtcdDirectory, disk: Disk): void {
+function requireEtcdDirectory(directory: EtcdDirectory, disk: Disk): void {
   const { dataDirectory, snapDirectory, walDirectory } = directory;
   if (Wal.exists({ disk, directory: walDirectory })) {
     throw new RefusedError(
@@ -325,7 +325,7 @@ function refuseUnlessEtcds(directory: EtcdDirectory, disk: Disk): void {
 }
 
 /** Warns if the system does not tell which files are locked. @throws EtcdRunningError */
-export function refuseWhileInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
+export function requireNotInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
   const segments = (existsSync(walDirectory) ? readdirSync(walDirectory) : []).map((name) => `${walDirectory}/${name}`);
   const locked = lockedFiles([databasePath, ...segments]);
   if (locked === null) {

@@ -31,8 +31,8 @@ import { convertInThread } from "./conversion-thread.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";
-import { type ExchangeSummary, etcdDirectoryOf, readSource, refuseWhileInUse, writeMember } from "./import-etcd.ts";
-import { configOfDirectory, machineWorld } from "./staging-directory.ts";
+import { etcdDirectoryOf, type MigrationSummary, readSource, requireNotInUse, writeMember } from "./import-etcd.ts";
+import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const REPORT_MS = 5000;
 /** What has to stay free, so that the member can start afterwards. */
@@ -45,7 +45,7 @@ export function checkImport(config: Config, log: Log): void {
       `${config.dataDirectory} is the data directory of an etcd member: it was not touched; convert it with the flags that etcd had, without --address, --join and --observer`,
     );
   }
-  refuseWhileInUse(etcdDirectoryOf(config.dataDirectory, config.walDirectory), log);
+  requireNotInUse(etcdDirectoryOf(config.dataDirectory, config.walDirectory), log);
 }
 
 /**
@@ -53,18 +53,18 @@ export function checkImport(config: Config, log: Log): void {
  * messages of `importEtcd`, or with DirectoryLockError.
  */
 export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (text: string) => void): Promise<void> {
-  const world = machineWorld(log);
+  const platform = machinePlatform(log);
   const { dataDirectory, walDirectory } = paths;
   const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
-  const hasBegun = hasEtcdMemberBegun(paths, world);
-  await whileLocked(paths, world, async () => {
+  const hasBegun = hasEtcdMemberBegun(paths, platform);
+  await whileLocked(paths, platform, async () => {
     // Another process may have converted the directory before this one got the lock.
-    if (inspect(world.disk, paths).kind !== "etcd") return;
+    if (inspect(platform.disk, paths).kind !== "etcd") return;
     if (!hasBegun) {
       rmSync(etcd.databasePath);
       return log.info("removed the empty database of an etcd that never became a member", { path: etcd.databasePath });
     }
-    const took = stopwatch(world);
+    const took = stopwatch(platform);
     const size = megabytes(bytesOf(filesBelow(etcd.snapDirectory)));
     log.info("converting etcd's data directory in place", {
       "data-dir": dataDirectory,
@@ -72,7 +72,7 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
       "db-size": size,
     });
     onProgress(`converting etcd's database of ${size}`);
-    const reports = new Intervals(world.timers);
+    const reports = new Intervals(platform.timers);
     reports.every(REPORT_MS, () => {
       const written = megabytes(bytesOf(filesBelow(conversionPath(dataDirectory))));
       log.info("converting etcd's database", { "db-size": size, written, took: took() });
@@ -84,20 +84,20 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
 
 /** The part of {@link importInPlace} that runs in its thread. The process holds the lock. Rejects as `importEtcd` does. */
 export async function importLocked(paths: MemberPaths, log: Log): Promise<void> {
-  const world = machineWorld(log);
+  const platform = machinePlatform(log);
   const { dataDirectory, walDirectory } = paths;
   const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
   const etcdFiles = (): FileStatus[] => [...filesBelow(etcd.snapDirectory), ...segmentsIn(walDirectory)];
   const before = etcdFiles();
-  const took = stopwatch(world);
-  const { summary, aside } = await convert(paths, "etcd", filesOf(world), {
+  const took = stopwatch(platform);
+  const { summary, aside } = await convert(paths, "etcd", filesOf(platform), {
     async build(directory) {
-      const source = readSource(etcd, world.disk, log);
+      const source = readSource(etcd, platform.disk, log);
       log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
-      return writeMember(source, directory, `${directory}/wal`, world);
+      return writeMember(source, directory, `${directory}/wal`, platform);
     },
     verify() {
-      refuseWhileInUse(etcd, silentLog);
+      requireNotInUse(etcd, silentLog);
       if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
       throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
     },
@@ -140,7 +140,7 @@ function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk
  */
 export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Promise<void> {
   const { dataDirectory, walDirectory } = paths;
-  return whileLocked(paths, machineWorld(log), async () => {
+  return whileLocked(paths, machinePlatform(log), async () => {
     if (files === undefined) await convertInThread({ kind: "finish", dataDirectory, walDirectory }, log);
     else finishConversion(paths, files);
     log.info("cleaned up after an interrupted conversion", { "data-dir": dataDirectory });
@@ -160,7 +160,7 @@ export interface ExportInPlaceOptions {
  * Converts our files to etcd's, which belong to the owner of member/. It may be repeated after a crash. Resolves with null if the
  * directory is etcd's already. Rejects as `exportEtcd` does.
  */
-export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted<ExchangeSummary> | null> {
+export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted<MigrationSummary> | null> {
   const config = configOfDirectory(options.dataDirectory, options.walDirectory);
   return withSystemErrors(() => withSalvageAdvice(config, () => exportMember(config, options)));
 }
@@ -168,25 +168,25 @@ export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted<
 async function exportMember(
   config: Config,
   { timeoutMs, log }: ExportInPlaceOptions,
-): Promise<Converted<ExchangeSummary> | null> {
-  const world = machineWorld(log);
+): Promise<Converted<MigrationSummary> | null> {
+  const platform = machinePlatform(log);
   const { dataDirectory } = config;
   const giveToOwner = (path: string): void => chownLike(path, `${dataDirectory}/member`);
-  const files = ownedFiles(filesOf(world), giveToOwner);
-  if (isConversionUnfinished(world.disk, dataDirectory)) {
+  const files = ownedFiles(filesOf(platform), giveToOwner);
+  if (isConversionUnfinished(platform.disk, dataDirectory)) {
     await retryWhileBusy(timeoutMs, isInUse, () => finishInPlace(config, log, files));
   }
-  const { kind } = inspect(world.disk, config);
-  if (kind === "etcd" && hasEtcdMemberBegun(config, world)) return null;
+  const { kind } = inspect(platform.disk, config);
+  if (kind === "etcd" && hasEtcdMemberBegun(config, platform)) return null;
   if (kind === "databaseWithoutWal") {
     throw new RefusedError(`there is no WAL in ${config.walDirectory}: give the same --wal-dir as the member had`);
   }
-  const member = await openForExport(config, timeoutMs, world);
+  const member = await openForExport(config, timeoutMs, platform);
   let closed: Promise<void> | null = null;
   try {
     return await convert(config, "quorate", files, {
       async build(directory) {
-        const summary = await writeEtcdMember(member, directory, `${directory}/wal`, world.disk);
+        const summary = await writeEtcdMember(member, directory, `${directory}/wal`, platform.disk);
         closed = closeFiles(member);
         await closed;
         for (const name of readdirSync(directory, { recursive: true })) giveToOwner(join(directory, String(name)));
@@ -197,7 +197,7 @@ async function exportMember(
     });
   } finally {
     await (closed ?? closeFiles(member));
-    release(member.locks, config, world);
+    release(member.locks, config, platform);
   }
 }
 
@@ -229,7 +229,7 @@ async function convert<Summary>(
     converted = { summary, aside: commitConversion(paths, from, files, conversion.verify) };
   } catch (error) {
     finishConversion(paths, files);
-    throw lacksSpace(error) ? spaceRefusal(paths, files, error) : error;
+    throw lacksSpace(error) ? noSpaceError(paths, files, error) : error;
   }
   finishConversion(paths, files);
   return converted;
@@ -252,7 +252,7 @@ function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built:
 }
 
 /** Has no `cause`, which would bring the advice for a member whose volume is full. */
-function spaceRefusal({ dataDirectory, walDirectory }: MemberPaths, { disk }: Files, error: unknown): RefusedError {
+function noSpaceError({ dataDirectory, walDirectory }: MemberPaths, { disk }: Files, error: unknown): RefusedError {
   const directories = [dataDirectory, `${dataDirectory}/member`, walDirectory].filter((each) => existsSync(each));
   const volumes = new Map(directories.reverse().map((each) => [disk.spaceOf(each).device, each]));
   const free = [...volumes.values()].map((each) => `${megabytes(disk.spaceOf(each).writableBytes)} in ${each}`);
@@ -264,15 +264,15 @@ function spaceRefusal({ dataDirectory, walDirectory }: MemberPaths, { disk }: Fi
   );
 }
 
-async function whileLocked(paths: MemberPaths, world: Platform, work: () => Promise<void>): Promise<void> {
+async function whileLocked(paths: MemberPaths, platform: Platform, work: () => Promise<void>): Promise<void> {
   const member = `${paths.dataDirectory}/member`;
   const lock = await DirectoryLock.acquire(member).catch((error: unknown) => {
-    throw lacksSpace(error) ? spaceRefusal(paths, filesOf(world), error) : error;
+    throw lacksSpace(error) ? noSpaceError(paths, filesOf(platform), error) : error;
   });
   try {
     await work();
   } finally {
-    release([lock], paths, world);
+    release([lock], paths, platform);
   }
 }
 

@@ -8,7 +8,7 @@ export { parseDurationMs } from "@quorate/platform";
 export { defragmentDirectory, migrateDirectory } from "./defrag-and-migrate.ts";
 export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";
-export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";
+export { importEtcd, type MigrationSummary } from "./import-etcd.ts";
 export { exportInPlace } from "./in-place-conversion.ts";
 export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";

@@ -20,8 +20,8 @@ import { lockedFiles } from "../system/proc-locks.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { filesOf, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
-import { SnapshotSource } from "./snapshot-file.ts";
-import { machineWorld } from "./staging-directory.ts";
+import { SnapshotFile } from "./snapshot-file.ts";
+import { machinePlatform } from "./staging-directory.ts";
 
 /** One line of a dump. A bigint is an id. Bytes are borrowed until the row's visitor returns. */
 export type DumpRow = Readonly<Record<string, DumpValue | readonly DumpValue[]>>;
@@ -30,15 +30,15 @@ type DumpValue = string | number | bigint | boolean | Uint8Array;
 const OP_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(RaftOp).map(([name, op]) => [op, name]));
 
 export class InspectedDirectory {
-  readonly #place: MemberPaths;
+  readonly #paths: MemberPaths;
   readonly #files: MemberFiles;
 
   /**
    * Reads and verifies all files. `timeoutMs`: how long to wait for a member that runs; 0: for ever. Rejects with RefusedError,
    * DirectoryLockError, or DataDirectoryError for another member's WAL.
    */
-  static open(place: MemberPaths, timeoutMs: number): Promise<InspectedDirectory> {
-    const { dataDirectory, walDirectory } = place;
+  static open(paths: MemberPaths, timeoutMs: number): Promise<InspectedDirectory> {
+    const { dataDirectory, walDirectory } = paths;
     const memberDirectory = `${dataDirectory}/member`;
     return withSystemErrors(async () => {
       if (databasesIn(new NodeDisk(), memberDirectory).length === 0) {
@@ -53,13 +53,13 @@ export class InspectedDirectory {
         if (lockedFiles([`${memberDirectory}/lock`])?.length)
           throw new DirectoryLockError(memberDirectory, "its member runs: stop it first");
       });
-      return withSalvageAdvice(place, async () => new InspectedDirectory(place));
+      return withSalvageAdvice(paths, async () => new InspectedDirectory(paths));
     });
   }
 
-  private constructor(place: MemberPaths) {
-    this.#place = place;
-    this.#files = filesOf(place);
+  private constructor(paths: MemberPaths) {
+    this.#paths = paths;
+    this.#files = filesOf(paths);
   }
 
   get corruptions(): readonly Corruption[] {
@@ -89,22 +89,22 @@ export class InspectedDirectory {
 
   /** What to do about corruption that is not harmless. */
   get advice(): string {
-    return salvageAdvice(this.#place);
+    return salvageAdvice(this.#paths);
   }
 
   /** The keys that a rescue would go on with, ascending. Works in the system's temporary directory. Returns what the salvage says of them. */
   dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
     const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
     const remove = (): void => rmSync(directory, { recursive: true, force: true });
-    let source: SnapshotSource;
+    let source: SnapshotFile;
     let copy: SalvagedCopy;
     try {
       copy = salvageCopy(
-        this.#place,
+        this.#paths,
         { scratch: `${directory}/work`, backupPaths: [], files: this.#files },
-        machineWorld(silentLog),
+        machinePlatform(silentLog),
       );
-      source = new SnapshotSource(copy.snapshotPath);
+      source = new SnapshotFile(copy.snapshotPath);
     } finally {
       // The open file stays readable, and nothing is left behind if the reader of the output ends the process.
       remove();

@@ -16,12 +16,12 @@ import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { backupOf } from "../config/backup-names.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
-import { holdDatabase } from "../data-directory/database-directories.ts";
+import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { importEtcd } from "./import-etcd.ts";
-import { SnapshotSource } from "./snapshot-file.ts";
+import { SnapshotFile } from "./snapshot-file.ts";
 import { configOfDirectory } from "./staging-directory.ts";
 
 export interface Copy extends CopyContents {
@@ -31,7 +31,7 @@ export interface Copy extends CopyContents {
   readonly writtenMs: number;
 }
 
-interface CopyPlace {
+interface CopyLocation {
   readonly path: string;
   /** Default: member/wal below `path`. */
   readonly walDirectory?: string | undefined;
@@ -44,11 +44,11 @@ const COPY_ATTEMPTS = 5;
 const PAUSE_MS = 500;
 
 /** Rejects with RefusedError, or with the error that says what is wrong with the files. */
-export async function readCopy(place: CopyPlace, world: Platform): Promise<Copy> {
-  const { path, scratch } = place;
+export async function readCopy(paths: CopyLocation, platform: Platform): Promise<Copy> {
+  const { path, scratch } = paths;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
-  if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(place), world);
-  const walDirectory = place.walDirectory ?? `${path}/member/wal`;
+  if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(paths), platform);
+  const walDirectory = paths.walDirectory ?? `${path}/member/wal`;
   if (!existsSync(walDirectory)) {
     const isMembers = existsSync(`${path}/member`);
     throw new RefusedError(
@@ -56,10 +56,11 @@ export async function readCopy(place: CopyPlace, world: Platform): Promise<Copy>
     );
   }
   const writtenMs = lastWrittenMs(walDirectory);
-  if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, scratch, world);
-  else if (holdDatabase(`${path}/member`)) throw new RefusedError(`its log in ${walDirectory} has no files`);
-  else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: world.log });
-  const contents = await applyAll(configOfDirectory(scratch), world).catch((error: Error) => {
+  if (Wal.exists({ disk: platform.disk, directory: walDirectory }))
+    await copyAtRest(path, walDirectory, scratch, platform);
+  else if (hasDatabase(`${path}/member`)) throw new RefusedError(`its log in ${walDirectory} has no files`);
+  else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: platform.log });
+  const contents = await applyAll(configOfDirectory(scratch), platform).catch((error: Error) => {
     throwIfBroken(error);
     const advice = formatAdvice(error, { dataDirectory: path, walDirectory });
     throw new RefusedError(`${error.message.replaceAll(scratch, path)}${advice === null ? "" : `; ${advice}`}`, {
@@ -70,7 +71,7 @@ export async function readCopy(place: CopyPlace, world: Platform): Promise<Copy>
 }
 
 /** The path of the snapshot itself, or of its unpacked copy if it is compressed with gzip. */
-async function plainSnapshot({ path, scratch }: CopyPlace): Promise<string> {
+async function plainSnapshot({ path, scratch }: CopyLocation): Promise<string> {
   if (!isGzipped(path)) return path;
   mkdirSync(scratch, { recursive: true, mode: 0o700 });
   await gunzipTo(path, `${scratch}/snapshot.db`);
@@ -90,7 +91,7 @@ export function readSnapshot(
   { clock, log }: Platform,
   owner: Pick<Roster, "clusterId" | "memberId"> | null = null,
 ): Copy {
-  const source = new SnapshotSource(snapshotPath);
+  const source = new SnapshotFile(snapshotPath);
   try {
     // The database file of an etcd has none.
     if (source.hasDigest) source.checkDigest();
@@ -130,12 +131,12 @@ async function copyAtRest(path: string, walDirectory: string, to: string, { time
   throw new RefusedError("its member keeps writing to it: stop that first");
 }
 
-function applyAll(config: Config, world: Platform): Promise<CopyContents> {
+function applyAll(config: Config, platform: Platform): Promise<CopyContents> {
   const open = (): Promise<OpenedMember> =>
-    openDataDirectory({ ...config, isSynced: false }, world, () => {
+    openDataDirectory({ ...config, isSynced: false }, platform, () => {
       throw new RefusedError("it has no entries: its member had not got the data yet");
     });
   const nothing = (): void => {};
   const credentials = { tokens: new NoTokens(), passwords: { hash: nothing, verify: nothing, dropUser: nothing } };
-  return applyWholeLog(open, memberOptionsOf(config, world, credentials), `${config.dataDirectory}/snapshot.db`);
+  return applyWholeLog(open, memberOptionsOf(config, platform, credentials), `${config.dataDirectory}/snapshot.db`);
 }

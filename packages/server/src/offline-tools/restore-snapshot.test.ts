@@ -23,7 +23,7 @@ import { readCopy } from "./recovery-source.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
 import { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
 import { visitSnapshotRecords } from "./snapshot-records.ts";
-import { configOfDirectory, machineWorld } from "./staging-directory.ts";
+import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-restore-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -32,12 +32,12 @@ const target = join(root, "target");
 
 const SEGMENT_BYTES = 64 * 1024;
 
-let made: Promise<Buffer> | undefined;
+let staging: Promise<Buffer> | undefined;
 
 /** The same for every test. */
 function snapshotBytes(): Promise<Buffer> {
-  made ??= makeSnapshot();
-  return made;
+  staging ??= makeSnapshot();
+  return staging;
 }
 
 async function makeSnapshot(): Promise<Buffer> {
@@ -164,16 +164,16 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
   writeFileSync(path, await snapshotBytes());
   const { hash } = await keysHashOf({ path, revision: 0, timeoutMs: 1000, log: silentLog });
   for (const isThere of [false, true]) {
-    const site = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
-    mkdirSync(`${site}/data/member/db`, { recursive: true });
-    writeFileSync(`${site}/data/member/db/db`, "half");
+    const tempDirectory = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
+    mkdirSync(`${tempDirectory}/data/member/db`, { recursive: true });
+    writeFileSync(`${tempDirectory}/data/member/db/db`, "half");
     // A mount point cannot be replaced by another directory.
-    const place = isThere ? statSync(target).ino : null;
+    const paths = isThere ? statSync(target).ino : null;
     await restoreSnapshot(options(), silentLog);
     assert.deepEqual(readdirSync(root).sort(), ["snapshot.db", "target"]);
     assert.deepEqual(readdirSync(target), ["member"]);
     assert.deepEqual(readdirSync(`${target}/member`).sort(), ["db", "identity", "wal"]);
-    if (place !== null) assert.equal(statSync(target).ino, place);
+    if (paths !== null) assert.equal(statSync(target).ino, paths);
     assert.equal((await keysHashOf({ path: target, revision: 0, timeoutMs: 1000, log: silentLog })).hash, hash);
     rmSync(target, { recursive: true });
   }
@@ -183,8 +183,8 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
 async function opened(check: (parts: MemberParts) => void, walDirectory?: string): Promise<void> {
   const neverAsked = (): never => assert.fail("the log says who we are");
   const config = configOfDirectory(target, walDirectory);
-  const world = { ...machineWorld(silentLog), segmentBytes: SEGMENT_BYTES };
-  const { parts, locks } = await openDataDirectory(config, world, neverAsked);
+  const platform = { ...machinePlatform(silentLog), segmentBytes: SEGMENT_BYTES };
+  const { parts, locks } = await openDataDirectory(config, platform, neverAsked);
   try {
     check(parts);
   } finally {
@@ -239,7 +239,7 @@ test("every reader takes a gzipped snapshot for the snapshot, whatever its name,
   const whole = await snapshotBytes();
   const readAll = async (): Promise<unknown[]> => {
     const scratch = join(root, "scratch");
-    const copy = await readCopy({ path, scratch }, machineWorld(silentLog));
+    const copy = await readCopy({ path, scratch }, machinePlatform(silentLog));
     assert.ok(readFileSync(copy.snapshotPath).equals(whole));
     rmSync(scratch, { recursive: true, force: true });
     return [
@@ -275,7 +275,7 @@ test("a gzip file that is truncated, is corrupt or holds an archive is refused a
   for (const [bytes, message] of refusals) {
     assert.equal(await attempt(bytes, { skipsHashCheck: true }), "Refused");
     await assert.rejects(snapshotStatus(path, silentLog), message);
-    await assert.rejects(readCopy({ path, scratch: target }, machineWorld(silentLog)), message);
+    await assert.rejects(readCopy({ path, scratch: target }, machinePlatform(silentLog)), message);
     rmSync(target, { recursive: true, force: true });
   }
 });

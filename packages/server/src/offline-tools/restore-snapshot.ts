@@ -32,8 +32,8 @@ import { machineNames } from "../system/dns.ts";
 import { MachineRandom } from "../system/random.ts";
 import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
-import { SnapshotSource } from "./snapshot-file.ts";
-import { UnfinishedMember } from "./staging-directory.ts";
+import { SnapshotFile } from "./snapshot-file.ts";
+import { StagingDirectory } from "./staging-directory.ts";
 
 /** The flags of `etcdutl snapshot restore`. */
 export interface RestoreOptions {
@@ -64,7 +64,7 @@ export interface RestoreOptions {
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {
   const { snapshotPath, dataDirectory, walDirectory, segmentBytes, isSynced = true } = options;
-  const world: Platform = {
+  const platform: Platform = {
     disk: new NodeDisk(isSynced ? {} : { durableWriteMethod: "none" }),
     clock: new MachineClock(),
     timers: new MachineTimers(),
@@ -73,8 +73,8 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
     raftLog: log,
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
   };
-  const bootstrap = await bootstrapOf(options, world);
-  const made = await prepare(options, world);
+  const bootstrap = await bootstrapOf(options, platform);
+  const staging = await prepare(options, platform);
   const fields = {
     path: snapshotPath,
     "wal-dir": walDirectory ?? join(dataDirectory, "member/wal"),
@@ -82,18 +82,18 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
   };
   try {
     log.info("restoring snapshot", fields);
-    const unpacked = join(made.directory, "unpacked.db");
+    const unpacked = join(staging.directory, "unpacked.db");
     const plain = isGzipped(snapshotPath) ? { ...options, snapshotPath: unpacked } : options;
     if (plain !== options) await gunzipTo(snapshotPath, unpacked);
     checkDigest(plain);
-    await buildMember(`${made.directory}/member`, made.walDirectory, plain, bootstrap, {
-      ...world,
+    await buildMember(`${staging.directory}/member`, staging.walDirectory, plain, bootstrap, {
+      ...platform,
       storage: storageMachine(isSynced),
     });
     rmSync(unpacked, { force: true });
-    made.putInPlace();
+    staging.commit();
   } catch (error) {
-    made.discard();
+    staging.discard();
     throw error;
   }
   log.info("restored snapshot", {
@@ -103,7 +103,7 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
   });
 }
 
-function bootstrapOf(options: RestoreOptions, world: Platform): Promise<Bootstrap> {
+function bootstrapOf(options: RestoreOptions, platform: Platform): Promise<Bootstrap> {
   const { name, initialCluster, initialClusterToken, initialAdvertisePeerUrls } = options;
   const config = {
     name,
@@ -111,11 +111,11 @@ function bootstrapOf(options: RestoreOptions, world: Platform): Promise<Bootstra
     initialCluster: parseClusterMap(initialCluster),
     initialClusterToken,
   };
-  return configuredMember(config, { ...world, names: machineNames });
+  return configuredMember(config, { ...platform, names: machineNames });
 }
 
 function checkDigest({ snapshotPath, skipsHashCheck }: RestoreOptions): void {
-  const source = new SnapshotSource(snapshotPath);
+  const source = new SnapshotFile(snapshotPath);
   try {
     if (!skipsHashCheck) source.checkDigest();
   } finally {
@@ -126,18 +126,18 @@ function checkDigest({ snapshotPath, skipsHashCheck }: RestoreOptions): void {
 /** Makes empty directories beside the places where the member will go. */
 function prepare(
   { dataDirectory, walDirectory, isPrivate = false }: RestoreOptions,
-  world: Platform,
-): Promise<UnfinishedMember> {
+  platform: Platform,
+): Promise<StagingDirectory> {
   return withFileAsync("mkdir", dataDirectory, () => {
-    return UnfinishedMember.prepare({
+    return StagingDirectory.prepare({
       target: dataDirectory,
       walTarget: walDirectory,
-      takesEmptyWal: false,
+      allowsEmptyWal: false,
       isPrivate,
-      disk: world.disk,
-      refuse: (place) => {
+      disk: platform.disk,
+      refuse: (paths) => {
         return new RefusedError(
-          place === "wal-dir"
+          paths === "wal-dir"
             ? `wal-dir ${JSON.stringify(walDirectory)} exists`
             : `data-dir ${JSON.stringify(dataDirectory)} not empty or could not be read`,
         );

@@ -15,7 +15,7 @@ import {
 import { idText } from "@quorate/membership";
 import type { Corruption } from "@quorate/platform";
 import { genSaltSync, hashSync } from "bcryptjs";
-import { readRoster } from "../data-directory/member-list-cache.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
 
@@ -47,11 +47,11 @@ const BCRYPT_COST = 10;
  * Throws SnapshotDamagedError for a corrupt backup, and the system's error.
  */
 export function salvageCopy(
-  place: MemberPaths,
+  paths: MemberPaths,
   { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
-  world: Platform,
+  platform: Platform,
 ): SalvagedCopy {
-  const cached = readRoster(place.dataDirectory);
+  const cached = readCachedMemberList(paths.dataDirectory);
   const identity = files.log.metadata === null ? cached : decodeIdentity(files.log.metadata);
   const memberIds = [...(identity === null ? [] : [identity.memberId]), ...(cached?.members.map(({ id }) => id) ?? [])];
   const snapshotPath = `${scratch}/snapshot.db`;
@@ -60,7 +60,7 @@ export function salvageCopy(
   for (const directory of [scratch, scratchDirectory]) mkdirSync(directory, { mode: 0o700 });
   const salvaged = salvage({
     disk: storageDisk(false).disk,
-    clock: world.clock,
+    clock: platform.clock,
     files,
     ...sources,
     memberIds: memberIds.map(idText),
@@ -70,19 +70,19 @@ export function salvageCopy(
     newRootPasswordHash: () => Buffer.from(hashSync(password, genSaltSync(BCRYPT_COST).replace("$2b$", "$2a$"))),
   });
   rmSync(scratchDirectory, { recursive: true });
-  const copy = readSnapshot(snapshotPath, snapshotPath, world, identity);
+  const copy = readSnapshot(snapshotPath, snapshotPath, platform, identity);
   const stored: Roster | null = copy.roster?.members.length ? copy.roster : null;
   const roster = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
   return {
     ...copy,
     ...salvaged,
-    path: place.dataDirectory,
-    writtenMs: lastWrittenMs(place.walDirectory),
+    path: paths.dataDirectory,
+    writtenMs: lastWrittenMs(paths.walDirectory),
     roster,
     isObservers: identity !== null && "kind" in identity && identity.kind === "observer",
     memberIds: [...new Set([...copy.memberIds, ...memberIds])],
     corruptions: files.corruptions,
-    isLogIntact: files.corruptions.every(({ path }) => !path.startsWith(place.walDirectory)),
+    isLogIntact: files.corruptions.every(({ path }) => !path.startsWith(paths.walDirectory)),
     rootPassword: salvaged.loss?.revokedRoles ? password : null,
     recreatedTtlSeconds: RECREATED_TTL_SECONDS,
   };

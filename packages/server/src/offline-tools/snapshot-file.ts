@@ -30,7 +30,7 @@ const SECTOR_BYTES = 512;
 const CHUNK_BYTES = 1024 * 1024;
 
 /** An open file, which is never written to. Close it after use. */
-export class SnapshotSource implements BboltSource {
+export class SnapshotFile implements BboltSource {
   readonly path: string;
   readonly #descriptor: number;
 
@@ -38,8 +38,8 @@ export class SnapshotSource implements BboltSource {
    * Opens a snapshot that may be compressed with gzip. That is unpacked into a file in TMPDIR which has no name, so that the store's
    * secrets are gone however the process ends. Rejects with FileError or RefusedError.
    */
-  static async open(path: string): Promise<SnapshotSource> {
-    if (!isGzipped(path)) return new SnapshotSource(path);
+  static async open(path: string): Promise<SnapshotFile> {
+    if (!isGzipped(path)) return new SnapshotFile(path);
     const unpacked = join(tmpdir(), `quorate-${randomBytes(8).toString("hex")}.db`);
     const descriptor = withFile("open", unpacked, () => openSync(unpacked, "wx+", 0o600));
     try {
@@ -49,7 +49,7 @@ export class SnapshotSource implements BboltSource {
       closeSync(descriptor);
       throw error;
     }
-    return new SnapshotSource(path, descriptor);
+    return new SnapshotFile(path, descriptor);
   }
 
   /**
@@ -136,14 +136,14 @@ export class SnapshotSource implements BboltSource {
  * Rejects with FileError, RefusedError or IntegrityError.
  */
 export async function snapshotStatus(path: string, log: Log): Promise<SnapshotStatus> {
-  const source = await SnapshotSource.open(path);
+  const source = await SnapshotFile.open(path);
   try {
     source.warnOfDigest(log);
     return statusOfSnapshot(source);
   } catch (error) {
     const { kind } = error as { kind?: string };
-    const isDamage = error instanceof BboltDamagedError || kind === "RecordCorrupt" || kind === "SnapshotKey";
-    if (!isDamage) throw error;
+    const isCorruption = error instanceof BboltDamagedError || kind === "RecordCorrupt" || kind === "SnapshotKey";
+    if (!isCorruption) throw error;
     // etcdutl counts all errors; we stop at the first.
     const text = `snapshot file integrity check failed. 1 errors found.\n${(error as Error).message}`;
     throw new IntegrityError(text, { cause: error });
@@ -184,7 +184,7 @@ export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
   if (isDirectory) {
     return withStoppedMember({ ...options, directory: path }, (storage) => hashOf(storage, revision));
   }
-  const source = await SnapshotSource.open(path);
+  const source = await SnapshotFile.open(path);
   try {
     source.warnOfDigest(log);
     return hashOf(new BboltStorage(path, source), revision);

@@ -5,7 +5,7 @@ import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-dif
 import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
 import { IntegrityError } from "./errors.ts";
-import { SnapshotSource } from "./snapshot-file.ts";
+import { SnapshotFile } from "./snapshot-file.ts";
 
 /**
  * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is
@@ -18,7 +18,7 @@ export async function visitSnapshotRecords(
   visit: (record: KeyValue) => void,
   opened: () => void,
 ): Promise<{ readonly revision: number; readonly compactRevision: number }> {
-  const source = await SnapshotSource.open(path);
+  const source = await SnapshotFile.open(path);
   let revision = 0;
   try {
     opened();
@@ -51,7 +51,7 @@ export interface SnapshotOutline {
 
 /** Rejects as {@link visitSnapshotRecords} does, or with AuthRecordCorruptError. */
 export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> {
-  const source = await SnapshotSource.open(path);
+  const source = await SnapshotFile.open(path);
   try {
     const storage = new BboltStorage(path, source);
     const compactRevision = storedCompactions(storage).scheduled;

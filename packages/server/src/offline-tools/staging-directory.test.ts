@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, beforeEach, test } from "node:test";
 import { NodeDisk } from "../system/disk.ts";
-import { UnfinishedMember, unfinishedMember } from "./staging-directory.ts";
+import { StagingDirectory, stagingDirectory } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "unfinished-member-"));
 after(() => rmSync(root, { recursive: true }));
@@ -17,8 +17,8 @@ beforeEach(() => {
   for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });
 });
 
-async function made(walTarget?: string): Promise<UnfinishedMember> {
-  const unfinished = await unfinishedMember(target, walTarget, disk);
+async function staging(walTarget?: string): Promise<StagingDirectory> {
+  const unfinished = await stagingDirectory(target, walTarget, disk);
   writeFileSync(`${unfinished.directory}/member/db`, "");
   writeFileSync(`${unfinished.walDirectory}/segment`, "");
   return unfinished;
@@ -26,16 +26,16 @@ async function made(walTarget?: string): Promise<UnfinishedMember> {
 
 /** Leaves what a process leaves that is killed after renaming the log and before renaming the data directory. */
 async function killedBetweenRenames(walTarget: string): Promise<void> {
-  const killed = await made(walTarget);
+  const killed = await staging(walTarget);
   const isThere = existsSync(target);
   // The last rename fails, and nothing is cleared away.
   const inTheWay = isThere ? `${target}/member/x` : `${target}/x`;
   mkdirSync(inTheWay, { recursive: true });
-  assert.throws(() => killed.putInPlace(), { code: "ENOTEMPTY" });
+  assert.throws(() => killed.commit(), { code: "ENOTEMPTY" });
   rmSync(isThere ? `${target}/member` : target, { recursive: true });
   // Its lock goes with the process.
-  const site = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
-  for (const each of [site, `${walTarget}.unfinished`]) {
+  const tempDirectory = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
+  for (const each of [tempDirectory, `${walTarget}.unfinished`]) {
     for (const name of readdirSync(each)) if (name.startsWith("lock")) rmSync(join(each, name));
   }
 }
@@ -44,12 +44,12 @@ test("a second run is refused while the first is at work, and takes nothing of i
   for (const walTarget of [undefined, wal, join(target, "member/deep/log"), join(target, "deep/log")]) {
     for (const isThere of [false, true]) {
       if (isThere) mkdirSync(target);
-      const first = await made(walTarget);
-      await assert.rejects(made(walTarget), { kind: "DirectoryLock" });
-      first.putInPlace();
+      const first = await staging(walTarget);
+      await assert.rejects(staging(walTarget), { kind: "DirectoryLock" });
+      first.commit();
       assert.ok(existsSync(`${target}/member/db`));
       assert.ok(existsSync(`${walTarget ?? `${target}/member/wal`}/segment`));
-      await assert.rejects(made(walTarget), /data-dir ".*" not empty/);
+      await assert.rejects(staging(walTarget), /data-dir ".*" not empty/);
       assert.deepEqual(
         readdirSync(root, { recursive: true }).filter((name) => /unfinished|lock/.test(String(name))),
         [],
@@ -60,11 +60,11 @@ test("a second run is refused while the first is at work, and takes nothing of i
 });
 
 test("the same log for two data directories at once is refused, and the first keeps it", async () => {
-  const first = await made(wal);
-  const second = unfinishedMember(join(root, "other"), wal, disk);
+  const first = await staging(wal);
+  const second = stagingDirectory(join(root, "other"), wal, disk);
   await assert.rejects(second, { kind: "DirectoryLock" });
   assert.deepEqual(readdirSync(root).sort(), ["data.unfinished", "log.unfinished"]);
-  first.putInPlace();
+  first.commit();
   assert.deepEqual(readdirSync(wal), ["segment"]);
 });
 
@@ -73,13 +73,13 @@ test("a log that a killed run had put in place is replaced by the next run", asy
     mkdirSync(target);
     await killedBetweenRenames(walTarget);
     writeFileSync(join(walTarget, "old"), "");
-    (await made(walTarget)).putInPlace();
+    (await staging(walTarget)).commit();
     assert.deepEqual(readdirSync(walTarget), ["segment"]);
     assert.deepEqual(readdirSync(target).sort(), walTarget === wal ? ["member"] : ["log", "member"]);
     for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });
   }
   await killedBetweenRenames(wal);
-  (await made(wal)).putInPlace();
+  (await staging(wal)).commit();
   assert.deepEqual(readdirSync(root).sort(), ["data", "log"]);
 });
 
@@ -88,33 +88,33 @@ test("a log that is not the killed run's is refused, also at its place, and so i
   const another = join(root, "another");
   mkdirSync(another);
   writeFileSync(join(another, "segment"), "");
-  await assert.rejects(made(another), /wal-dir ".*another" not empty/);
+  await assert.rejects(staging(another), /wal-dir ".*another" not empty/);
   mkdirSync(target);
-  await assert.rejects(made(wal), /wal-dir ".*log" not empty/);
+  await assert.rejects(staging(wal), /wal-dir ".*log" not empty/);
   rmSync(target, { recursive: true });
   renameSync(wal, join(root, "kept"));
   renameSync(another, wal);
-  await assert.rejects(made(wal), /wal-dir ".*log" not empty/);
+  await assert.rejects(staging(wal), /wal-dir ".*log" not empty/);
   assert.deepEqual(readdirSync(wal), ["segment"]);
 });
 
 test("after discarding, an empty directory is as it was, and the place is free", async () => {
   mkdirSync(target);
-  (await made(wal)).discard();
+  (await staging(wal)).discard();
   assert.deepEqual(readdirSync(root, { recursive: true }), ["data"]);
-  (await made()).putInPlace();
+  (await staging()).commit();
 });
 
 test("an empty log directory is refused where it must not exist", async () => {
   mkdirSync(wal);
-  const refuse = (place: string): Error => new Error(place);
+  const refuse = (paths: string): Error => new Error(paths);
   const options = { target, walTarget: wal, takesEmptyWal: false, disk, refuse };
-  await assert.rejects(UnfinishedMember.prepare(options), /wal-dir/);
+  await assert.rejects(StagingDirectory.prepare(options), /wal-dir/);
   assert.deepEqual(readdirSync(root), ["log"]);
 });
 
 test("a place where no directory can be made is refused, and not tried for ever", {
   skip: !existsSync("/proc/self"),
 }, async () => {
-  await assert.rejects(unfinishedMember("/proc/nowhere/data", undefined, disk), { code: "ENOENT" });
+  await assert.rejects(stagingDirectory("/proc/nowhere/data", undefined, disk), { code: "ENOENT" });
 });

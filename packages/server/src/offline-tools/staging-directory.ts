@@ -27,20 +27,20 @@ import { MachineRandom } from "../system/random.ts";
 
 const NAME = ".unfinished";
 /** The note's name. It holds the path of the renamed log, and the inode number of its directory. */
-const NOTE = "log-in-place";
+const WAL_MARKER = "log-in-place";
 
-interface UnfinishedMemberOptions {
+interface StagingDirectoryOptions {
   /** The data directory: must not exist, or be empty. */
   readonly target: string;
   /** null: member/wal of the data directory. */
   readonly walTarget: string | null;
   /** Whether the log's directory may exist if it is empty. */
-  readonly takesEmptyWal: boolean;
+  readonly allowsEmptyWal: boolean;
   /** No other process knows of the directory, so it is not locked. Default: false. */
   readonly isPrivate?: boolean;
   readonly disk: Disk;
   /** Makes the error to throw if a directory is not free. */
-  readonly refuse: (place: "data-dir" | "wal-dir", path: string) => Error;
+  readonly refuse: (paths: "data-dir" | "wal-dir", path: string) => Error;
 }
 
 interface Move {
@@ -48,15 +48,15 @@ interface Move {
   readonly to: string;
 }
 
-export class UnfinishedMember {
+export class StagingDirectory {
   /** Becomes the data directory; there is an empty `member` in it. */
   readonly directory: string;
   /** Exists and is empty. */
   readonly walDirectory: string;
-  readonly #options: UnfinishedMemberOptions;
+  readonly #options: StagingDirectoryOptions;
   readonly #target: string;
   /** The `.unfinished` directories: that of the data directory, and that of the log if it goes elsewhere. */
-  readonly #sites: string[];
+  readonly #tempDirectories: string[];
   /** null: the log goes with the data directory. */
   readonly #walMove: Move | null;
   readonly #move: Move;
@@ -67,46 +67,46 @@ export class UnfinishedMember {
    * Removes what a killed process has left, and makes empty directories and those missing above them. Rejects with the error of
    * `refuse`, DirectoryLockError, or the system's error; nothing is left then.
    */
-  static async prepare(options: UnfinishedMemberOptions): Promise<UnfinishedMember> {
+  static async prepare(options: StagingDirectoryOptions): Promise<StagingDirectory> {
     const problem =
       newDirectoryProblem("data-dir", options.target) ?? newDirectoryProblem("wal-dir", options.walTarget ?? "");
     if (problem !== null) throw new RefusedError(problem);
-    const made = new UnfinishedMember(options);
-    made.#refuseOccupied();
+    const staging = new StagingDirectory(options);
+    staging.#rejectOccupied();
     try {
-      await made.#lock();
+      await staging.#lock();
       // The process that held the lock before may have put its member in place.
-      made.#refuseOccupied();
+      staging.#rejectOccupied();
     } catch (error) {
-      made.#removeSites();
+      staging.#removeTempDirectories();
       throw error;
     }
     try {
-      made.#clear();
+      staging.#clear();
     } catch (error) {
-      made.discard();
+      staging.discard();
       throw error;
     }
-    return made;
+    return staging;
   }
 
-  private constructor(options: UnfinishedMemberOptions) {
+  private constructor(options: StagingDirectoryOptions) {
     const { target, walTarget } = options;
     this.#options = options;
     this.#target = resolve(target);
     const isThere = existsSync(this.#target);
-    const site = isThere ? join(this.#target, NAME) : this.#target + NAME;
-    this.directory = join(site, "data");
+    const tempDirectory = isThere ? join(this.#target, NAME) : this.#target + NAME;
+    this.directory = join(tempDirectory, "data");
     const wal = resolve(walTarget ?? join(this.#target, "member/wal"));
     if (wal === this.#target) throw options.refuse("wal-dir", wal);
     if (isInside(wal, isThere ? join(this.#target, "member") : this.#target)) {
       this.walDirectory = join(this.directory, relative(this.#target, wal));
       this.#walMove = null;
-      this.#sites = [site];
+      this.#tempDirectories = [tempDirectory];
     } else {
       this.walDirectory = join(wal + NAME, "log");
       this.#walMove = { from: this.walDirectory, to: wal };
-      this.#sites = [site, wal + NAME];
+      this.#tempDirectories = [tempDirectory, wal + NAME];
     }
     this.#move = isThere
       ? { from: join(this.directory, "member"), to: join(this.#target, "member") }
@@ -114,74 +114,77 @@ export class UnfinishedMember {
   }
 
   /** Gives the directories their names. The files in them must be durable; their directories are synced here. */
-  putInPlace(): void {
+  commit(): void {
     const { disk } = this.#options;
     const parents = [dirname(this.walDirectory), join(this.directory, "member"), this.directory];
     for (const each of [this.walDirectory, ...parents]) disk.syncDirectory(each);
     if (this.#walMove !== null) {
       const { from, to } = this.#walMove;
-      writeFileSync(this.#notePath, noteOf(from, to), { flush: true, mode: 0o600 });
-      disk.syncDirectory(this.#sites[0]!);
+      writeFileSync(this.#walMarkerPath, walMarkerText(from, to), { flush: true, mode: 0o600 });
+      disk.syncDirectory(this.#tempDirectories[0]!);
       this.#rename(this.#walMove);
     }
     this.#rename(this.#move);
-    this.#removeSites();
+    this.#removeTempDirectories();
   }
 
   /** Removes all directories, renamed or not. */
   discard(): void {
     for (const path of this.#placed) rmSync(path, { recursive: true, force: true });
-    this.#removeSites();
+    this.#removeTempDirectories();
   }
 
   /** Silent: a warning that a parent directory cannot be synced would only confuse here. */
-  get #world(): { disk: Disk; log: Log } {
+  get #platform(): { disk: Disk; log: Log } {
     return { disk: this.#options.disk, log: silentLog };
   }
 
-  get #notePath(): string {
-    return join(this.#sites[0]!, NOTE);
+  get #walMarkerPath(): string {
+    return join(this.#tempDirectories[0]!, WAL_MARKER);
   }
 
   /** The log that a killed process has renamed, without its member; null if there is none, or the directory there is another. */
-  #leftLog(): string | null {
-    if (this.#walMove === null || !existsSync(this.#notePath)) return null;
+  #leftoverWal(): string | null {
+    if (this.#walMove === null || !existsSync(this.#walMarkerPath)) return null;
     const { to } = this.#walMove;
-    return existsSync(to) && readFileSync(this.#notePath, "utf8") === noteOf(to, to) ? to : null;
+    return existsSync(to) && readFileSync(this.#walMarkerPath, "utf8") === walMarkerText(to, to) ? to : null;
   }
 
-  #refuseOccupied(): void {
-    const { takesEmptyWal, refuse } = this.#options;
+  #rejectOccupied(): void {
+    const { allowsEmptyWal: takesEmptyWal, refuse } = this.#options;
     const wal = this.#walMove?.to ?? null;
-    const leftLog = this.#leftLog();
-    const ours = leftLog === null ? this.#sites : [...this.#sites, leftLog];
+    const leftoverWal = this.#leftoverWal();
+    const ours = leftoverWal === null ? this.#tempDirectories : [...this.#tempDirectories, leftoverWal];
     const isOurs = (path: string): boolean => ours.some((each) => isInside(each, path));
     if (!isFree(this.#target, isOurs)) throw refuse("data-dir", this.#target);
-    if (wal === null || wal === leftLog) return;
+    if (wal === null || wal === leftoverWal) return;
     if (!(takesEmptyWal ? isFree(wal, isOurs) : !existsSync(wal))) throw refuse("wal-dir", wal);
   }
 
   async #lock(): Promise<void> {
-    for (const site of this.#sites) {
-      makeDurably(site, this.#world);
+    for (const tempDirectory of this.#tempDirectories) {
+      makeDurably(tempDirectory, this.#platform);
       try {
-        this.#locks.push(this.#options.isPrivate === true ? { release: () => {} } : await DirectoryLock.acquire(site));
+        this.#locks.push(
+          this.#options.isPrivate === true ? { release: () => {} } : await DirectoryLock.acquire(tempDirectory),
+        );
       } catch (error) {
-        removeIfEmpty(site);
+        removeIfEmpty(tempDirectory);
         throw error;
       }
     }
-    const leftLog = this.#leftLog();
-    if (leftLog !== null) this.#locks.push(await DirectoryLock.acquire(leftLog));
+    const leftoverWal = this.#leftoverWal();
+    if (leftoverWal !== null) this.#locks.push(await DirectoryLock.acquire(leftoverWal));
   }
 
   #clear(): void {
-    const leftLog = this.#leftLog();
-    if (leftLog !== null) rmSync(leftLog, { recursive: true });
-    for (const site of this.#sites) {
-      for (const name of readdirSync(site)) if (!isLockName(name)) rmSync(join(site, name), { recursive: true });
+    const leftoverWal = this.#leftoverWal();
+    if (leftoverWal !== null) rmSync(leftoverWal, { recursive: true });
+    for (const tempDirectory of this.#tempDirectories) {
+      for (const name of readdirSync(tempDirectory))
+        if (!isLockName(name)) rmSync(join(tempDirectory, name), { recursive: true });
     }
-    for (const each of [join(this.directory, "member"), this.walDirectory]) makeDurably(each, this.#world);
+    for (const each of [join(this.directory, "member"), this.walDirectory]) makeDurably(each, this.#platform);
   }
 
   #rename({ from, to }: Move): void {
@@ -191,10 +194,10 @@ export class UnfinishedMember {
   }
 
   /** Removes the directories that this process has locked, and releases the locks last, which keep others out until then. */
-  #removeSites(): void {
-    for (const site of this.#sites.slice(0, this.#locks.length)) {
+  #removeTempDirectories(): void {
+    for (const tempDirectory of this.#tempDirectories.slice(0, this.#locks.length)) {
       try {
-        rmSync(site, { recursive: true, force: true });
+        rmSync(tempDirectory, { recursive: true, force: true });
       } catch {
         // The next attempt removes the rest. It does not matter for the member.
       }
@@ -229,7 +232,7 @@ function removeIfEmpty(directory: string): void {
 }
 
 /** A directory keeps its inode number when it is renamed. */
-function noteOf(directory: string, to: string): string {
+function walMarkerText(directory: string, to: string): string {
   return `${statSync(directory).ino} ${to}\n`;
 }
 
@@ -238,7 +241,7 @@ function noteOf(directory: string, to: string): string {
  *
  * `log` gets only warnings and errors: the other lines are about a member that starts, and none does.
  */
-export function machineWorld(log: Log): Platform {
+export function machinePlatform(log: Log): Platform {
   return {
     disk: new NodeDisk(),
     clock: new MachineClock(),
@@ -263,12 +266,12 @@ export function configOfDirectory(dataDirectory: string, walDirectory?: string):
 }
 
 /** Rejects with RefusedError if a directory is not empty, or with an error of {@link UnfinishedMember.prepare}. */
-export function unfinishedMember(target: string, walTarget: string | undefined, disk: Disk): Promise<UnfinishedMember> {
-  return UnfinishedMember.prepare({
+export function stagingDirectory(target: string, walTarget: string | undefined, disk: Disk): Promise<StagingDirectory> {
+  return StagingDirectory.prepare({
     target,
     walTarget: walTarget ?? null,
-    takesEmptyWal: true,
+    allowsEmptyWal: true,
     disk,
-    refuse: (place, path) => new RefusedError(`${place} ${JSON.stringify(path)} not empty or could not be read`),
+    refuse: (paths, path) => new RefusedError(`${paths} ${JSON.stringify(path)} not empty or could not be read`),
   });
 }

@@ -5,8 +5,8 @@ import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
 import { IncomingBody } from "./file-transfer.ts";
-import { type Ask, answerOf, type HttpClient, textOf } from "./http-client.ts";
-import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, SNAPSHOT_ANSWER_MS } from "./limits.ts";
+import { type HttpClient, type RequestSpec, readResponse, textOf } from "./http-client.ts";
+import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 export interface DatabaseRequest {
@@ -27,7 +27,7 @@ export interface SavedDatabase {
 }
 
 /** The longest pause within a database's file. */
-const DATABASE_SILENCE_MS = 30_000;
+const DATABASE_IDLE_TIMEOUT_MS = 30_000;
 
 export function databaseHeaders(local: LocalIdentity, leastIndex: number): OutgoingHttpHeaders {
   return { ...requestHeaders(local), "X-Quorate-Least-Index": leastIndex, "X-Quorate-Format": FILES_FORMAT };
@@ -38,12 +38,18 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   const { urls, local, leastIndex, path, signal } = request;
   const headers = databaseHeaders(local, leastIndex);
   // The donor writes the file before it responds.
-  const ask: Ask = { method: "POST", path: ROUTES.database.path, headers, limitMs: SNAPSHOT_ANSWER_MS, signal };
+  const spec: RequestSpec = {
+    method: "POST",
+    path: ROUTES.database.path,
+    headers,
+    timeoutMs: SNAPSHOT_RESPONSE_TIMEOUT_MS,
+    signal,
+  };
   const save = async (response: IncomingMessage): Promise<SavedDatabase> => {
-    if (response.statusCode !== 200) throw new Error(textOf((await answerOf(response)).body));
+    if (response.statusCode !== 200) throw new Error(textOf((await readResponse(response)).body));
     const index = headerOf(response.headers, "x-quorate-index");
     if (!/^\d{1,15}$/.test(index)) throw new Error("the answer is no database");
-    const body = new IncomingBody(response, http.timers, DATABASE_SILENCE_MS);
+    const body = new IncomingBody(response, http.timers, DATABASE_IDLE_TIMEOUT_MS);
     await body.saveTo(path, "required").finally(() => body.done());
     const snapshot = headerOf(response.headers, "x-quorate-snapshot");
     const metadata = snapshot === "" ? null : decodeSnapshot(Buffer.from(snapshot, "base64")).metadata;
@@ -52,7 +58,7 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   let problem: unknown;
   for (const url of parseUrls(urls.join(","))) {
     try {
-      return await http.download(url, ask, save);
+      return await http.download(url, spec, save);
     } catch (error) {
       throwIfBroken(error);
       problem = error;
@@ -70,12 +76,18 @@ export function fetchCheckpoint(
   signal: AbortSignal,
 ): Promise<Uint8Array | null> {
   const headers = requestHeaders(local);
-  const ask: Ask = { method: "GET", path: ROUTES.checkpoint.path, headers, limitMs: CHECKPOINT_SILENCE_MS, signal };
+  const spec: RequestSpec = {
+    method: "GET",
+    path: ROUTES.checkpoint.path,
+    headers,
+    timeoutMs: CHECKPOINT_IDLE_TIMEOUT_MS,
+    signal,
+  };
   const read = async (response: IncomingMessage): Promise<Uint8Array | null> => {
     const sizeBytes = Number(response.headers["content-length"]);
     if (response.statusCode !== 200 || !(sizeBytes <= CHECKPOINT_BYTES)) return null;
     const checkpoint = Buffer.allocUnsafeSlow(sizeBytes);
-    const body = new IncomingBody(response, http.timers, CHECKPOINT_SILENCE_MS);
+    const body = new IncomingBody(response, http.timers, CHECKPOINT_IDLE_TIMEOUT_MS);
     let at = 0;
     try {
       for (let chunk = await body.next(); chunk !== null; chunk = await body.next()) at += chunk.copy(checkpoint, at);
@@ -84,7 +96,7 @@ export function fetchCheckpoint(
     }
     return at === sizeBytes ? checkpoint : null;
   };
-  return http.download(url, ask, read).catch((error: unknown) => {
+  return http.download(url, spec, read).catch((error: unknown) => {
     throwIfBroken(error);
     return null;
   });

@@ -25,17 +25,17 @@ import { NO_BYTES, throwIfBroken } from "@quorate/platform";
 import { encodeSnapshot, NO_NODE, type NodeId } from "@quorate/raft";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { PeerCall } from "./router.ts";
 import { FILES_FORMAT } from "./routes.ts";
-import type { PeerSurroundings } from "./transport-deps.ts";
+import type { TransportDeps } from "./transport-deps.ts";
 
 /** The status of a member that has not applied enough yet. */
-export const BEHIND = 409;
+export const STATUS_LAGGING = 409;
 const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index to give\n");
 
-export class DatabaseGiver {
-  readonly #around: PeerSurroundings;
+export class DatabaseDonor {
+  readonly #deps: TransportDeps;
   readonly #requests: PeerRequests;
   /** One transfer for each member: a second one ends the first. */
   readonly #responses = new Map<NodeId, ServerResponse>();
@@ -44,13 +44,13 @@ export class DatabaseGiver {
   #checkpointCount = 0;
 
   /** `checkpointPath`: where the member keeps its checkpoint; null if it keeps none. */
-  constructor(around: PeerSurroundings, requests: PeerRequests, checkpointPath: string | null) {
+  constructor(deps: TransportDeps, requests: PeerRequests, checkpointPath: string | null) {
     this.#checkpointPath = checkpointPath;
-    this.#around = around;
+    this.#deps = deps;
     this.#requests = requests;
   }
 
-  answer(call: PeerCall): void {
+  handle(call: PeerCall): void {
     const { request, response, respond } = call;
     const { headers, method } = request;
     const memberId = idOf(headerOf(headers, "x-server-from"));
@@ -65,16 +65,16 @@ export class DatabaseGiver {
       response.on("close", () => this.#observerCount--);
     }
     this.#requests.database({ memberId, leastIndex: Number(least), form }, (outcome) => {
-      if (outcome.kind === "behind") respond(text(BEHIND, "this member has not applied enough entries yet\n"));
+      if (outcome.kind === "behind") respond(text(STATUS_LAGGING, "this member has not applied enough entries yet\n"));
       else if (outcome.kind === "failed") respond(text(500, `${outcome.message}\n`));
       else if (outcome.snapshot === null) respond(text(200, ""));
       else if (response.destroyed) outcome.snapshot.release();
-      else this.#give(memberId, outcome.snapshot, call);
+      else this.#sendDatabase(memberId, outcome.snapshot, call);
     });
   }
 
-  #give(to: NodeId, snapshot: OutgoingSnapshot, { request, response }: PeerCall): void {
-    const { log, timers, timeouts } = this.#around;
+  #sendDatabase(to: NodeId, snapshot: OutgoingSnapshot, { request, response }: PeerCall): void {
+    const { log, timers, timeouts } = this.#deps;
     const { metadata } = snapshot.message.snapshot!;
     const { index } = metadata;
     // The id is only what the caller claims.
@@ -111,7 +111,7 @@ export class DatabaseGiver {
     );
   }
 
-  async answerCheckpoint({ response, respond }: PeerCall): Promise<void> {
+  async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
     if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
     this.#checkpointCount++;
     // A newer checkpoint takes the name of this one, and never changes its bytes.
@@ -121,7 +121,7 @@ export class DatabaseGiver {
       if (handle === null || sizeBytes > CHECKPOINT_BYTES) return respond(NO_CHECKPOINT);
       response.writeHead(200, { "content-type": "application/octet-stream", "content-length": sizeBytes });
       const file = handle.createReadStream({ highWaterMark: SNAPSHOT_CHUNK_BYTES, autoClose: false });
-      await sendFile(response, { file, sizeBytes, timers: this.#around.timers, stallMs: CHECKPOINT_SILENCE_MS });
+      await sendFile(response, { file, sizeBytes, timers: this.#deps.timers, stallMs: CHECKPOINT_IDLE_TIMEOUT_MS });
     } catch (error) {
       throwIfBroken(error);
       response.destroy();

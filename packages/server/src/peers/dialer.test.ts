@@ -38,9 +38,9 @@ test("connecting and answering may each take the time limit, so a member on a sl
   t.after(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const ask = async (): Promise<string> => {
-    const asked = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers }).version([url], 1000);
+    const pending = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers }).version([url], 1000);
     timers.pass(900);
-    return (await asked).kind;
+    return (await pending).kind;
   };
   assert.equal(await ask(), "answered");
   answerMs = 1100;

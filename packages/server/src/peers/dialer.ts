@@ -14,8 +14,8 @@ import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
-import type { FollowedRequests } from "./request-hooks.ts";
-import { AnswerSocket } from "./response-socket.ts";
+import type { RequestTracker } from "./request-hooks.ts";
+import { ResponseSocket } from "./response-socket.ts";
 
 interface DialRequest {
   readonly method: "GET" | "POST" | "DELETE";
@@ -29,7 +29,7 @@ export class Dialer {
   readonly timers: Timers;
   readonly #tls: Credentials | ServerCheck;
   readonly #dialMs: number;
-  readonly #followed: FollowedRequests | null;
+  readonly #tracker: RequestTracker | null;
   /** The local address of our connections; without one the system chooses. */
   readonly #from: { readonly localAddress?: string };
   readonly #isObserver: boolean;
@@ -43,12 +43,12 @@ export class Dialer {
     tls: Credentials | ServerCheck,
     electionTimeoutMs: number,
     timers: Timers,
-    followed: FollowedRequests | null = null,
+    followed: RequestTracker | null = null,
     localAddress: string | null = null,
     isObserver = false,
   ) {
     this.#isObserver = isObserver;
-    this.#followed = followed;
+    this.#tracker = followed;
     this.#from = localAddress === null ? {} : { localAddress };
     this.#tls = tls;
     this.#dialMs = DIAL_EXTRA_MS + electionTimeoutMs;
@@ -65,9 +65,9 @@ export class Dialer {
     );
   }
 
-  /** Like {@link request}, for an answer whose body the caller reads from the {@link AnswerSocket}, past http. */
-  stream(url: ServiceUrl, request: DialRequest): { readonly request: ClientRequest; readonly answer: AnswerSocket } {
-    const answer = new AnswerSocket((onread) => this.#connect(url, onread));
+  /** Like {@link request}, for an answer whose body the caller reads from the {@link ResponseSocket}, past http. */
+  stream(url: ServiceUrl, request: DialRequest): { readonly request: ClientRequest; readonly answer: ResponseSocket } {
+    const answer = new ResponseSocket((onread) => this.#connect(url, onread));
     return { request: this.#request(url, request, { createConnection: () => answer }), answer };
   }
 
@@ -80,7 +80,7 @@ export class Dialer {
       ...(url.path === "" ? { host: hostOf(url), port: url.port } : { host: "localhost" }),
       ...way,
     });
-    this.#followed?.outgoing(request, url.text);
+    this.#tracker?.outgoing(request, url.text);
     return request;
   }
 
@@ -121,8 +121,8 @@ export class Dialer {
     return socket;
   }
 
-  #limit(socket: Socket, established: "connect" | "secureConnect", limitMs: number): void {
-    const timer: Timer = this.timers.after(limitMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
+  #limit(socket: Socket, established: "connect" | "secureConnect", timeoutMs: number): void {
+    const timer: Timer = this.timers.after(timeoutMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
     const cancel = (): void => timer.cancel();
     socket.once(established, cancel);
     socket.once("close", cancel);
@@ -147,7 +147,7 @@ type BodyProblem = "too large" | "cut off";
 
 interface BodyLimits {
   /** The longest pause before the next bytes arrive. */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
   /** Default SMALL_BODY_BYTES. */
   readonly sizeBytes?: number;
 }
@@ -159,7 +159,7 @@ interface BodyLimits {
  */
 export function readSmallBody(
   message: IncomingMessage,
-  { silenceMs, sizeBytes = SMALL_BODY_BYTES }: BodyLimits,
+  { idleTimeoutMs, sizeBytes = SMALL_BODY_BYTES }: BodyLimits,
   done: (body: Buffer | null, problem: BodyProblem | null) => void,
 ): void {
   const { socket } = message;
@@ -177,7 +177,7 @@ export function readSmallBody(
   const silent = (): void => {
     message.destroy();
   };
-  socket.setTimeout(silenceMs, silent);
+  socket.setTimeout(idleTimeoutMs, silent);
   message.on("data", (chunk: Buffer) => {
     if (isDone) return;
     length += chunk.length;

@@ -71,7 +71,7 @@ export class BrokenBody extends Error {
 }
 
 /** A silence is measured in this many steps, so that no chunk costs a timer. */
-const SILENCE_STEPS = 5;
+const IDLE_TIMEOUT_STEPS = 5;
 
 /** Reads a body chunk by chunk and computes its checksum. Call {@link done} after use. */
 export class IncomingBody {
@@ -79,30 +79,30 @@ export class IncomingBody {
   readonly #chunks: AsyncIterator<Buffer>;
   #timer: Timer;
   /** How many steps we have waited for the next bytes; null while we are not reading. */
-  #silentSteps: number | null = null;
+  #idleSteps: number | null = null;
   #checksum = 0;
 
-  /** A pause longer than `silenceMs` breaks the connection. */
-  constructor(message: IncomingMessage, timers: Timers, silenceMs: number) {
+  /** A pause longer than `idleTimeoutMs` breaks the connection. */
+  constructor(message: IncomingMessage, timers: Timers, idleTimeoutMs: number) {
     this.#message = message;
     this.#chunks = message.iterator({ destroyOnReturn: false });
     const watch = (): void => {
-      this.#timer = timers.after(silenceMs / SILENCE_STEPS, watch);
-      if (this.#silentSteps !== null && ++this.#silentSteps > SILENCE_STEPS) message.destroy(new Error("i/o timeout"));
+      this.#timer = timers.after(idleTimeoutMs / IDLE_TIMEOUT_STEPS, watch);
+      if (this.#idleSteps !== null && ++this.#idleSteps > IDLE_TIMEOUT_STEPS) message.destroy(new Error("i/o timeout"));
     };
-    this.#timer = timers.after(silenceMs / SILENCE_STEPS, watch);
+    this.#timer = timers.after(idleTimeoutMs / IDLE_TIMEOUT_STEPS, watch);
   }
 
   /** null: the end. Rejects with {@link BrokenBody}. */
   async next(): Promise<Buffer | null> {
-    this.#silentSteps = 0;
+    this.#idleSteps = 0;
     let next: IteratorResult<Buffer>;
     try {
       next = await this.#chunks.next();
     } catch (error) {
       throw new BrokenBody((error as Error).message, { cause: error });
     }
-    this.#silentSteps = null;
+    this.#idleSteps = null;
     if (next.done === true) return null;
     this.#checksum = crc32(next.value, this.#checksum);
     return next.value;
@@ -115,7 +115,7 @@ export class IncomingBody {
   async saveTo(path: string, checksum: "required" | "optional", first: readonly Buffer[] = []): Promise<number> {
     // Importing it would load node:readline with every start.
     const file = await process.getBuiltinModule("node:fs/promises").open(path, "wx", 0o600);
-    const pieces = new PieceWriter(file);
+    const pieces = new BufferedFileWriter(file);
     try {
       for (const chunk of first) await pieces.add(chunk);
       for (let chunk = await this.next(); chunk !== null; chunk = await this.next()) await pieces.add(chunk);
@@ -141,10 +141,10 @@ function checksumText(checksum: number): string {
 }
 
 /** Writes chunks to a file in pieces: while one is being written the next gathers. A failure is thrown by a later call. */
-class PieceWriter {
+class BufferedFileWriter {
   readonly #file: FileHandle;
-  #gathered: Buffer[] = [];
-  #gatheredBytes = 0;
+  #buffered: Buffer[] = [];
+  #bufferedBytes = 0;
   #writing: Promise<void> = Promise.resolve();
   /** The size of all chunks so far. */
   sizeBytes = 0;
@@ -156,16 +156,16 @@ class PieceWriter {
   /** Takes over the chunk; waits while both pieces are full. */
   async add(chunk: Buffer): Promise<void> {
     this.sizeBytes += chunk.length;
-    this.#gathered.push(chunk);
-    this.#gatheredBytes += chunk.length;
+    this.#buffered.push(chunk);
+    this.#bufferedBytes += chunk.length;
     // A chunk costs memory beside its bytes, however few they are.
-    const isFull = this.#gatheredBytes >= SNAPSHOT_PIECE_BYTES || this.#gathered.length >= SNAPSHOT_PIECE_CHUNKS;
-    if (isFull) await this.#writeOn();
+    const isFull = this.#bufferedBytes >= SNAPSHOT_PIECE_BYTES || this.#buffered.length >= SNAPSHOT_PIECE_CHUNKS;
+    if (isFull) await this.#writeBuffered();
   }
 
   /** Waits until everything is written. */
   async end(): Promise<void> {
-    await this.#writeOn();
+    await this.#writeBuffered();
     await this.#writing;
   }
 
@@ -174,11 +174,11 @@ class PieceWriter {
     await this.#writing.catch(() => {});
   }
 
-  async #writeOn(): Promise<void> {
+  async #writeBuffered(): Promise<void> {
     await this.#writing;
-    const piece = this.#gathered;
-    this.#gathered = [];
-    this.#gatheredBytes = 0;
+    const piece = this.#buffered;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
     this.#writing = writeAll(this.#file, piece);
     // A failure is thrown where the write is waited for.
     this.#writing.catch(() => {});

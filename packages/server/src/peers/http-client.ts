@@ -11,7 +11,7 @@ import { type Timers, throwIfBroken } from "@quorate/platform";
 import { type Dialer, readSmallBody } from "./dialer.ts";
 import { RENEWAL_CONNECTIONS } from "./lease-renewals.ts";
 
-export interface Ask {
+export interface RequestSpec {
   readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
   readonly headers?: OutgoingHttpHeaders;
@@ -19,7 +19,7 @@ export interface Ask {
   readonly boundHeaders?: (socket: TLSSocket) => Record<string, string>;
   readonly body?: Uint8Array;
   /** Connecting, the handshake and the response may each take this long. */
-  readonly limitMs: number;
+  readonly timeoutMs: number;
   /** Default 4 MiB, which is enough for a list of thousands of members. */
   readonly limitBytes?: number;
   /** The connection is kept for the next such request. Default false. */
@@ -28,15 +28,15 @@ export interface Ask {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Answer {
+export interface BufferedResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
 }
 
 /** The longest pause in a response's body. */
-const ANSWER_SILENCE_MS = 5_000;
-const ANSWER_BYTES = 4 * 1024 * 1024;
+const RESPONSE_IDLE_TIMEOUT_MS = 5_000;
+const RESPONSE_BYTES = 4 * 1024 * 1024;
 /** URLs whose connections are kept: more than clusters have members. */
 const AGENTS = 32;
 
@@ -55,7 +55,11 @@ export class HttpClient {
    * Tries the URLs in turn until one answers. `read` returns null for a response that does not fit the request, and throws if it cannot
    * be decoded. A failure is a value, never a rejected promise.
    */
-  async ask<T>(urls: readonly string[], ask: Ask, read: (answer: Answer) => T | null): Promise<T | Unreachable> {
+  async request<T>(
+    urls: readonly string[],
+    spec: RequestSpec,
+    read: (answer: BufferedResponse) => T | null,
+  ): Promise<T | Unreachable> {
     let message = "no URLs";
     let isStranger = false;
     for (const text of urls) {
@@ -63,48 +67,53 @@ export class HttpClient {
       try {
         const [url] = parseUrls(text);
         if (url === undefined) continue;
-        const answer = await this.exchange(url, ask);
+        const answer = await this.exchange(url, spec);
         isStranger = true;
         const outcome = read(answer);
         if (outcome !== null) return outcome;
-        message = `${text}${ask.path} answered with status ${answer.status} and nothing of use`;
+        message = `${text}${spec.path} answered with status ${answer.status} and nothing of use`;
       } catch (error) {
         throwIfBroken(error);
-        message = `${text}${ask.path}: ${(error as Error).message}`;
+        message = `${text}${spec.path}: ${(error as Error).message}`;
       }
     }
     return { kind: "unreachable", message, ...(isStranger ? { isOtherService: isStranger } : {}) };
   }
 
   /** Resolves with the whole response, whatever its status. Rejects with the connection's error, or when a limit is exceeded. */
-  exchange(url: ServiceUrl, ask: Ask): Promise<Answer> {
-    return this.#send(url, ask, false, (response) => answerOf(response, ask.limitBytes));
+  exchange(url: ServiceUrl, spec: RequestSpec): Promise<BufferedResponse> {
+    return this.#send(url, spec, false, (response) => readResponse(response, spec.limitBytes));
   }
 
   /**
-   * For a body that may take any time: `limitMs` ends with the response's head, and `read` has to limit the pauses in the body. The
+   * For a body that may take any time: `timeoutMs` ends with the response's head, and `read` has to limit the pauses in the body. The
    * connection is closed when `read` has settled.
    */
-  download<T>(url: ServiceUrl, ask: Ask, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
-    return this.#send(url, ask, true, (response) => read(response).finally(() => response.destroy()));
+  download<T>(url: ServiceUrl, spec: RequestSpec, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
+    return this.#send(url, spec, true, (response) => read(response).finally(() => response.destroy()));
   }
 
-  #send<T>(url: ServiceUrl, ask: Ask, isLong: boolean, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
-    const { method, path, boundHeaders, body, limitMs, signal } = ask;
+  #send<T>(
+    url: ServiceUrl,
+    spec: RequestSpec,
+    isLong: boolean,
+    read: (response: IncomingMessage) => Promise<T>,
+  ): Promise<T> {
+    const { method, path, boundHeaders, body, timeoutMs, signal } = spec;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const length = body === undefined && method === "GET" ? {} : { "Content-Length": body?.length ?? 0 };
-      const agent = ask.isFrequent ? { agent: this.#agentFor(url) } : {};
-      const request = this.dialer.request(url, { method, path, headers: { ...ask.headers, ...length }, ...agent });
+      const agent = spec.isFrequent ? { agent: this.#agentFor(url) } : {};
+      const request = this.dialer.request(url, { method, path, headers: { ...spec.headers, ...length }, ...agent });
       signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was given up")));
       const timedOut = (): void => void request.destroy(new Error("request timed out"));
-      let timer = this.timers.after(limitMs, timedOut);
+      let timer = this.timers.after(timeoutMs, timedOut);
       const restartTimer = (): void => {
         timer.cancel();
-        timer = this.timers.after(limitMs, timedOut);
+        timer = this.timers.after(timeoutMs, timedOut);
       };
       // Connecting, the handshake and the request take a round trip each. A member on a slow link must not be taken for one that is down.
-      if (!ask.isFrequent)
+      if (!spec.isFrequent)
         request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
       // Once there is a response, `read` notices a broken connection itself, and has closed its files when it rejects.
       let hasResponse = false;
@@ -140,9 +149,9 @@ export class HttpClient {
 }
 
 /** Reads a response whole. Rejects, and closes the connection, if its body is cut off or too large. */
-export function answerOf(response: IncomingMessage, sizeBytes: number = ANSWER_BYTES): Promise<Answer> {
+export function readResponse(response: IncomingMessage, sizeBytes: number = RESPONSE_BYTES): Promise<BufferedResponse> {
   return new Promise((resolve, reject) => {
-    readSmallBody(response, { silenceMs: ANSWER_SILENCE_MS, sizeBytes }, (body, problem) => {
+    readSmallBody(response, { idleTimeoutMs: RESPONSE_IDLE_TIMEOUT_MS, sizeBytes }, (body, problem) => {
       if (body !== null) return resolve({ status: response.statusCode ?? 0, headers: response.headers, body });
       reject(new Error(`the answer is ${problem}`));
       response.destroy();

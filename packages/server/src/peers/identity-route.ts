@@ -4,12 +4,12 @@ import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "./dialer.ts";
 import type { PeerCall } from "./router.ts";
 
-const SILENCE_MS = 5000;
+const IDLE_TIMEOUT_MS = 5000;
 
 /** `answer` returns null if the member is stopping. */
 export function identityRoute(answer: (question: Question) => Promise<Answer> | null): (call: PeerCall) => void {
   return ({ request, respond }) => {
-    readSmallBody(request, { silenceMs: SILENCE_MS, sizeBytes: INQUIRY_BYTES_MAX }, (body) => {
+    readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: INQUIRY_BYTES_MAX }, (body) => {
       const question = body === null ? null : questionIn(body.toString("utf8"));
       if (question === null) return respond(text(400, "malformed question\n"));
       const answered = answer(question);

@@ -16,12 +16,12 @@ import {
   type Unreachable,
 } from "@quorate/member";
 import { decodeMembers } from "@quorate/membership";
-import { type Ask, type HttpClient, textOf } from "./http-client.ts";
-import { furtherIn, LeaseRenewals, withFurther } from "./lease-renewals.ts";
+import { type HttpClient, type RequestSpec, textOf } from "./http-client.ts";
+import { extraValuesIn, LeaseRenewals, withExtraValues } from "./lease-renewals.ts";
 import { ROUTES } from "./routes.ts";
 
 /** The largest answer that lists all keys of a lease; etcd's limit. */
-const LEASE_ANSWER_BYTES = 100 * 1024 * 1024;
+const LEASE_RESPONSE_BYTES = 100 * 1024 * 1024;
 const PROTOBUF: OutgoingHttpHeaders = { "Content-Type": "application/protobuf" };
 
 export class LeaderClient {
@@ -36,11 +36,11 @@ export class LeaderClient {
     urls: readonly string[],
     id: bigint,
     token: string | null,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<PromoteOutcome | Unreachable> {
     const headers = token === null ? {} : { Authorization: token };
-    const ask: Ask = { method: "POST", path: ROUTES.promote.path + id, headers, limitMs };
-    return this.#http.ask(urls, ask, ({ status, body }): PromoteOutcome | null => {
+    const spec: RequestSpec = { method: "POST", path: ROUTES.promote.path + id, headers, timeoutMs };
+    return this.#http.request(urls, spec, ({ status, body }): PromoteOutcome | null => {
       const text = textOf(body);
       if (status === 404) return { kind: "not found" };
       if (status === 412 && text.includes(PEER_TEXTS.learnerNotReady)) return { kind: "not in sync" };
@@ -54,22 +54,24 @@ export class LeaderClient {
   leaseKeepAlive(
     urls: readonly string[],
     ids: readonly bigint[],
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<KeepAliveOutcome | Unreachable> {
     const id = ids[0]!;
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "POST",
       path: ROUTES.leaseKeepAlive.path,
       headers: PROTOBUF,
-      body: withFurther(LeaseKeepAliveRequest.encode({ ID: id }), ids.slice(1)),
-      limitMs,
+      body: withExtraValues(LeaseKeepAliveRequest.encode({ ID: id }), ids.slice(1)),
+      timeoutMs,
       isFrequent: true,
     };
-    return this.#http.ask(urls, ask, ({ status, body }): KeepAliveOutcome | null => {
-      const refusal = leaseRefusal(status, body);
-      if (refusal !== null) return refusal;
+    return this.#http.request(urls, spec, ({ status, body }): KeepAliveOutcome | null => {
+      const rejection = leaseRejection(status, body);
+      if (rejection !== null) return rejection;
       const { ID, TTL } = LeaseKeepAliveResponse.decode(body);
-      return ID === id ? { kind: "renewed", ttlSeconds: TTL, furtherTtlsSeconds: furtherIn(body).map(Number) } : null;
+      return ID === id
+        ? { kind: "renewed", ttlSeconds: TTL, furtherTtlsSeconds: extraValuesIn(body).map(Number) }
+        : null;
     });
   }
 
@@ -77,54 +79,55 @@ export class LeaderClient {
     urls: readonly string[],
     id: bigint,
     withKeys: boolean,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<TimeToLiveOutcome | Unreachable> {
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "POST",
       path: ROUTES.leaseTimeToLive.path,
       headers: PROTOBUF,
       body: LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: id, keys: withKeys } }),
-      limitMs,
-      limitBytes: LEASE_ANSWER_BYTES,
+      timeoutMs,
+      limitBytes: LEASE_RESPONSE_BYTES,
     };
-    return this.#http.ask(urls, ask, ({ status, body }): TimeToLiveOutcome | null => {
-      const refusal = leaseRefusal(status, body);
-      if (refusal !== null) return refusal;
-      const said = LeaseInternalResponse.decode(body).LeaseTimeToLiveResponse;
-      if (said?.ID !== id) return null;
-      return { kind: "found", ttlSeconds: said.TTL, grantedTtlSeconds: said.grantedTTL, keys: said.keys };
+    return this.#http.request(urls, spec, ({ status, body }): TimeToLiveOutcome | null => {
+      const rejection = leaseRejection(status, body);
+      if (rejection !== null) return rejection;
+      const decoded = LeaseInternalResponse.decode(body).LeaseTimeToLiveResponse;
+      if (decoded?.ID !== id) return null;
+      return { kind: "found", ttlSeconds: decoded.TTL, grantedTtlSeconds: decoded.grantedTTL, keys: decoded.keys };
     });
   }
 }
 
 /**
- * Requests that only the leader can answer. Each fails after `limitMs`; services try again for as long as their callers may
+ * Requests that only the leader can answer. Each fails after `timeoutMs`; services try again for as long as their callers may
  * wait.
  */
-export function leaderLinkOf(http: HttpClient, limitMs: number): LeaderLink {
+export function leaderLinkOf(http: HttpClient, timeoutMs: number): LeaderLink {
   const client = new LeaderClient(http);
-  const tell = <Outcome extends { readonly kind: string }>(
-    asked: Promise<Outcome | Unreachable>,
+  const complete = <Outcome extends { readonly kind: string }>(
+    pending: Promise<Outcome | Unreachable>,
     done: (outcome: Exclude<Outcome, Unreachable> | Failed) => void,
   ): void => {
-    void asked.then((outcome) => {
+    void pending.then((outcome) => {
       const { kind, message } = outcome as Unreachable;
       done(kind === "unreachable" ? { kind: "failed", message } : (outcome as Exclude<Outcome, Unreachable>));
     });
   };
   const renewals = new LeaseRenewals(
-    (urls, ids) => new Promise((resolve) => tell(client.leaseKeepAlive(urls, ids, limitMs), resolve)),
+    (urls, ids) => new Promise((resolve) => complete(client.leaseKeepAlive(urls, ids, timeoutMs), resolve)),
     http.timers,
-    limitMs,
+    timeoutMs,
   );
   return {
     leaseKeepAlive: (urls, ids, done) => renewals.renew(urls, ids, done),
-    leaseTimeToLive: (urls, id, withKeys, done) => tell(client.leaseTimeToLive(urls, id, withKeys, limitMs), done),
-    promote: (urls, id, token, done) => tell(client.promote(urls, id, token, limitMs), done),
+    leaseTimeToLive: (urls, id, withKeys, done) =>
+      complete(client.leaseTimeToLive(urls, id, withKeys, timeoutMs), done),
+    promote: (urls, id, token, done) => complete(client.promote(urls, id, token, timeoutMs), done),
   };
 }
 
-function leaseRefusal(
+function leaseRejection(
   status: number,
   body: Buffer,
 ): { readonly kind: "not found" } | { readonly kind: "timed out" } | { kind: "failed"; message: string } | null {

@@ -19,9 +19,9 @@ function leader(countMax: number): (ids: readonly bigint[]) => KeepAliveOutcome 
 
 /** Renews a lease for each of 1000 clients, checks what each is told, and counts the round trips. */
 async function tripsWith(answer: (ids: readonly bigint[]) => KeepAliveOutcome): Promise<number> {
-  const underWay: (() => void)[] = [];
+  const inFlight: (() => void)[] = [];
   const renewals = new LeaseRenewals(
-    (_urls, ids) => new Promise((resolve) => underWay.push(() => resolve(answer(ids)))),
+    (_urls, ids) => new Promise((resolve) => inFlight.push(() => resolve(answer(ids)))),
     new ManualPlatform(),
     LIMIT_MS,
   );
@@ -33,8 +33,8 @@ async function tripsWith(answer: (ids: readonly bigint[]) => KeepAliveOutcome): 
     });
   }
   let trips = 0;
-  for (; underWay.length > 0; trips++) {
-    for (const arrive of underWay.splice(0)) arrive();
+  for (; inFlight.length > 0; trips++) {
+    for (const arrive of inFlight.splice(0)) arrive();
     await setImmediate();
   }
   assert.deepEqual(

@@ -14,27 +14,27 @@ import { Reader, Writer } from "@quorate/protobuf";
 export const RENEWAL_CONNECTIONS = 16;
 
 /** Field 2000, a varint that is repeated: in a request the ids of further leases, in the answer their TTLs. */
-const FURTHER_TAG = 2000 << 3;
+const EXTRA_VALUES_TAG = 2000 << 3;
 
 /** `message`, followed by these values. */
-export function withFurther(message: Uint8Array, values: readonly bigint[]): Uint8Array {
+export function withExtraValues(message: Uint8Array, values: readonly bigint[]): Uint8Array {
   const writer = new Writer(message.length + 12 * values.length);
   writer.raw(message, 0, message.length);
   for (const value of values) {
-    writer.varint(FURTHER_TAG);
+    writer.varint(EXTRA_VALUES_TAG);
     writer.varintBig(value);
   }
   return writer.bytes();
 }
 
 /** Throws MalformedMessage. */
-export function furtherIn(message: Uint8Array): bigint[] {
+export function extraValuesIn(message: Uint8Array): bigint[] {
   const reader = new Reader();
   reader.reset(message, 0, message.length);
   const values: bigint[] = [];
   while (reader.position < message.length && values.length < RENEWALS_PER_REQUEST_MAX) {
     const tag = reader.tag();
-    if (tag === FURTHER_TAG) values.push(reader.int64Big());
+    if (tag === EXTRA_VALUES_TAG) values.push(reader.int64Big());
     else reader.skip(tag);
   }
   return values;
@@ -53,7 +53,7 @@ interface Renewals {
 interface Queue {
   readonly urls: readonly string[];
   readonly waiting: Renewals[];
-  underWay: number;
+  inFlight: number;
 }
 
 /** A request names this many times the leases that the last one got answers for, so that few wait in vain on a leader which renews one. */
@@ -62,30 +62,30 @@ const GROWTH = 4;
 export class LeaseRenewals {
   readonly #send: Send;
   readonly #timers: Timers;
-  readonly #limitMs: number;
+  readonly #timeoutMs: number;
   /** By the leader's URLs, while requests are under way. Those to a leader that is gone hold up none to its successor. */
   readonly #queues = new Map<string, Queue>();
   #idsMax: number = GROWTH;
 
-  constructor(send: Send, timers: Timers, limitMs: number) {
+  constructor(send: Send, timers: Timers, timeoutMs: number) {
     this.#send = send;
     this.#timers = timers;
-    this.#limitMs = limitMs;
+    this.#timeoutMs = timeoutMs;
   }
 
-  /** As `LeaderLink.leaseKeepAlive`. `done` is called within `limitMs`. */
+  /** As `LeaderLink.leaseKeepAlive`. `done` is called within `timeoutMs`. */
   renew(urls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void {
     const name = urls.join();
-    const queue = this.#queues.get(name) ?? { urls, waiting: [], underWay: 0 };
+    const queue = this.#queues.get(name) ?? { urls, waiting: [], inFlight: 0 };
     this.#queues.set(name, queue);
-    const late = (): void => tell(renewals, { kind: "failed", message: "request timed out" });
-    const renewals: Renewals = { ids, done, limit: this.#timers.after(this.#limitMs, late) };
+    const late = (): void => complete(renewals, { kind: "failed", message: "request timed out" });
+    const renewals: Renewals = { ids, done, limit: this.#timers.after(this.#timeoutMs, late) };
     queue.waiting.push(renewals);
-    this.#workOff(queue);
+    this.#drain(queue);
   }
 
-  #workOff(queue: Queue): void {
-    while (queue.underWay < RENEWAL_CONNECTIONS && queue.waiting.length > 0) {
+  #drain(queue: Queue): void {
+    while (queue.inFlight < RENEWAL_CONNECTIONS && queue.waiting.length > 0) {
       let [takenCount, idCount] = [0, 0];
       for (const { ids, done } of queue.waiting) {
         if (idCount >= this.#idsMax) break;
@@ -95,32 +95,32 @@ export class LeaseRenewals {
       const taken = queue.waiting.splice(0, takenCount).filter(({ done }) => done !== null);
       if (taken.length > 0) void this.#ask(queue, taken);
     }
-    if (queue.underWay === 0) this.#queues.delete(queue.urls.join());
+    if (queue.inFlight === 0) this.#queues.delete(queue.urls.join());
   }
 
   async #ask(queue: Queue, taken: readonly Renewals[]): Promise<void> {
     const ids = taken.flatMap((each) => each.ids).slice(0, this.#idsMax);
-    queue.underWay++;
+    queue.inFlight++;
     const outcome = await this.#send(queue.urls, ids);
     // Any other outcome is about the first lease alone.
-    let toldCount = 1;
+    let completedCount = 1;
     if (outcome.kind === "renewed") {
       const ttls = [outcome.ttlSeconds, ...(outcome.furtherTtlsSeconds ?? [])].slice(0, ids.length);
       const grown = Math.min(GROWTH * ttls.length, RENEWALS_PER_REQUEST_MAX);
       this.#idsMax = ttls.length < ids.length ? grown : Math.max(grown, this.#idsMax);
-      for (toldCount = 0; ttls.length > 0; toldCount++) {
-        const renewals = taken[toldCount]!;
+      for (completedCount = 0; ttls.length > 0; completedCount++) {
+        const renewals = taken[completedCount]!;
         const [ttlSeconds, ...furtherTtlsSeconds] = ttls.splice(0, renewals.ids.length);
-        tell(renewals, { kind: "renewed", ttlSeconds: ttlSeconds!, furtherTtlsSeconds });
+        complete(renewals, { kind: "renewed", ttlSeconds: ttlSeconds!, furtherTtlsSeconds });
       }
-    } else tell(taken[0]!, outcome);
-    queue.waiting.unshift(...taken.slice(toldCount));
-    queue.underWay--;
-    this.#workOff(queue);
+    } else complete(taken[0]!, outcome);
+    queue.waiting.unshift(...taken.slice(completedCount));
+    queue.inFlight--;
+    this.#drain(queue);
   }
 }
 
-function tell(renewals: Renewals, outcome: KeepAliveOutcome): void {
+function complete(renewals: Renewals, outcome: KeepAliveOutcome): void {
   const { done, limit } = renewals;
   renewals.done = null;
   limit.cancel();

@@ -42,7 +42,7 @@ export const STREAM_BACKLOG_BYTES: number = 2 * STREAM_WRITE_BYTES;
 export const PIPELINE_QUEUE_MESSAGES = 64;
 export const PIPELINE_CONNECTIONS = 4;
 /** How long a posted message waits for its answer. etcd waits for ever, so that a lost answer occupies a connection. */
-export const PIPELINE_ANSWER_MS = 10_000;
+export const PIPELINE_RESPONSE_TIMEOUT_MS = 10_000;
 /** etcd closes connections that were idle for 5 s; a request that crosses with that close is lost. */
 export const IDLE_CONNECTION_MS = 3_500;
 
@@ -65,7 +65,7 @@ export const OUTGOING_SNAPSHOTS = 16;
 /** Snapshots being received at one time. Only a leader sends them, so more than one or two are an accident. */
 export const INCOMING_SNAPSHOTS = 4;
 /** How long the answer to a snapshot may take after its last byte: the receiver makes a database of the file first. */
-export const SNAPSHOT_ANSWER_MS = 300_000;
+export const SNAPSHOT_RESPONSE_TIMEOUT_MS = 300_000;
 /** Bytes read from the file at once. */
 export const SNAPSHOT_CHUNK_BYTES: number = 256 * 1024;
 /** Bytes written to the file at once. */
@@ -74,7 +74,7 @@ export const SNAPSHOT_PIECE_BYTES: number = 1024 * 1024;
 export const SNAPSHOT_PIECE_CHUNKS = 1024;
 /** An observer keeps a checkpoint in memory and reads it within one turn. This is enough for some four million short keys. */
 export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
-export const CHECKPOINT_SILENCE_MS = 5_000;
+export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
 
 /** Senders that are no members and have told us their URLs, so that we can answer them. */
 export const REMOTES = 128;

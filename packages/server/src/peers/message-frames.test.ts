@@ -44,7 +44,7 @@ function append(term: number, logTerm: number, index: number, commit: number, si
 function encodeAll(encoder: FrameEncoder, messages: readonly Message[]): Buffer {
   return Buffer.concat(
     messages.map((message) => {
-      const into = Buffer.alloc(encoder.mostBytes(message, encodeMessage(message).length));
+      const into = Buffer.alloc(encoder.maxBytes(message, encodeMessage(message).length));
       return into.subarray(0, encoder.write(message, into, 0));
     }),
   );
@@ -163,7 +163,7 @@ test("a large entry is the same in the stream when it is not copied, and what su
     const pieces = messages.map((message) => {
       const { data } = message.entries[0]!;
       if (data.length < large) return encodeAll(encoder, [message]);
-      const { head, tail } = encoder.around(message);
+      const { head, tail } = encoder.splitFrame(message);
       return Buffer.concat([head, data, tail]);
     });
     const bytes = Buffer.concat(pieces);

@@ -24,21 +24,21 @@ import {
   writeMessage,
 } from "@quorate/raft";
 import { MESSAGE_BYTES } from "./limits.ts";
-import { FrameTooLarge, ReceivedBytes } from "./receive-buffer.ts";
+import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 
 /** Turns the messages of one connection into bytes. It may keep state, so it must get every message, in the order sent. */
 export interface FrameEncoder {
   /** The most bytes `write` takes for a message of `messageSizeBytes`. */
-  mostBytes(message: Message, messageBytes: number): number;
+  maxBytes(message: Message, messageBytes: number): number;
   /** Writes a message's frame at `at`, and returns the offset behind it. */
   write(message: Message, into: Buffer, at: number): number;
   /** The frame of a message with one entry, without the entry's data, which belongs between the two parts. */
-  around(message: Message): FrameAround;
+  splitFrame(message: Message): SplitFrame;
   readonly linkHeartbeat: Buffer;
 }
 
 /** The parts of a frame before and after the data of an entry that is too large to be copied for every member. */
-interface FrameAround {
+interface SplitFrame {
   readonly head: Buffer;
   readonly tail: Buffer;
 }
@@ -64,7 +64,7 @@ const LINK_HEARTBEAT: Message = new Message(MessageType.Heartbeat, 0n, 0n);
 export class MessageEncoder implements FrameEncoder {
   readonly linkHeartbeat: Buffer = encodeFrame(LINK_HEARTBEAT);
 
-  mostBytes(_message: Message, messageBytes: number): number {
+  maxBytes(_message: Message, messageBytes: number): number {
     return 8 + messageBytes;
   }
 
@@ -74,7 +74,7 @@ export class MessageEncoder implements FrameEncoder {
     return end;
   }
 
-  around(message: Message): FrameAround {
+  splitFrame(message: Message): SplitFrame {
     const encoded = encodeMessageHead(message);
     const length = Buffer.allocUnsafe(8);
     writeUint64(length, 0, encoded.length + message.entries[0]!.data.length);
@@ -83,7 +83,7 @@ export class MessageEncoder implements FrameEncoder {
 }
 
 export class MessageDecoder implements FrameDecoder {
-  readonly #received = new ReceivedBytes();
+  readonly #received = new ReceiveBuffer();
   readonly #limitBytes: number;
 
   constructor(limitBytes: number = MESSAGE_BYTES) {
@@ -197,7 +197,7 @@ export class AppendEncoder implements FrameEncoder {
   }
 
   /** Beside its own bytes an entry takes at least two in a message and eight in a frame 01, hence six more for each. */
-  mostBytes(message: Message, messageBytes: number): number {
+  maxBytes(message: Message, messageBytes: number): number {
     return 17 + messageBytes + 6 * message.entries.length;
   }
 
@@ -218,7 +218,7 @@ export class AppendEncoder implements FrameEncoder {
     return end;
   }
 
-  around(message: Message): FrameAround {
+  splitFrame(message: Message): SplitFrame {
     const entry = message.entries[0]!;
     const continues = message.index === this.#index && message.logTerm === this.#term && message.term === this.#term;
     this.#term = message.term;
@@ -253,7 +253,7 @@ export class AppendEncoder implements FrameEncoder {
 }
 
 export class AppendDecoder implements FrameDecoder {
-  readonly #received = new ReceivedBytes();
+  readonly #received = new ReceiveBuffer();
   readonly #local: NodeId;
   readonly #remote: NodeId;
   #term = 0;

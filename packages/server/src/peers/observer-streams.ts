@@ -16,27 +16,27 @@ import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import type { HttpClient } from "./http-client.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
-import { FrameTooLarge, ReceivedBytes } from "./receive-buffer.ts";
+import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 import { ROUTES } from "./routes.ts";
 
 const LENGTH_BYTES = 8;
 /** Frames up to this size are copied together, so that one flush is one chunk of the body. */
 const JOINED_BYTES = 64 * 1024;
-const REFUSAL_MS = 5_000;
+const REJECTION_TIMEOUT_MS = 5_000;
 /** Stands for the line to a member whose URLs cannot be dialled: it stays silent. */
-const NO_LINE: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
+const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 /** Gives a request whose cluster and version have been checked to the member, which has room for it. */
-export function acceptLine(
+export function acceptObserverStream(
   request: IncomingMessage,
   response: ServerResponse,
   feeds: PeerRequests["observerStreams"],
 ): void {
   response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
-  const line = new HttpLine(response);
-  line.owner = feeds.accept(line);
-  line.read(request);
-  response.on("close", () => line.end("the connection was closed"));
+  const stream = new HttpReplicationStream(response);
+  stream.owner = feeds.accept(stream);
+  stream.read(request);
+  response.on("close", () => stream.end("the connection was closed"));
 }
 
 export interface UpstreamLinkOptions {
@@ -61,35 +61,37 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       const count = dials.get(urls) ?? 0;
       dials.set(urls, count + 1);
       const parsed = urlsOf(urls);
-      if (parsed === null) return NO_LINE;
+      if (parsed === null) return NULL_STREAM;
       const url = parsed[count % parsed.length]!;
       const request = http.dialer.request(url, {
         method: "POST",
         path: ROUTES.observe.path,
         headers: requestHeaders(local),
       });
-      const line = new HttpLine(request);
-      line.owner = owner;
-      request.on("error", (error) => line.end(error.message));
+      const stream = new HttpReplicationStream(request);
+      stream.owner = owner;
+      request.on("error", (error) => stream.end(error.message));
       request.on("response", (response) => {
-        if (response.statusCode === 200) return line.read(response);
-        readSmallBody(response, { silenceMs: REFUSAL_MS }, (body) => line.end(refusalOf(response.statusCode, body)));
+        if (response.statusCode === 200) return stream.read(response);
+        readSmallBody(response, { idleTimeoutMs: REJECTION_TIMEOUT_MS }, (body) =>
+          stream.end(rejectionReasonOf(response.statusCode, body)),
+        );
       });
-      return line;
+      return stream;
     },
     fetchDatabase: (urls, leastIndex, done) => {
       const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
       const cancel = new AbortController();
       // Members know an observer's request by the id 0.
-      const asker = { ...local, memberId: 0n };
+      const requester = { ...local, memberId: 0n };
       // Reading a checkpoint holds the loop, which an observer that has entries, and so may have clients, cannot afford.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
-      const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, asker, cancel.signal);
+      const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {
         cancel.abort();
         done(removed(path, error));
       };
-      const database = fetchDatabase(http, { urls, local: asker, leastIndex, path, signal: cancel.signal });
+      const database = fetchDatabase(http, { urls, local: requester, leastIndex, path, signal: cancel.signal });
       void Promise.all([database, checkpoint]).then(([{ metadata }, checkpoint]) => {
         if (metadata === null) failed(new Error("the answer is no database"));
         else if (cancel.signal.aborted) failed(new Error("the transfer was given up"));
@@ -105,16 +107,16 @@ function removed(path: string, error: Error): Error {
   return error;
 }
 
-function refusalOf(status: number | undefined, body: Buffer | null): string {
+function rejectionReasonOf(status: number | undefined, body: Buffer | null): string {
   if (status === 404) return "it is an etcd, or a release without observers";
   return body?.toString("utf8").trim() || `status ${status}`;
 }
 
-class HttpLine implements ReplicationStream {
+class HttpReplicationStream implements ReplicationStream {
   /** Null once the line is closed. */
   owner: ReplicationStreamListener | null = null;
   readonly #out: ClientRequest | ServerResponse;
-  readonly #received = new ReceivedBytes();
+  readonly #received = new ReceiveBuffer();
   #unflushed: Uint8Array[] = [];
   #unflushedBytes = 0;
 

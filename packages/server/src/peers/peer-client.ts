@@ -25,10 +25,10 @@ import { decodeMembers, idText, type Member } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import type { Credentials } from "../tls/credentials.ts";
 import { databaseHeaders } from "./database-fetcher.ts";
-import { BEHIND } from "./database-transfer.ts";
+import { STATUS_LAGGING } from "./database-transfer.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
-import { type Ask, HttpClient, textOf } from "./http-client.ts";
-import type { FollowedRequests } from "./request-hooks.ts";
+import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
+import type { RequestTracker } from "./request-hooks.ts";
 import { ROUTES } from "./routes.ts";
 
 /** Null unless `text` is a {@link Supersession} in JSON. */
@@ -71,7 +71,7 @@ export interface PeerClientOptions {
   readonly electionTimeoutMs: number;
   readonly timers: Timers;
   /** Is told of every request. Default: none is followed. */
-  readonly followed?: FollowedRequests;
+  readonly followed?: RequestTracker;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
   /** See {@link Dialer}. Default false. */
@@ -90,26 +90,30 @@ export class PeerClient {
   }
 
   /** Who is in the cluster. The first URL that answers with a cluster id and at least one member is believed. */
-  members(urls: readonly string[], limitMs: number): Promise<MembersOutcome> {
-    return this.http.ask(urls, { method: "GET", path: ROUTES.members.path, limitMs }, ({ status, headers, body }) => {
-      const clusterId = idOf(headerOf(headers, "x-etcd-cluster-id"));
-      if (status !== 200 || clusterId === null) return null;
-      const members = decodeMembers(textOf(body));
-      return members === null || members.length === 0 ? null : { kind: "answered", clusterId, members };
-    });
+  members(urls: readonly string[], timeoutMs: number): Promise<MembersOutcome> {
+    return this.http.request(
+      urls,
+      { method: "GET", path: ROUTES.members.path, timeoutMs },
+      ({ status, headers, body }) => {
+        const clusterId = idOf(headerOf(headers, "x-etcd-cluster-id"));
+        if (status !== 200 || clusterId === null) return null;
+        const members = decodeMembers(textOf(body));
+        return members === null || members.length === 0 ? null : { kind: "answered", clusterId, members };
+      },
+    );
   }
 
-  version(urls: readonly string[], limitMs: number): Promise<VersionOutcome> {
-    return this.http.ask(urls, { method: "GET", path: ROUTES.version.path, limitMs }, ({ status, body }) => {
-      const said = status === 200 ? objectIn(body) : null;
-      if (typeof said?.etcdserver !== "string") return null;
+  version(urls: readonly string[], timeoutMs: number): Promise<VersionOutcome> {
+    return this.http.request(urls, { method: "GET", path: ROUTES.version.path, timeoutMs }, ({ status, body }) => {
+      const decoded = status === 200 ? objectIn(body) : null;
+      if (typeof decoded?.etcdserver !== "string") return null;
       const version = (value: unknown, unknownText: string): string | null =>
         typeof value !== "string" || value === "" || value === unknownText ? null : value;
       return {
         kind: "answered",
-        server: said.etcdserver,
-        cluster: version(said.etcdcluster, "not_decided"),
-        storage: version(said.storage, "unknown"),
+        server: decoded.etcdserver,
+        cluster: version(decoded.etcdcluster, "not_decided"),
+        storage: version(decoded.storage, "unknown"),
       };
     });
   }
@@ -117,23 +121,23 @@ export class PeerClient {
   /** Whether a member serves observers. One that does takes only POST at that path; etcd and earlier releases do not know it. */
   feedsObservers(
     urls: readonly string[],
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<{ readonly kind: "feeds" | "does not feed" } | Unreachable> {
-    return this.http.ask(urls, { method: "GET", path: ROUTES.observe.path, limitMs }, ({ status }) =>
+    return this.http.request(urls, { method: "GET", path: ROUTES.observe.path, timeoutMs }, ({ status }) =>
       status === 405 ? ({ kind: "feeds" } as const) : status === 404 ? ({ kind: "does not feed" } as const) : null,
     );
   }
 
   /** The key of the cluster's own authority, as PEM. Voters have it. */
-  authorityKey(urls: readonly string[], limitMs: number): Promise<KeyOutcome> {
-    return this.http.ask(urls, { method: "GET", path: ROUTES.caKey.path, limitMs }, ({ status, body }) =>
+  caKey(urls: readonly string[], timeoutMs: number): Promise<KeyOutcome> {
+    return this.http.request(urls, { method: "GET", path: ROUTES.caKey.path, timeoutMs }, ({ status, body }) =>
       status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
     );
   }
 
   /** Has a member of a cluster with an authority of its own renew its certificate now. */
-  renew(urls: readonly string[], limitMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
-    return this.http.ask(urls, { method: "POST", path: ROUTES.renew.path, limitMs }, ({ status }) =>
+  renew(urls: readonly string[], timeoutMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
+    return this.http.request(urls, { method: "POST", path: ROUTES.renew.path, timeoutMs }, ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
     );
   }
@@ -143,18 +147,21 @@ export class PeerClient {
     urls: readonly string[],
     id: bigint,
     replicas: number,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<{ readonly kind: "left" } | Failed | Unreachable> {
     const headers = { "X-Server-From": idText(id), "X-Quorate-Replicas": replicas };
-    return this.http.ask(urls, { method: "POST", path: ROUTES.leave.path, headers, limitMs }, ({ status, body }) =>
-      status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
+    return this.http.request(
+      urls,
+      { method: "POST", path: ROUTES.leave.path, headers, timeoutMs },
+      ({ status, body }) =>
+        status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
     );
   }
 
-  /** Whether a voter keeps serving. One that does not answer within `limitMs`, or has another id, is "down". */
-  async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, limitMs: number): Promise<VoterState> {
-    const ask: Ask = { method: "GET", path: ROUTES.stopState.path, limitMs };
-    const outcome = await this.http.ask(peerUrls, ask, ({ status, body }): VoterState | null => {
+  /** Whether a voter keeps serving. One that does not answer within `timeoutMs`, or has another id, is "down". */
+  async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, timeoutMs: number): Promise<VoterState> {
+    const spec: RequestSpec = { method: "GET", path: ROUTES.stopState.path, timeoutMs };
+    const outcome = await this.http.request(peerUrls, spec, ({ status, body }): VoterState | null => {
       if (status === 404) return "unguarded";
       const states = ["serving", "waiting", "stopping", "down"] as const;
       return states.find((state) => textOf(body) === `${idText(id)} ${state}`) ?? null;
@@ -167,13 +174,19 @@ export class PeerClient {
     urls: readonly string[],
     clusterId: bigint,
     memberId: bigint,
-    limitMs: number,
+    timeoutMs: number,
     caller?: { readonly peerUrls: readonly string[]; readonly position: string },
-  ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
+  ): Promise<{ readonly kind: "answered"; readonly events: Supersession } | Unreachable> {
     const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
-    const ask: Ask = { method: "GET", path: ROUTES.lineage.path, headers, limitMs, limitBytes: REPORT_BYTES };
-    return this.http.ask(urls, ask, ({ status, body }) => {
+    const spec: RequestSpec = {
+      method: "GET",
+      path: ROUTES.lineage.path,
+      headers,
+      timeoutMs,
+      limitBytes: REPORT_BYTES,
+    };
+    return this.http.request(urls, spec, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
       return news === null ? null : ({ kind: "answered", news } as const);
     });
@@ -182,21 +195,21 @@ export class PeerClient {
   /** Exchanges summaries with the process at `own.claimedUrl`. "unsupported": that is etcd, or an earlier release. */
   summary(
     own: CallerSummary,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<
     { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
   > {
     // By this header a cluster that has replaced the caller's rejects it, and neither reports a split.
     const headers = { "X-Etcd-Cluster-ID": own.clusterId };
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "POST",
       path: ROUTES.summary.path,
       headers,
       body: Buffer.from(JSON.stringify(own)),
-      limitMs,
+      timeoutMs,
       limitBytes: REPORT_BYTES,
     };
-    return this.http.ask([own.claimedUrl], ask, ({ status, body }) => {
+    return this.http.request([own.claimedUrl], spec, ({ status, body }) => {
       if (status === 404) return { kind: "unsupported" } as const;
       const summary = status === 200 ? summaryIn(textOf(body)) : null;
       return summary && ({ kind: "answered", summary } as const);
@@ -204,10 +217,10 @@ export class PeerClient {
   }
 
   /** As `Inquire` of lifecycle/src/identity/inquiry.ts. */
-  async inquire(url: string, question: Question, limitMs: number): Promise<InquiryOutcome> {
-    const limits = { limitMs, limitBytes: INQUIRY_BYTES_MAX };
+  async inquire(url: string, question: Question, timeoutMs: number): Promise<InquiryOutcome> {
+    const limits = { limitMs: timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
-    const outcome = await this.http.ask(
+    const outcome = await this.http.request(
       [url],
       { method: "POST", path: ROUTES.identity.path, body, ...limits },
       ({ status, body }) => {
@@ -217,7 +230,7 @@ export class PeerClient {
       },
     );
     if (outcome.kind !== "earlierRelease") return outcome;
-    return this.http.ask([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
+    return this.http.request([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
       const id = status === 200 ? objectIn(body)?.id : null;
       return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;
     });
@@ -228,11 +241,11 @@ export class PeerClient {
     peerUrls: readonly string[],
     clusterId: bigint,
     holderUrl: string,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<LockAnswer> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
-    const ask: Ask = { method: "POST", path: ROUTES.recoveryLock.path, headers, limitMs };
-    return this.http.ask(peerUrls, ask, ({ status, body }): LockAnswer | null => {
+    const spec: RequestSpec = { method: "POST", path: ROUTES.recoveryLock.path, headers, timeoutMs };
+    return this.http.request(peerUrls, spec, ({ status, body }): LockAnswer | null => {
       // A member of commit f942494b has no lock.
       if (status === 200 || status === 404) return { kind: "granted" };
       if (status === 412 || (status === 403 && textOf(body) === SUPERSEDED_TEXT)) return { kind: "replaced" };
@@ -247,24 +260,24 @@ export class PeerClient {
     urls: readonly string[],
     { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,
     isMerged: boolean,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<{ readonly isRemoved: boolean }> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
-    const ask: Ask = { method: isMerged ? "DELETE" : "POST", path: ROUTES.diverged.path, headers, limitMs };
-    return { isRemoved: (await this.http.ask(urls, ask, ({ status }) => status)) === 410 };
+    const spec: RequestSpec = { method: isMerged ? "DELETE" : "POST", path: ROUTES.diverged.path, headers, timeoutMs };
+    return { isRemoved: (await this.http.request(urls, spec, ({ status }) => status)) === 410 };
   }
 
   /** Whether a member could give `local` a database that has applied `leastIndex` (database-transfer.ts). */
   databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "GET",
       path: ROUTES.database.path,
       headers: databaseHeaders(local, leastIndex),
-      limitMs: OFFER_MS,
+      timeoutMs: OFFER_MS,
     };
-    return this.http.ask(urls, ask, ({ status, body }): DatabaseOffer => {
+    return this.http.request(urls, spec, ({ status, body }): DatabaseOffer => {
       if (status === 200) return { kind: "offered" };
-      if (status === BEHIND) return { kind: "behind" };
+      if (status === STATUS_LAGGING) return { kind: "behind" };
       return { kind: "failed", message: status === 404 ? "it is etcd, or an earlier release" : textOf(body) };
     });
   }
@@ -273,20 +286,20 @@ export class PeerClient {
   async report(
     { id, peerUrls }: Pick<Member, "id" | "peerUrls">,
     clusterId: bigint,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<ReportOutcome> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId) };
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "GET",
       path: ROUTES.report.path,
       headers,
-      limitMs: limitMs / peerUrls.length,
+      timeoutMs: timeoutMs / peerUrls.length,
       limitBytes: REPORT_BYTES,
       isFrequent: true,
     };
-    const outcome = await this.http.ask(
+    const outcome = await this.http.request(
       peerUrls,
-      ask,
+      spec,
       ({ status, body }): ReportOutcome | { readonly kind: "none" } | null => {
         if (status === 404) return { kind: "none" };
         const report = status === 200 ? (objectIn(body) as SelfReport | null) : null;
@@ -294,7 +307,7 @@ export class PeerClient {
       },
     );
     if (outcome.kind !== "none") return outcome;
-    const version = await this.version(peerUrls, limitMs);
+    const version = await this.version(peerUrls, timeoutMs);
     return version.kind === "answered" ? { kind: "foreign", etcdVersion: version.server } : version;
   }
 
@@ -302,40 +315,40 @@ export class PeerClient {
     urls: readonly string[],
     clusterId: bigint,
     revision: number,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<HashKvOutcome | { readonly kind: "cluster mismatch" } | Unreachable> {
-    const ask: Ask = {
+    const spec: RequestSpec = {
       method: "GET",
       path: ROUTES.hashKv.path,
       headers: { "Content-Type": "application/json", "X-Etcd-Cluster-ID": idText(clusterId) },
       body: Buffer.from(revision === 0 ? "{}" : JSON.stringify({ revision })),
-      limitMs,
+      timeoutMs,
     };
-    return this.http.ask(urls, ask, ({ status, body }): HashKvOutcome | { kind: "cluster mismatch" } | null => {
+    return this.http.request(urls, spec, ({ status, body }): HashKvOutcome | { kind: "cluster mismatch" } | null => {
       const text = textOf(body);
       if (status === 400 && text.includes(PEER_TEXTS.compacted)) return { kind: "compacted" };
       if (status === 400 && text.includes(PEER_TEXTS.futureRevision)) return { kind: "future revision" };
       if (status === 412 && text.includes(PEER_TEXTS.clusterMismatch)) return { kind: "cluster mismatch" };
       if (status !== 200) return { kind: "failed", message: `unknown error: ${text}` };
-      const said = objectIn(body);
-      if (said === null) return null;
-      const header = said.header as Record<string, unknown> | undefined;
+      const decoded = objectIn(body);
+      if (decoded === null) return null;
+      const header = decoded.header as Record<string, unknown> | undefined;
       return {
         kind: "hashed",
         hashed: {
           revision: numberIn(header?.revision),
-          hash: numberIn(said.hash),
-          compactRevision: numberIn(said.compact_revision),
-          hashRevision: numberIn(said.hash_revision),
+          hash: numberIn(decoded.hash),
+          compactRevision: numberIn(decoded.compact_revision),
+          hashRevision: numberIn(decoded.hash_revision),
         },
       };
     });
   }
 
-  downgradeEnabled(urls: readonly string[], limitMs: number): Promise<DowngradeOutcome | Unreachable> {
-    return this.http.ask(
+  downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<DowngradeOutcome | Unreachable> {
+    return this.http.request(
       urls,
-      { method: "GET", path: ROUTES.downgradeEnabled.path, limitMs },
+      { method: "GET", path: ROUTES.downgradeEnabled.path, timeoutMs },
       ({ body }): DowngradeOutcome | null => {
         const text = textOf(body);
         return text === "true" || text === "false" ? { kind: "answered", isEnabled: text === "true" } : null;
@@ -354,19 +367,19 @@ function numberIn(value: unknown): number {
 }
 
 /** How long the leader waits for each member's version when it asks all of them. */
-const VERSION_LIMIT_MS = 1000;
+const VERSION_TIMEOUT_MS = 1000;
 
 /** Asks all members at once; a member that does not answer in time has the version null. */
-export function askVersionsOf(client: PeerClient): FetchVersions {
+export function versionFetcherOf(client: PeerClient): FetchVersions {
   return (members, done) => {
-    const asked = fanOut(members, ({ peerUrls }) => client.version(peerUrls, VERSION_LIMIT_MS));
-    void asked.then(({ answers }) => done(members.map((member) => answers.get(member)?.server ?? null)));
+    const pending = fanOut(members, ({ peerUrls }) => client.version(peerUrls, VERSION_TIMEOUT_MS));
+    void pending.then(({ answers }) => done(members.map((member) => answers.get(member)?.server ?? null)));
   };
 }
 
-/** Asks one member for the hash of its keys at a revision, and waits up to `limitMs` for the answer. */
-export function askHashOf(client: PeerClient, limitMs: number): FetchHash {
+/** Asks one member for the hash of its keys at a revision, and waits up to `timeoutMs` for the answer. */
+export function hashFetcherOf(client: PeerClient, timeoutMs: number): FetchHash {
   return ({ peerUrls }, clusterId, revision, done) => {
-    void client.hashKv(peerUrls, clusterId, revision, limitMs).then(done);
+    void client.hashKv(peerUrls, clusterId, revision, timeoutMs).then(done);
   };
 }

@@ -116,7 +116,7 @@ function snapshotMessage(index: number, fields: Partial<Message> = {}): Message 
 }
 
 const NOT_ALLOWED = "Method Not Allowed\n";
-for (const [what, asked, status, body] of [
+for (const [what, pending, status, body] of [
   ["an unknown path", { path: "/nothing" }, 404, "404 page not found\n"],
   ["an unknown path of raft", { path: "/raft/nothing" }, 404, "404 page not found\n"],
   ["/health, which is for clients", { path: "/health" }, 404, "404 page not found\n"],
@@ -307,7 +307,7 @@ for (const [what, asked, status, body] of [
   ],
 ] as const) {
   test(`${what} is answered with ${status}`, async () => {
-    const answer = await requestPeerPort(port, asked);
+    const answer = await requestPeerPort(port, pending);
     assert.deepEqual([answer.status, answer.body], [status, body]);
     const isJson = body.startsWith("{");
     assert.equal(answer.headers["content-type"], isJson ? "application/json" : "text/plain; charset=utf-8");
@@ -468,7 +468,7 @@ test("our questions understand our answers", async () => {
 // covers: MB-18 (etcd#16986)
 test("a redirect, silence and an endless answer are no answers, each within its limit", async (t) => {
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
-  for (const [says, limitMs, problem] of [
+  for (const [says, timeoutMs, problem] of [
     [
       `HTTP/1.1 307 Temporary Redirect\r\nLocation: ${node.url}/version\r\nContent-Length: 0\r\n\r\n`,
       LIMIT_MS,
@@ -485,7 +485,7 @@ test("a redirect, silence and an endless answer are no answers, each within its 
     });
     t.after(() => server.close());
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    const outcome = await client.version([`http://127.0.0.1:${(server.address() as AddressInfo).port}`], limitMs);
+    const outcome = await client.version([`http://127.0.0.1:${(server.address() as AddressInfo).port}`], timeoutMs);
     assert.ok(outcome.kind === "unreachable");
     assert.match(outcome.message, problem);
   }

@@ -18,19 +18,19 @@ import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
 import { type HttpResponse, json, text } from "../http/responses.ts";
-import { DatabaseGiver } from "./database-transfer.ts";
+import { DatabaseDonor } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
-import { furtherIn, withFurther } from "./lease-renewals.ts";
+import { extraValuesIn, withExtraValues } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
-import { acceptLine } from "./observer-streams.ts";
+import { acceptObserverStream } from "./observer-streams.ts";
 import type { PeerCall, RouteHandlers } from "./router.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { StreamKind } from "./stream-writer.ts";
-import type { PeerSurroundings, Received } from "./transport-deps.ts";
+import type { Received, TransportDeps } from "./transport-deps.ts";
 
 /** What the peer port needs of the transport. */
-export interface StreamsOfPeers {
+export interface PeerStreams {
   hasPeer(id: NodeId): boolean;
   isRemoved(id: NodeId): boolean;
   /** A sender has told its id and URLs in its headers. Ignored if the sender is known or a URL is malformed. */
@@ -42,26 +42,26 @@ export interface StreamsOfPeers {
 type Respond = PeerCall["respond"];
 
 export class PeerHandler {
-  readonly #around: PeerSurroundings;
-  readonly #streams: StreamsOfPeers;
+  readonly #deps: TransportDeps;
+  readonly #streams: PeerStreams;
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
-  readonly #giver: DatabaseGiver;
+  readonly #donor: DatabaseDonor;
   /** How much memory the messages that are being posted may take together. */
   #reservedBytes = 0;
 
   constructor(
-    around: PeerSurroundings,
-    streams: StreamsOfPeers,
+    deps: TransportDeps,
+    streams: PeerStreams,
     requests: PeerRequests,
     snapshots: SnapshotReceiver,
     checkpointPath: string | null,
   ) {
-    this.#around = around;
+    this.#deps = deps;
     this.#streams = streams;
     this.#requests = requests;
     this.#snapshots = snapshots;
-    this.#giver = new DatabaseGiver(around, requests, checkpointPath);
+    this.#donor = new DatabaseDonor(deps, requests, checkpointPath);
   }
 
   get handlers(): RouteHandlers {
@@ -78,21 +78,21 @@ export class PeerHandler {
       leaseKeepAlive: (call) =>
         this.#lease(
           call,
-          (body) => [LeaseKeepAliveRequest.decode(body).ID, ...furtherIn(body)],
+          (body) => [LeaseKeepAliveRequest.decode(body).ID, ...extraValuesIn(body)],
           (ids) => this.#keepAlive(ids, call.respond),
         ),
       leaseTimeToLive: (call) =>
         this.#lease(
           call,
           (body) => LeaseInternalRequest.decode(body),
-          (asked) => this.#timeToLive(asked, call.respond),
+          (pending) => this.#timeToLive(pending, call.respond),
         ),
       downgradeEnabled: ({ respond }) => this.#downgrade(respond),
       filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
       filesSnapshot: (call) => this.#snapshot(call),
       report: ({ respond }) => respond(json(200, JSON.stringify(forPeerPort(requests.selfReport())))),
-      database: (call) => this.#giver.answer(call),
-      checkpoint: (call) => void this.#giver.answerCheckpoint(call),
+      database: (call) => this.#donor.handle(call),
+      checkpoint: (call) => void this.#donor.handleCheckpoint(call),
       observe: (call) => this.#observe(call),
     };
   }
@@ -104,7 +104,7 @@ export class PeerHandler {
     if (this.#reservedBytes + reserved > POSTED_BYTES) return respond(text(503, "too many requests\n"));
     this.#reservedBytes += reserved;
     this.#introduceSender(request);
-    const { log, local, metrics, news, timeouts } = this.#around;
+    const { log, local, metrics, events: news, timeouts } = this.#deps;
     const address = request.socket.remoteAddress;
     const limits = { silenceMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
     readSmallBody(request, limits, (body) => {
@@ -128,7 +128,7 @@ export class PeerHandler {
         return;
       }
       metrics.receivedBytes(message.from).add(body.length);
-      respond(answerTo(news.received(message, null)));
+      respond(responseFor(news.received(message, null)));
     });
   }
 
@@ -142,17 +142,17 @@ export class PeerHandler {
 
   #observe({ request, response, respond }: PeerCall): void {
     const { observerStreams: feeds } = this.#requests;
-    if (feeds.hasRoom) acceptLine(request, response, feeds);
+    if (feeds.hasRoom) acceptObserverStream(request, response, feeds);
     else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
   }
 
   #stream({ path, request, response, respond }: PeerCall): void {
-    const { gate, local, log } = this.#around;
+    const { gate, local, log } = this.#deps;
     if (gate !== undefined) response.setHeader(IDENTITY_HEADER, gate.header);
-    const refuse = (status: number, body: string): void => respond(text(status, body));
+    const reject = (status: number, body: string): void => respond(text(status, body));
     const slash = path.lastIndexOf("/");
     const kind = kindOf(path.slice(0, slash));
-    if (kind === null) return refuse(404, "invalid path\n");
+    if (kind === null) return reject(404, "invalid path\n");
     const from = idOf(path.slice(slash + 1));
     const fields = {
       "local-member-id": idText(local.memberId),
@@ -160,21 +160,21 @@ export class PeerHandler {
     };
     if (from === null) {
       log.warn("failed to parse path into ID", fields);
-      return refuse(404, "invalid from\n");
+      return reject(404, "invalid from\n");
     }
     if (this.#streams.isRemoved(from)) {
       log.warn("rejected stream from remote peer because it was removed", fields);
-      return refuse(410, "removed member\n");
+      return reject(410, "removed member\n");
     }
     if (!this.#streams.hasPeer(from)) {
       this.#introduce(from, request);
       log.warn("failed to find remote peer in cluster", { ...fields, "cluster-id": idText(local.clusterId) });
-      return refuse(404, "error sender not found\n");
+      return reject(404, "error sender not found\n");
     }
     const to = headerOf(request.headers, "x-raft-to");
     if (to !== idText(local.memberId)) {
       log.warn("ignored streaming request; ID mismatch", { ...fields, "remote-peer-id-header": to });
-      return refuse(412, "to field mismatch\n");
+      return reject(412, "to field mismatch\n");
     }
     const rejection = this.#rejectionOf(request, from);
     if (rejection !== null) return respond(rejection);
@@ -185,7 +185,7 @@ export class PeerHandler {
 
   /** Null if the gate admits the caller as the member `from`. etcd and earlier releases try again after 409. */
   #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
-    const { gate } = this.#around;
+    const { gate } = this.#deps;
     if (gate === undefined || from === null || this.#streams.isRemoved(from)) return null;
     const peerUrl = headerOf(headers, "x-peerurls").split(",")[0]!;
     const verdict = gate.judgeRequest(from, headerOf(headers, IDENTITY_HEADER), peerUrl);
@@ -207,7 +207,7 @@ export class PeerHandler {
   }
 
   #probe(): HttpResponse {
-    const now = new Date(this.#around.clock.wallMs()).toISOString();
+    const now = new Date(this.#deps.clock.wallMs()).toISOString();
     return {
       status: 200,
       headers: { "content-type": "text/plain; charset=utf-8" },
@@ -223,7 +223,7 @@ export class PeerHandler {
     this.#requests.promote(id, token === "" ? null : token, (outcome) => {
       if (outcome.kind !== "promoted") {
         const error = outcome.kind === "failed" ? outcome.message : outcome.kind;
-        this.#around.log.warn("failed to promote a member", { "member-id": id.toString(16), error });
+        this.#deps.log.warn("failed to promote a member", { "member-id": id.toString(16), error });
       }
       switch (outcome.kind) {
         case "promoted":
@@ -243,14 +243,14 @@ export class PeerHandler {
   }
 
   #hashKv({ request, response, respond }: PeerCall): void {
-    readSmallBody(request, { silenceMs: this.#around.timeouts.readMs }, (body) => {
+    readSmallBody(request, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body) => {
       if (body === null) return respond(text(400, "error reading body\n"));
       const revision = revisionIn(body.toString("utf8"));
       if (revision === null) return respond(text(400, "error unmarshalling request\n"));
       this.#requests.hashKv(revision, (outcome) => {
         switch (outcome.kind) {
           case "hashed":
-            response.setHeader("x-etcd-cluster-id", idText(this.#around.local.clusterId));
+            response.setHeader("x-etcd-cluster-id", idText(this.#deps.local.clusterId));
             return respond(json(200, hashJson(outcome.hashed)));
           case "compacted":
             return respond(text(400, `${PEER_TEXTS.compacted}\n`));
@@ -265,13 +265,17 @@ export class PeerHandler {
     });
   }
 
-  #lease<Asked>({ request, respond }: PeerCall, decode: (body: Buffer) => Asked, serve: (asked: Asked) => void): void {
-    readSmallBody(request, { silenceMs: this.#around.timeouts.readMs }, (body, problem) => {
+  #lease<Asked>(
+    { request, respond }: PeerCall,
+    decode: (body: Buffer) => Asked,
+    serve: (pending: Asked) => void,
+  ): void {
+    readSmallBody(request, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body, problem) => {
       if (problem === "too large") return respond(text(413, "request body too large\n"));
       if (body === null) return respond(text(400, "error reading body\n"));
-      const asked = decoded(() => decode(body));
-      if (asked === null) respond(text(400, "error unmarshalling request\n"));
-      else serve(asked);
+      const pending = decoded(() => decode(body));
+      if (pending === null) respond(text(400, "error unmarshalling request\n"));
+      else serve(pending);
     });
   }
 
@@ -280,7 +284,7 @@ export class PeerHandler {
       switch (outcome.kind) {
         case "renewed": {
           const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });
-          return respond(protobuf(withFurther(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));
+          return respond(protobuf(withExtraValues(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));
         }
         case "not found":
           return respond(text(404, `${PEER_TEXTS.leaseNotFound}\n`));
@@ -294,9 +298,9 @@ export class PeerHandler {
     });
   }
 
-  #timeToLive({ LeaseTimeToLiveRequest: asked }: LeaseInternalRequest, respond: Respond): void {
-    const id = asked?.ID ?? 0n;
-    this.#requests.leaseTimeToLive(id, asked?.keys ?? false, (outcome) => {
+  #timeToLive({ LeaseTimeToLiveRequest: pending }: LeaseInternalRequest, respond: Respond): void {
+    const id = pending?.ID ?? 0n;
+    this.#requests.leaseTimeToLive(id, pending?.keys ?? false, (outcome) => {
       switch (outcome.kind) {
         case "found": {
           const { ttlSeconds: TTL, grantedTtlSeconds: grantedTTL, keys } = outcome;
@@ -331,7 +335,7 @@ export class PeerHandler {
  * removed. For a message that was meant for another member etcd's code intends 403, too, but by a slip it sends 500,
  * and so do we: its sender should go on.
  */
-export function answerTo(received: Received): HttpResponse {
+export function responseFor(received: Received): HttpResponse {
   switch (received) {
     case "stepped":
       return { status: 204, headers: {}, body: "" };

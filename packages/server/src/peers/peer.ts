@@ -22,7 +22,7 @@ import { ProbeResults } from "./probe-results.ts";
 import { ROUTES } from "./routes.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
-import { PeerStatus, type PeerSurroundings, UrlPicker } from "./transport-deps.ts";
+import { PeerStatus, type TransportDeps, UrlPicker } from "./transport-deps.ts";
 
 export class Peer {
   readonly id: NodeId;
@@ -31,22 +31,22 @@ export class Peer {
   readonly pipeline: Pipeline;
   readonly appendWriter: StreamWriter;
   readonly messageWriter: StreamWriter;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #appendReader: StreamReader;
   readonly #messageReader: StreamReader;
   readonly #prober: Prober;
 
-  constructor(id: NodeId, urls: readonly ServiceUrl[], around: PeerSurroundings, encoded: EncodedEntries) {
+  constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps, encoded: EncodedEntries) {
     this.id = id;
-    this.#around = around;
-    this.status = new PeerStatus(id, around);
+    this.#deps = deps;
+    this.status = new PeerStatus(id, deps);
     this.picker = new UrlPicker(urls);
-    this.pipeline = new Pipeline(id, around, this.status, this.picker);
-    this.appendWriter = new StreamWriter("stream MsgApp v2", id, around, this.status, () => new AppendEncoder(encoded));
-    this.messageWriter = new StreamWriter("stream Message", id, around, this.status, () => new MessageEncoder());
-    this.#appendReader = new StreamReader("stream MsgApp v2", id, around, this.status, this.picker);
-    this.#messageReader = new StreamReader("stream Message", id, around, this.status, this.picker);
-    this.#prober = new Prober(id, around, this.picker);
+    this.pipeline = new Pipeline(id, deps, this.status, this.picker);
+    this.appendWriter = new StreamWriter("stream MsgApp v2", id, deps, this.status, () => new AppendEncoder(encoded));
+    this.messageWriter = new StreamWriter("stream Message", id, deps, this.status, () => new MessageEncoder());
+    this.#appendReader = new StreamReader("stream MsgApp v2", id, deps, this.status, this.picker);
+    this.#messageReader = new StreamReader("stream Message", id, deps, this.status, this.picker);
+    this.#prober = new Prober(id, deps, this.picker);
   }
 
   /** What the last probes have found. */
@@ -62,7 +62,7 @@ export class Peer {
         : this.messageWriter.isAttached
           ? this.messageWriter.offer(message)
           : this.pipeline.offer(message);
-    if (!isTaken) dropped(message, this.status, this.#around);
+    if (!isTaken) dropped(message, this.status, this.#deps);
   }
 
   flush(): void {
@@ -75,9 +75,9 @@ export class Peer {
     this.messageWriter.heartbeat();
   }
 
-  cutStalled(): void {
-    this.appendWriter.cutIfStalled();
-    this.messageWriter.cutIfStalled();
+  closeStalled(): void {
+    this.appendWriter.closeIfStalled();
+    this.messageWriter.closeIfStalled();
   }
 
   /** The member has these URLs now. False if they are the ones it had. */
@@ -109,18 +109,18 @@ export class Peer {
 
 /** A sender that is no member of the cluster as far as we know (yet). Messages to it go by single requests. */
 export class Remote {
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #status: PeerStatus;
   readonly #pipeline: Pipeline;
 
-  constructor(id: NodeId, urls: readonly ServiceUrl[], around: PeerSurroundings) {
-    this.#around = around;
-    this.#status = new PeerStatus(id, around);
-    this.#pipeline = new Pipeline(id, around, this.#status, new UrlPicker(urls));
+  constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps) {
+    this.#deps = deps;
+    this.#status = new PeerStatus(id, deps);
+    this.#pipeline = new Pipeline(id, deps, this.#status, new UrlPicker(urls));
   }
 
   send(message: Message): void {
-    if (!this.#pipeline.offer(message)) dropped(message, this.#status, this.#around);
+    if (!this.#pipeline.offer(message)) dropped(message, this.#status, this.#deps);
   }
 
   stop(): void {
@@ -129,7 +129,7 @@ export class Remote {
   }
 }
 
-function dropped(message: Message, status: PeerStatus, { local, log, metrics, news }: PeerSurroundings): void {
+function dropped(message: Message, status: PeerStatus, { local, log, metrics, events: news }: TransportDeps): void {
   log.warn("dropped internal Raft message since sending buffer is full", {
     "message-type": messageTypeName(message.type),
     "local-member-id": idText(local.memberId),
@@ -148,7 +148,7 @@ function dropped(message: Message, status: PeerStatus, { local, log, metrics, ne
 class Prober {
   readonly results: ProbeResults = new ProbeResults();
   readonly #peer: NodeId;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #picker: UrlPicker;
   #request: ClientRequest | null = null;
   #next: Timer;
@@ -156,11 +156,11 @@ class Prober {
   /** Why the previous probe failed, or null. Only the second failure in a row is logged. */
   #failure: string | null = null;
 
-  constructor(peer: NodeId, around: PeerSurroundings, picker: UrlPicker) {
+  constructor(peer: NodeId, deps: TransportDeps, picker: UrlPicker) {
     this.#peer = peer;
-    this.#around = around;
+    this.#deps = deps;
     this.#picker = picker;
-    this.#next = around.timers.after(PROBE_INTERVAL_MS, () => this.#probe());
+    this.#next = deps.timers.after(PROBE_INTERVAL_MS, () => this.#probe());
   }
 
   stop(): void {
@@ -171,7 +171,7 @@ class Prober {
   }
 
   #probe(): void {
-    const { clock, dialer, timeouts, timers } = this.#around;
+    const { clock, dialer, timeouts, timers } = this.#deps;
     this.#next = timers.after(PROBE_INTERVAL_MS, () => {
       this.#request?.destroy(new Error("i/o timeout"));
       this.#probe();
@@ -194,7 +194,7 @@ class Prober {
     request.on("error", (error) => finish(error.message, Number.NaN));
     request.on("close", () => finish("connection closed", Number.NaN));
     request.on("response", (response) => {
-      readSmallBody(response, { silenceMs: timeouts.readMs }, (body) => {
+      readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (body) => {
         if (response.statusCode !== 200) finish(`unexpected http status ${response.statusCode}`, Number.NaN);
         else finish(null, timeIn(body?.toString("utf8") ?? ""));
         if (body === null) response.destroy();
@@ -204,7 +204,7 @@ class Prober {
   }
 
   #finished(failure: string | null, theirMs: number, roundTripMs: number): void {
-    const { clock, log, metrics } = this.#around;
+    const { clock, log, metrics } = this.#deps;
     const fields = {
       "round-tripper-name": "ROUND_TRIPPER_RAFT_MESSAGE",
       "remote-peer-id": idText(this.#peer),

@@ -10,32 +10,32 @@ import { idText } from "@quorate/membership";
 import { encodeMessage, type Message, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
-import { PIPELINE_ANSWER_MS, PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES } from "./limits.ts";
+import { PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES, PIPELINE_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { ROUTES } from "./routes.ts";
-import type { PeerStatus, PeerSurroundings, UrlPicker } from "./transport-deps.ts";
+import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
 
 export class Pipeline {
   readonly #peer: NodeId;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #status: PeerStatus;
   readonly #picker: UrlPicker;
   readonly #series: PeerSeries;
   readonly #queue: Message[] = [];
-  readonly #underWay = new Set<ClientRequest>();
+  readonly #inFlight = new Set<ClientRequest>();
   /** Keeps connections to one URL; replaced when another URL is picked. */
   #agent: { readonly url: ServiceUrl; readonly agent: Agent } | null = null;
 
-  constructor(peer: NodeId, around: PeerSurroundings, status: PeerStatus, picker: UrlPicker) {
+  constructor(peer: NodeId, deps: TransportDeps, status: PeerStatus, picker: UrlPicker) {
     this.#peer = peer;
-    this.#around = around;
+    this.#deps = deps;
     this.#status = status;
     this.#picker = picker;
-    this.#series = around.metrics.of(peer);
+    this.#series = deps.metrics.of(peer);
   }
 
   /** Sends the message, or queues it. False if the queue is full: the message is not taken. */
   offer(message: Message): boolean {
-    if (this.#underWay.size < PIPELINE_CONNECTIONS) this.#post(message);
+    if (this.#inFlight.size < PIPELINE_CONNECTIONS) this.#post(message);
     else if (this.#queue.length < PIPELINE_QUEUE_MESSAGES) this.#queue.push(message);
     else return false;
     return true;
@@ -43,14 +43,14 @@ export class Pipeline {
 
   stop(): void {
     this.#queue.length = 0;
-    const underWay = [...this.#underWay];
-    this.#underWay.clear();
-    for (const request of underWay) request.destroy();
+    const inFlight = [...this.#inFlight];
+    this.#inFlight.clear();
+    for (const request of inFlight) request.destroy();
     this.#agent?.agent.destroy();
   }
 
   #post(message: Message): void {
-    const { dialer, local, timeouts, timers } = this.#around;
+    const { dialer, local, timeouts, timers } = this.#deps;
     const url = this.#picker.pick();
     const body = encodeMessage(message);
     const request = dialer.request(url, {
@@ -63,16 +63,16 @@ export class Pipeline {
       },
       agent: this.#agentFor(url),
     });
-    this.#underWay.add(request);
-    const tooLate = timers.after(PIPELINE_ANSWER_MS, () => request.destroy(new Error("no answer in time")));
+    this.#inFlight.add(request);
+    const tooLate = timers.after(PIPELINE_RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
     const finish = (problem: string | null): void => {
       tooLate.cancel();
-      if (this.#underWay.delete(request)) this.#finished(url, body.length, problem);
+      if (this.#inFlight.delete(request)) this.#finished(url, body.length, problem);
     };
     request.on("error", (error) => finish(error.message));
     request.on("close", () => finish("connection closed"));
     request.on("response", (response) => {
-      readSmallBody(response, { silenceMs: timeouts.readMs }, (answer) => {
+      readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (answer) => {
         const clusterId = headerOf(response.headers, "x-etcd-cluster-id");
         finish(this.problemOf(response.statusCode ?? 0, answer?.toString("utf8").trimEnd() ?? "", clusterId));
         if (answer === null) response.destroy();
@@ -86,7 +86,7 @@ export class Pipeline {
    * were removed from the cluster, which the owner hears.
    */
   problemOf(status: number, body: string, clusterId: string): string | null {
-    const { local, log, news } = this.#around;
+    const { local, log, events: news } = this.#deps;
     const fields = { "remote-peer-id": idText(this.#peer) };
     switch (status) {
       case 204:
@@ -117,7 +117,7 @@ export class Pipeline {
       this.#series.sendFailures.add();
       this.#picker.unreachable(url);
       this.#status.deactivate("write pipeline", problem);
-      this.#around.news.unreachable(this.#peer);
+      this.#deps.events.unreachable(this.#peer);
     }
     const next = this.#queue.shift();
     if (next !== undefined) this.#post(next);
@@ -126,7 +126,7 @@ export class Pipeline {
   #agentFor(url: ServiceUrl): Agent {
     if (this.#agent?.url === url) return this.#agent.agent;
     // The old agent's connections are closed when they have been idle for a while.
-    const agent = this.#around.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
+    const agent = this.#deps.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
     this.#agent = { url, agent };
     return agent;
   }

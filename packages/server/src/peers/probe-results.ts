@@ -3,7 +3,7 @@ import type { Link } from "@quorate/health";
 
 const ROUND_TRIPS_KEPT = 3;
 /** One probe may fail while a member restarts. */
-const FAILURES_OF_A_CUT = 2;
+const FAILURES_UNTIL_PARTITIONED = 2;
 
 export class ProbeResults {
   /** Since the last failure. */
@@ -30,7 +30,7 @@ export class ProbeResults {
   link(id: string, isActive: boolean): Link {
     return {
       id,
-      isCut: !isActive && this.#failureCount >= FAILURES_OF_A_CUT,
+      isCut: !isActive && this.#failureCount >= FAILURES_UNTIL_PARTITIONED,
       ...(isActive ? { isConnected: true } : {}),
       ...(this.#roundTripsMs.length < ROUND_TRIPS_KEPT ? {} : { roundTripMs: Math.min(...this.#roundTripsMs) }),
       ...(Number.isNaN(this.#clockAheadMs) ? {} : { clockAheadMs: this.#clockAheadMs }),

@@ -20,13 +20,13 @@ const LARGE_BYTES = 1024 * 1024;
 const LARGE_SHARE = 16;
 const TWO_TO_32 = 0x1_0000_0000;
 
-export class ReceivedBytes {
+export class ReceiveBuffer {
   #chunks: Buffer[] = [];
   /** How many bytes of the first chunk have been taken. */
   #at = 0;
   #length = 0;
   /** The buffer of a large piece that is still arriving, which is also the first chunk, and how much of it is filled. */
-  #gathered: Buffer | null = null;
+  #buffered: Buffer | null = null;
   #filled = 0;
 
   /** Bytes not taken yet. */
@@ -39,8 +39,8 @@ export class ReceivedBytes {
     if (chunk.length === 0) return;
     this.#length += chunk.length;
     let rest = chunk;
-    if (this.#gathered !== null && this.#filled < this.#gathered.length) {
-      const taken = chunk.copy(this.#gathered, this.#filled);
+    if (this.#buffered !== null && this.#filled < this.#buffered.length) {
+      const taken = chunk.copy(this.#buffered, this.#filled);
       this.#filled += taken;
       if (taken === chunk.length) return;
       rest = chunk.subarray(taken);
@@ -54,13 +54,13 @@ export class ReceivedBytes {
    * returns null, so that a decoder can return the call's result as its own "nothing yet".
    */
   gather(count: number): null {
-    if (count < LARGE_BYTES || this.#gathered !== null || this.#length < count / LARGE_SHARE) return null;
+    if (count < LARGE_BYTES || this.#buffered !== null || this.#length < count / LARGE_SHARE) return null;
     const filled = this.#length;
     const whole = Buffer.allocUnsafeSlow(count);
     this.#copyTo(whole, filled);
     this.#chunks = [whole];
     this.#at = 0;
-    this.#gathered = whole;
+    this.#buffered = whole;
     this.#filled = filled;
     return null;
   }
@@ -101,7 +101,7 @@ export class ReceivedBytes {
     while (this.#chunks.length > 0 && this.#at >= this.#chunks[0]!.length) {
       const taken = this.#chunks.shift()!;
       this.#at -= taken.length;
-      if (taken === this.#gathered) this.#gathered = null;
+      if (taken === this.#buffered) this.#buffered = null;
     }
   }
 
@@ -134,8 +134,8 @@ export class ReceivedBytes {
   /** Takes all bytes that have arrived, in the pieces they came in. */
   takeRest(): Buffer[] {
     const rest = this.#chunks;
-    if (rest.length > 0) rest[0] = rest[0]!.subarray(this.#at, this.#gathered === null ? undefined : this.#filled);
-    this.#gathered = null;
+    if (rest.length > 0) rest[0] = rest[0]!.subarray(this.#at, this.#buffered === null ? undefined : this.#filled);
+    this.#buffered = null;
     this.#chunks = [];
     this.#at = 0;
     this.#length = 0;

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { FollowedRequests, type PeerHooks, type PeerRequest } from "./request-hooks.ts";
+import { type PeerHooks, type PeerRequest, RequestTracker } from "./request-hooks.ts";
 
 /** What was heard, in words. Each request's slot carries its number from its beginning to its end. */
 class Notes implements PeerHooks {
@@ -39,7 +39,7 @@ class Notes implements PeerHooks {
 test("both ends of a request are told once, with path, peer, status, sizes and duration", async (t) => {
   const world = new ManualPlatform();
   const [here, there] = [new Notes(), new Notes()];
-  const incoming = new FollowedRequests(world, silentLog, there);
+  const incoming = new RequestTracker(world, silentLog, there);
   const server = createServer((request, response) => {
     incoming.incoming(request, response);
     request.resume();
@@ -53,7 +53,7 @@ test("both ends of a request are told once, with path, peer, status, sizes and d
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   const url = `http://127.0.0.1:${port}`;
-  const outgoing = new FollowedRequests(world, silentLog, here);
+  const outgoing = new RequestTracker(world, silentLog, here);
   const ask = (path: string, body: string): void => {
     const headers = { "Content-Length": body.length };
     const request = requestOver({ port, host: "127.0.0.1", method: "POST", path, headers });
@@ -71,14 +71,14 @@ test("both ends of a request are told once, with path, peer, status, sizes and d
   assert.deepEqual(here.ended, [`1 outgoing POST /raft/probing ${url} 200 7`, `2 outgoing POST /raft ${url} 0 0`]);
   assert.match(there.ended[0]!, /^1 incoming POST \/raft\/probing 127\.0\.0\.1:\d+ 200 7$/);
   assert.match(there.ended[1]!, /^2 incoming POST \/raft 127\.0\.0\.1:\d+ 0 0$/);
-  const [asked] = here.sizes;
-  assert.ok(asked!.sentBytes > 1000 && asked!.sentBytes < 1500, `${asked!.sentBytes}`);
-  assert.ok(asked!.receivedBytes > 23 && asked!.receivedBytes < 500, `${asked!.receivedBytes}`);
+  const [pending] = here.sizes;
+  assert.ok(pending!.sentBytes > 1000 && pending!.sentBytes < 1500, `${pending!.sentBytes}`);
+  assert.ok(pending!.receivedBytes > 23 && pending!.receivedBytes < 500, `${pending!.receivedBytes}`);
 });
 
 test("without hooks requests are followed for the debug log alone", () => {
   const world = new ManualPlatform();
-  assert.equal(new FollowedRequests(world, silentLog, null).isFollowing, false);
+  assert.equal(new RequestTracker(world, silentLog, null).isTracking, false);
   const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };
-  assert.equal(new FollowedRequests(world, debug, null).isFollowing, true);
+  assert.equal(new RequestTracker(world, debug, null).isTracking, true);
 });

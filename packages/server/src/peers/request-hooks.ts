@@ -37,7 +37,7 @@ export interface PeerHooks {
 }
 
 /** Calls the hooks, if there are any, when a request begins and ends, and tells the log at level debug when it ends. */
-export class FollowedRequests {
+export class RequestTracker {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #hooks: PeerHooks | null;
@@ -48,12 +48,12 @@ export class FollowedRequests {
     this.#hooks = hooks;
   }
 
-  get isFollowing(): boolean {
+  get isTracking(): boolean {
     return this.#hooks !== null || this.#log.isEnabled("debug");
   }
 
   incoming(request: IncomingMessage, response: ServerResponse): void {
-    if (!this.isFollowing) return;
+    if (!this.isTracking) return;
     const { socket, method = "", url = "" } = request;
     const followed = this.#begin("incoming", method, url, remoteOf({ socket }));
     // The head has been read already.
@@ -65,7 +65,7 @@ export class FollowedRequests {
   }
 
   outgoing(request: ClientRequest, remote: string): void {
-    if (!this.isFollowing) return;
+    if (!this.isTracking) return;
     const followed = this.#begin("outgoing", request.method, request.path, remote);
     request.once("socket", (socket) => followed.over(socket));
     request.once("response", (response) => {
@@ -74,14 +74,14 @@ export class FollowedRequests {
     request.once("close", () => this.#end(followed));
   }
 
-  #begin(direction: PeerRequest["direction"], method: string, target: string, remote: string): FollowedRequest {
+  #begin(direction: PeerRequest["direction"], method: string, target: string, remote: string): TrackedRequest {
     const path = target.replace(/\?.*$/s, "");
-    const request = new FollowedRequest(direction, method, path, remote, this.#clock.monotonicMs());
+    const request = new TrackedRequest(direction, method, path, remote, this.#clock.monotonicMs());
     this.#hooks?.requestStarted?.(request);
     return request;
   }
 
-  #end(request: FollowedRequest): void {
+  #end(request: TrackedRequest): void {
     const endedMs = this.#clock.monotonicMs();
     this.#hooks?.requestEnded?.(request, endedMs);
     if (!this.#log.isEnabled("debug")) return;
@@ -91,7 +91,7 @@ export class FollowedRequests {
   }
 }
 
-class FollowedRequest implements PeerRequest {
+class TrackedRequest implements PeerRequest {
   readonly direction: PeerRequest["direction"];
   readonly method: string;
   readonly path: string;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { after, before, test } from "node:test";
-import { AnswerSocket } from "./response-socket.ts";
+import { ResponseSocket } from "./response-socket.ts";
 
 let server: Server;
 /** What the other side does with a connection once it has read the request. */
@@ -19,14 +19,14 @@ after(() => server.close());
 
 interface Asked {
   readonly request: ClientRequest;
-  readonly answer: AnswerSocket;
+  readonly answer: ResponseSocket;
   readonly response: Promise<IncomingMessage>;
 }
 
 /** `useOnread`: the connection reads as a plain one does, or as one over TLS. `decide` is called in the response's event. */
-function ask(useOnread: boolean, decide: (answer: AnswerSocket, response: IncomingMessage) => void): Asked {
+function ask(useOnread: boolean, decide: (answer: ResponseSocket, response: IncomingMessage) => void): Asked {
   const { port } = server.address() as AddressInfo;
-  const answer = new AnswerSocket((onread) => connect({ port, host: "127.0.0.1", ...(useOnread ? { onread } : {}) }));
+  const answer = new ResponseSocket((onread) => connect({ port, host: "127.0.0.1", ...(useOnread ? { onread } : {}) }));
   const request = httpRequest({ path: "/stream", createConnection: () => answer });
   const response = new Promise<IncomingMessage>((resolve, reject) => {
     request.on("error", reject);
@@ -45,7 +45,7 @@ async function taken(useOnread: boolean): Promise<{ data: string; reason: string
   let data = "";
   let request: ClientRequest | null = null;
   const reason = await new Promise<string>((resolve, reject) => {
-    const asked = ask(useOnread, (answer) => {
+    const pending = ask(useOnread, (answer) => {
       answer.takeBody({
         received: (piece) => {
           data += piece.toString();
@@ -54,8 +54,8 @@ async function taken(useOnread: boolean): Promise<{ data: string; reason: string
         ended: resolve,
       });
     });
-    request = asked.request;
-    asked.response.catch(reject);
+    request = pending.request;
+    pending.response.catch(reject);
   });
   request!.destroy();
   return { data, reason };
@@ -106,7 +106,7 @@ for (const useOnread of [true, false]) {
 }
 
 test("a refused connection ends the request with the system's error", async () => {
-  const answer = new AnswerSocket(() => connect({ port: 1, host: "127.0.0.1" }));
+  const answer = new ResponseSocket(() => connect({ port: 1, host: "127.0.0.1" }));
   const request = httpRequest({ createConnection: () => answer });
   const error = await new Promise<NodeJS.ErrnoException>((resolve) => {
     request.on("error", resolve);
@@ -128,18 +128,18 @@ for (const useOnread of [true, false]) {
 
   test(`a connection that is reset inside a body breaks the request with the system's code: ${how}`, async () => {
     serve = (socket) => socket.write(`${HEAD}5\r\nhello\r\n`, () => setTimeout(() => socket.resetAndDestroy(), 20));
-    const heard: string[] = [];
+    const noteActivity: string[] = [];
     const { request, response } = ask(useOnread, (answer) => {
       answer.takeBody({
-        received: (piece) => heard.push(piece.toString()) > 0,
-        ended: (reason) => heard.push(reason),
+        received: (piece) => noteActivity.push(piece.toString()) > 0,
+        ended: (reason) => noteActivity.push(reason),
       });
     });
     const errors: string[] = [];
     request.on("error", (error: NodeJS.ErrnoException) => errors.push(error.code ?? error.message));
     await response;
     await new Promise((resolve) => request.on("close", resolve));
-    assert.deepEqual([heard, errors], [["hello"], ["ECONNRESET"]]);
+    assert.deepEqual([noteActivity, errors], [["hello"], ["ECONNRESET"]]);
   });
 }
 

@@ -15,7 +15,7 @@ import type { OnReadOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { ChunkedBody } from "@quorate/rpc";
 
-export interface BodyTaker {
+export interface BodyConsumer {
   /** Gets a piece of the body, transferred. Returns false to get no more; it has then ended the request itself. */
   received(piece: Buffer): boolean;
   /**
@@ -34,7 +34,7 @@ const SLAB_BYTES = 16 * 1024;
 
 type State = "head" | "undecided" | "taken" | "leaving" | "left";
 
-export class AnswerSocket extends Duplex {
+export class ResponseSocket extends Duplex {
   readonly #socket: Socket;
   #state: State = "head";
   /** How many bytes of CR LF CR LF the last bytes matched. */
@@ -43,7 +43,7 @@ export class AnswerSocket extends Duplex {
   #waiting: Buffer[] = [];
   /** The other side sends nothing more. */
   #isEnded = false;
-  #taker: BodyTaker | null = null;
+  #consumer: BodyConsumer | null = null;
   #slab: Buffer = Buffer.alloc(0);
   #slabUsed = 0;
   readonly #body = new ChunkedBody();
@@ -54,7 +54,7 @@ export class AnswerSocket extends Duplex {
     const socket = connect({
       buffer,
       callback: (length) => {
-        const kept = this.#room(length);
+        const kept = this.#allocate(length);
         buffer.copy(kept, 0, 0, length);
         this.#received(kept);
         return true;
@@ -76,10 +76,10 @@ export class AnswerSocket extends Duplex {
    * Gives the body, which must be in chunked encoding, to the taker. Call it during http's "response" event. If http
    * emitted that before the head had ended, the connection is destroyed with an error.
    */
-  takeBody(taker: BodyTaker): void {
+  takeBody(consumer: BodyConsumer): void {
     if (this.#state !== "undecided") return void this.destroy(new Error(NO_HEAD));
     this.#state = "taken";
-    this.#taker = taker;
+    this.#consumer = consumer;
     for (const bytes of this.#waiting.splice(0)) this.#read(bytes);
   }
 
@@ -117,7 +117,7 @@ export class AnswerSocket extends Duplex {
    * and released together. Buffer's own pool is shared by everything, and the longest kept entry of the log
    * would keep a slab of it alive.
    */
-  #room(length: number): Buffer {
+  #allocate(length: number): Buffer {
     if (length > SLAB_BYTES / 4) return Buffer.allocUnsafeSlow(length);
     if (this.#slabUsed + length > this.#slab.length) {
       this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
@@ -141,7 +141,7 @@ export class AnswerSocket extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#waiting = [];
-    this.#taker = null;
+    this.#consumer = null;
     this.#socket.destroy();
     done(error);
   }
@@ -181,25 +181,25 @@ export class AnswerSocket extends Duplex {
     let at = 0;
     while (at < bytes.length && !body.isDone) {
       at = body.read(bytes, at);
-      if (at < 0) return this.#tellEnd("malformed chunked encoding");
+      if (at < 0) return this.#notifyEnd("malformed chunked encoding");
       const { pieceStart, pieceEnd } = body;
       if (pieceStart === pieceEnd) continue;
       const piece = pieceEnd - pieceStart === bytes.length ? bytes : bytes.subarray(pieceStart, pieceEnd);
-      if (this.#taker?.received(piece) !== true) return;
+      if (this.#consumer?.received(piece) !== true) return;
     }
-    if (body.isDone) this.#tellEnd("EOF");
+    if (body.isDone) this.#notifyEnd("EOF");
   }
 
   #ended(): void {
     this.#isEnded = true;
-    if (this.#state === "taken") this.#tellEnd("unexpected EOF");
+    if (this.#state === "taken") this.#notifyEnd("unexpected EOF");
     else if (this.#state === "head" || this.#state === "left") this.push(null);
   }
 
-  #tellEnd(reason: string): void {
-    const taker = this.#taker;
-    this.#taker = null;
-    taker?.ended(reason);
+  #notifyEnd(reason: string): void {
+    const consumer = this.#consumer;
+    this.#consumer = null;
+    consumer?.ended(reason);
   }
 }
 

@@ -94,7 +94,7 @@ test("docs/guides/security.md lists each route with its credential", () => {
   for (const [name, { path, credential }] of ROWS) {
     const shown = name.startsWith("files") ? "/raft/snapshot/FORMAT" : path;
     assert.ok(
-      lines.some((line) => line.startsWith(`| ${credential} |`) && line.includes(`\`${shown}\``)),
+      lines.some((stream) => stream.startsWith(`| ${credential} |`) && stream.includes(`\`${shown}\``)),
       name,
     );
   }

@@ -103,8 +103,9 @@ function rejectionOf(name: RouteName, { request, response }: PeerCall, port: Pee
       response.setHeader("allow", route.methods.filter((each) => each !== "HEAD").join(", "));
     return METHOD_NOT_ALLOWED;
   }
-  if (route.tells === "cluster ID and version") response.setHeader("x-server-version", port.local.serverVersion);
-  if (route.tells !== undefined) response.setHeader("x-etcd-cluster-id", idText(port.local.clusterId));
+  if (route.responseHeaders === "cluster ID and version")
+    response.setHeader("x-server-version", port.local.serverVersion);
+  if (route.responseHeaders !== undefined) response.setHeader("x-etcd-cluster-id", idText(port.local.clusterId));
   const mismatch = mismatchOf(route.match, request, port);
   return mismatch === null ? null : text(412, `${mismatch}\n`);
 }

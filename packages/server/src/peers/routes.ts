@@ -34,7 +34,7 @@ export interface Route {
   readonly credential: Credential;
   readonly match: Match;
   /** What the headers of each response tell of this member, as etcd's do. Default: nothing. */
-  readonly tells?: "cluster ID and version" | "cluster ID";
+  readonly responseHeaders?: "cluster ID and version" | "cluster ID";
 }
 
 export type RouteName =
@@ -106,7 +106,13 @@ function route(
   path: string,
   credential: Credential,
   match: Match = "nothing",
-  tells?: Route["tells"],
+  responseHeaders?: Route["responseHeaders"],
 ): Route {
-  return { methods: methods === "" ? [] : methods.split(" "), path, credential, match, ...(tells && { tells }) };
+  return {
+    methods: methods === "" ? [] : methods.split(" "),
+    path,
+    credential,
+    match,
+    ...(responseHeaders && { responseHeaders }),
+  };
 }

@@ -20,35 +20,35 @@ import { BrokenBody, IncomingBody } from "./file-transfer.ts";
 import { INCOMING_SNAPSHOTS, SNAPSHOT_ENVELOPE_BYTES } from "./limits.ts";
 import { MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
-import type { PeerSurroundings } from "./transport-deps.ts";
+import type { TransportDeps } from "./transport-deps.ts";
 
 /** Whether the message before the file can be accepted: null if it can, else the answer that refuses it. */
 export type SnapshotCheck = (message: Message) => HttpResponse | null;
-export type SnapshotTaker = (message: Message, path: string, done: (error: Error | null) => void) => void;
+export type SnapshotInstaller = (message: Message, path: string, done: (error: Error | null) => void) => void;
 
 export interface SnapshotReceiverOptions {
   /** The directory for the files, which exists. */
   readonly directory: string;
   readonly check: SnapshotCheck;
-  readonly take: SnapshotTaker;
+  readonly install: SnapshotInstaller;
 }
 
 export class SnapshotReceiver {
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #options: SnapshotReceiverOptions;
   /** Indexes of the snapshots that are arriving or being taken. */
   readonly #indexes = new Set<number>();
   #count = 0;
   #files = 0;
 
-  constructor(around: PeerSurroundings, options: SnapshotReceiverOptions) {
-    this.#around = around;
+  constructor(deps: TransportDeps, options: SnapshotReceiverOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
   /** Resolves with what to answer; the body may not have been read to its end then. */
   async receive(request: IncomingMessage): Promise<HttpResponse> {
-    const { metrics, timers, timeouts } = this.#around;
+    const { metrics, timers, timeouts } = this.#deps;
     if (this.#count >= INCOMING_SNAPSHOTS) {
       metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
       return text(503, "too many snapshots are being received\n");
@@ -64,7 +64,7 @@ export class SnapshotReceiver {
   }
 
   async #receive(body: IncomingBody, address: string | undefined): Promise<HttpResponse> {
-    const { clock, metrics } = this.#around;
+    const { clock, metrics } = this.#deps;
     const startedMs = clock.monotonicMs();
     const decoder = new MessageDecoder(SNAPSHOT_ENVELOPE_BYTES);
     let message: Message;
@@ -92,15 +92,15 @@ export class SnapshotReceiver {
   }
 
   async #receiveFile(message: Message, body: IncomingBody, decoder: MessageDecoder): Promise<HttpResponse> {
-    const { log, metrics, clock } = this.#around;
+    const { log, metrics, clock } = this.#deps;
     const startedMs = clock.monotonicMs();
     const { snapshot } = message;
     if (message.type !== MessageType.Snap || snapshot === null || snapshot.metadata.index === 0) {
       this.#warn("unexpected Raft message type", message, messageTypeName(message.type));
       return text(400, "wrong raft message type\n");
     }
-    const refusal = this.#options.check(message);
-    if (refusal !== null) return refusal;
+    const rejection = this.#options.check(message);
+    if (rejection !== null) return rejection;
     const { index } = snapshot.metadata;
     if (this.#indexes.has(index)) {
       this.#warn("failed to save incoming database snapshot", message, "it is being received already");
@@ -123,7 +123,7 @@ export class SnapshotReceiver {
       const sizeFields = { ...fields, "incoming-snapshot-size-bytes": saved.sizeBytes };
       log.info("received and saved database snapshot", sizeFields);
       const savedMs = clock.monotonicMs();
-      const problem = await new Promise<Error | null>((resolve) => this.#options.take(message, saved.path, resolve));
+      const problem = await new Promise<Error | null>((resolve) => this.#options.install(message, saved.path, resolve));
       if (problem === null) {
         const endedMs = clock.monotonicMs();
         metrics.databaseMadeSeconds.observe((endedMs - savedMs) / 1000);
@@ -139,9 +139,9 @@ export class SnapshotReceiver {
     }
   }
 
-  #warn(line: string, message: Message | null, error: string): void {
-    this.#around.log.warn(line, {
-      "local-member-id": idText(this.#around.local.memberId),
+  #warn(stream: string, message: Message | null, error: string): void {
+    this.#deps.log.warn(stream, {
+      "local-member-id": idText(this.#deps.local.memberId),
       "remote-snapshot-sender-id": idText(message?.from ?? NO_NODE),
       ...(message === null ? {} : { "incoming-snapshot-index": message.snapshot?.metadata.index ?? 0 }),
       error,

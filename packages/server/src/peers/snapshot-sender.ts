@@ -24,22 +24,22 @@ import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
 import { HttpClient } from "./http-client.ts";
-import { OUTGOING_SNAPSHOTS, SNAPSHOT_ANSWER_MS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { encodeFrame } from "./message-frames.ts";
 import type { Peer } from "./peer.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
-import type { PeerSurroundings } from "./transport-deps.ts";
+import type { TransportDeps } from "./transport-deps.ts";
 
 export class SnapshotSender {
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #slots = new Map<NodeId, Slot>();
 
-  constructor(around: PeerSurroundings) {
-    this.#around = around;
+  constructor(deps: TransportDeps) {
+    this.#deps = deps;
   }
 
   send(message: Message, peer: Peer): void {
-    const { news, log, metrics } = this.#around;
+    const { events: news, log, metrics } = this.#deps;
     const { to } = message;
     const { failures } = metrics.of(to).snapshots;
     if (this.#slots.has(to)) {
@@ -64,7 +64,7 @@ export class SnapshotSender {
         if (this.#slots.get(to) === slot) news.snapshotEnded(to, "failed");
         free();
       } else if (this.#slots.get(to) === slot) {
-        slot.transfer = new Transfer(snapshot, form, peer, this.#around, free);
+        slot.transfer = new Transfer(snapshot, form, peer, this.#deps, free);
       } else {
         snapshot.release();
       }
@@ -77,10 +77,10 @@ export class SnapshotSender {
 
   /** Asks the member. Anything but a clear yes means bbolt. */
   async #formFor(peer: Peer): Promise<SnapshotForm> {
-    const { dialer, local, timeouts } = this.#around;
+    const { dialer, local, timeouts } = this.#deps;
     const headers = requestHeaders(local);
-    const ask = { method: "GET", path: ROUTES.filesFormat.path, headers, limitMs: timeouts.readMs } as const;
-    const answer = await new HttpClient(dialer).exchange(peer.picker.pick(), ask).catch(throwIfBroken);
+    const spec = { method: "GET", path: ROUTES.filesFormat.path, headers, limitMs: timeouts.readMs } as const;
+    const answer = await new HttpClient(dialer).exchange(peer.picker.pick(), spec).catch(throwIfBroken);
     return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
   }
 
@@ -103,7 +103,7 @@ interface Slot {
 class Transfer {
   readonly #snapshot: OutgoingSnapshot;
   readonly #peer: Peer;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #ended: () => void;
   readonly #series: PeerSeries;
   readonly #envelope: Buffer;
@@ -111,24 +111,24 @@ class Transfer {
   readonly #url: ServiceUrl;
   readonly #request: ClientRequest;
   #isFinished = false;
-  #answerLimit: Timer | null = null;
+  #responseTimer: Timer | null = null;
 
-  constructor(snapshot: OutgoingSnapshot, form: SnapshotForm, peer: Peer, around: PeerSurroundings, ended: () => void) {
+  constructor(snapshot: OutgoingSnapshot, form: SnapshotForm, peer: Peer, deps: TransportDeps, ended: () => void) {
     this.#snapshot = snapshot;
     this.#peer = peer;
-    this.#around = around;
+    this.#deps = deps;
     this.#ended = ended;
-    this.#series = around.metrics.of(snapshot.message.to);
+    this.#series = deps.metrics.of(snapshot.message.to);
     this.#series.snapshots.inFlight.value++;
     this.#envelope = encodeFrame(snapshot.message);
-    this.#startedMs = around.clock.monotonicMs();
-    around.log.info("sending database snapshot", { ...this.#fields(), form });
+    this.#startedMs = deps.clock.monotonicMs();
+    deps.log.info("sending database snapshot", { ...this.#fields(), form });
     this.#url = peer.picker.pick();
-    this.#request = around.dialer.request(this.#url, {
+    this.#request = deps.dialer.request(this.#url, {
       method: "POST",
       path: ROUTES[form === "files" ? "filesSnapshot" : "snapshot"].path,
       headers: {
-        ...requestHeaders(around.local),
+        ...requestHeaders(deps.local),
         "Content-Type": "application/octet-stream",
         "Transfer-Encoding": "chunked",
         Trailer: CHECKSUM_TRAILER,
@@ -137,13 +137,13 @@ class Transfer {
     this.#request.on("error", (error) => this.finish(error.message));
     this.#request.on("close", () => this.finish("connection closed"));
     this.#request.on("response", (response) => {
-      readSmallBody(response, { silenceMs: around.timeouts.readMs }, (body) => {
+      readSmallBody(response, { idleTimeoutMs: deps.timeouts.readMs }, (body) => {
         const clusterId = headerOf(response.headers, "x-etcd-cluster-id");
         const text = body?.toString("utf8").trimEnd() ?? "";
         this.finish(this.#peer.pipeline.problemOf(response.statusCode ?? 0, text, clusterId));
       });
     });
-    const { timers, timeouts } = around;
+    const { timers, timeouts } = deps;
     const file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
     const outgoing = {
       file,
@@ -154,7 +154,8 @@ class Transfer {
     };
     sendFile(this.#request, outgoing).then(
       () => {
-        if (!this.#isFinished) this.#answerLimit = timers.after(SNAPSHOT_ANSWER_MS, () => this.finish("i/o timeout"));
+        if (!this.#isFinished)
+          this.#responseTimer = timers.after(SNAPSHOT_RESPONSE_TIMEOUT_MS, () => this.finish("i/o timeout"));
       },
       (error: Error) => this.finish(error.message),
     );
@@ -169,9 +170,9 @@ class Transfer {
     this.#isFinished = true;
     this.#ended();
     this.#count(problem === null);
-    const { log, news } = this.#around;
+    const { log, events: news } = this.#deps;
     const { to } = this.#snapshot.message;
-    this.#answerLimit?.cancel();
+    this.#responseTimer?.cancel();
     this.#request.destroy();
     this.#snapshot.release();
     if (problem === null) {
@@ -192,7 +193,7 @@ class Transfer {
     snapshots.inFlight.value--;
     if (isSent) {
       snapshots.successes.add();
-      snapshots.seconds.observe((this.#around.clock.monotonicMs() - this.#startedMs) / 1000);
+      snapshots.seconds.observe((this.#deps.clock.monotonicMs() - this.#startedMs) / 1000);
       sentBytes.add(this.#envelope.length + this.#snapshot.sizeBytes);
     } else {
       snapshots.failures.add();

@@ -12,36 +12,36 @@ import { MEMBER_NAME } from "../config/address-flag.ts";
 import { json } from "../http/responses.ts";
 import type { ServerCheck } from "../tls/dial.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
-import { type Ask, HttpClient, textOf } from "./http-client.ts";
+import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import type { PeerClient } from "./peer-client.ts";
 import type { PeerCall } from "./router.ts";
 import { ROUTES } from "./routes.ts";
 
 const SUMMARY_BYTES = 2048;
-const SILENCE_MS = 5000;
+const IDLE_TIMEOUT_MS = 5000;
 
 /** Answers the route `summary`. The caller needs no certificate. */
-export function answerSummary(detector: SplitDetector, { request, respond }: PeerCall): void {
-  readSmallBody(request, { silenceMs: SILENCE_MS, sizeBytes: SUMMARY_BYTES }, (body) => {
+export function handleSummary(detector: SplitDetector, { request, respond }: PeerCall): void {
+  readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: SUMMARY_BYTES }, (body) => {
     const caller = body === null ? null : callerSummaryIn(body.toString("utf8"));
     const answer = caller && detector.answer(caller);
     respond(answer === null ? json(caller === null ? 400 : 503, "") : json(200, JSON.stringify(answer)));
   });
 }
 
-/** Resolves with null if no cluster answers at `own.claimedUrl`. `limitMs` is for each round trip. Never rejects. */
+/** Resolves with null if no cluster answers at `own.claimedUrl`. `timeoutMs` is for each round trip. Never rejects. */
 export async function exchangeSummary(
   client: PeerClient,
   own: CallerSummary,
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<Summary | null> {
-  const outcome = await client.summary(own, limitMs);
+  const outcome = await client.summary(own, timeoutMs);
   if (outcome.kind === "answered") return outcome.summary;
   if (outcome.kind === "unreachable") {
     const hasOtherCa = outcome.message.includes("signed by unknown authority");
-    return hasOtherCa ? exchangeWithoutCertificates(own, client.http.timers, limitMs) : null;
+    return hasOtherCa ? exchangeWithoutCertificates(own, client.http.timers, timeoutMs) : null;
   }
-  const list = await client.members([own.claimedUrl], limitMs);
+  const list = await client.members([own.claimedUrl], timeoutMs);
   return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
 }
 
@@ -49,7 +49,7 @@ export async function exchangeSummary(
 async function exchangeWithoutCertificates(
   own: CallerSummary,
   timers: Timers,
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<Summary | null> {
   const url = parseUrl(own.claimedUrl);
   if (url.path !== "") return null;
@@ -61,7 +61,7 @@ async function exchangeWithoutCertificates(
     return null;
   };
   const body = Buffer.from(JSON.stringify(own));
-  const ask: Ask = { method: "POST", path: ROUTES.summary.path, body, limitMs, limitBytes: SUMMARY_BYTES };
-  const answer = await new HttpClient(new Dialer(check, limitMs, timers)).exchange(url, ask).catch(throwIfBroken);
+  const spec: RequestSpec = { method: "POST", path: ROUTES.summary.path, body, timeoutMs, limitBytes: SUMMARY_BYTES };
+  const answer = await new HttpClient(new Dialer(check, timeoutMs, timers)).exchange(url, spec).catch(throwIfBroken);
   return (answer ? summaryIn(textOf(answer.body)) : null) ?? fallback;
 }

@@ -21,9 +21,9 @@ import { readSmallBody } from "./dialer.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
-import type { AnswerSocket } from "./response-socket.ts";
+import type { ResponseSocket } from "./response-socket.ts";
 import type { StreamKind } from "./stream-writer.ts";
-import type { PeerStatus, PeerSurroundings, UrlPicker } from "./transport-deps.ts";
+import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
 
 const PATHS: Readonly<Record<StreamKind, string>> = {
   "stream MsgApp v2": "/raft/stream/msgapp/",
@@ -33,7 +33,7 @@ const PATHS: Readonly<Record<StreamKind, string>> = {
 export class StreamReader {
   readonly #kind: StreamKind;
   readonly #peer: NodeId;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #status: PeerStatus;
   readonly #picker: UrlPicker;
   readonly #receivedBytes: Counter;
@@ -41,29 +41,29 @@ export class StreamReader {
   /** The URL of the present request; null before the first. */
   #dialled: ServiceUrl | null = null;
   #retry: Timer | null = null;
-  #silence: Timer | null = null;
+  #idleTimer: Timer | null = null;
   #dialledMs = Number.NEGATIVE_INFINITY;
-  #heardMs = 0;
+  #lastActivityMs = 0;
   /** Called when the present request ends: first that is a failed dial, and once a stream is open, a lost one. */
   #onEnd: (reason: string) => void = () => {};
   /** The gate has accepted the stream of the present request. */
   #isOpen = false;
   #isStopped = false;
 
-  constructor(kind: StreamKind, peer: NodeId, around: PeerSurroundings, status: PeerStatus, picker: UrlPicker) {
+  constructor(kind: StreamKind, peer: NodeId, deps: TransportDeps, status: PeerStatus, picker: UrlPicker) {
     this.#kind = kind;
     this.#peer = peer;
-    this.#around = around;
+    this.#deps = deps;
     this.#status = status;
     this.#picker = picker;
-    this.#receivedBytes = around.metrics.receivedBytes(peer);
+    this.#receivedBytes = deps.metrics.receivedBytes(peer);
     this.#retryLater();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#retry?.cancel();
-    this.#silence?.cancel();
+    this.#idleTimer?.cancel();
     this.#request?.destroy();
     this.#request = null;
     this.#noteClosed();
@@ -86,7 +86,7 @@ export class StreamReader {
   #wasRead = false;
 
   #dial(): void {
-    const { clock, dialer, gate, local, log, position } = this.#around;
+    const { clock, dialer, gate, local, log, position } = this.#deps;
     const url = this.#picker.pick();
     this.#dialled = url;
     this.#dialledMs = clock.monotonicMs();
@@ -104,31 +104,31 @@ export class StreamReader {
     });
     this.#request = request;
     // Silence counts from the dial on: a member may accept the connection and never answer.
-    this.#heardMs = this.#dialledMs;
+    this.#lastActivityMs = this.#dialledMs;
     this.#onEnd = (reason) => this.#failed(request, url, reason);
     request.on("error", (error: NodeJS.ErrnoException) => {
       if (error.code === "ECONNREFUSED" && this.#wasRead) {
         this.#wasRead = false;
-        this.#around.news.gone(this.#peer);
+        this.#deps.events.gone(this.#peer);
       }
       this.#endOf(request, error.message);
     });
     request.on("close", () => this.#endOf(request, "connection closed"));
     request.on("socket", (socket) => {
-      const heard = (): void => {
-        this.#heardMs = clock.monotonicMs();
+      const noteActivity = (): void => {
+        this.#lastActivityMs = clock.monotonicMs();
       };
-      socket.once("connect", heard);
-      socket.once("secureConnect", heard);
+      socket.once("connect", noteActivity);
+      socket.once("secureConnect", noteActivity);
     });
     request.on("response", (response) => {
-      this.#heardMs = clock.monotonicMs();
+      this.#lastActivityMs = clock.monotonicMs();
       if (this.#request !== request) return;
       const claim = headerOf(response.headers, IDENTITY_HEADER);
-      if (response.statusCode !== 200 || !servesStreams(response.headers) || !isInChunks(response)) {
+      if (response.statusCode !== 200 || !servesStreams(response.headers) || !isChunked(response)) {
         gate?.dialRejected(url.text, claim, urlIn(headerOf(response.headers, DUPLICATE_HEADER)) ?? "");
         answer.leaveBody();
-        this.#refused(request, url, response);
+        this.#rejected(request, url, response);
       } else if (gate?.acceptsStream(this.#peer, claim, url.text) === false) {
         this.#failed(request, url, "a copy of the member answers, or a member of another history");
         request.destroy();
@@ -140,26 +140,26 @@ export class StreamReader {
       }
     });
     request.end();
-    this.#watchSilence(request, url, this.#around.timeouts.readMs);
+    this.#watchIdleTime(request, url, this.#deps.timeouts.readMs);
   }
 
-  #watchSilence(request: ClientRequest, url: ServiceUrl, afterMs: number): void {
-    const { readMs } = this.#around.timeouts;
-    this.#silence?.cancel();
-    this.#silence = this.#around.timers.after(afterMs, () => {
-      const silentMs = this.#around.clock.monotonicMs() - this.#heardMs;
+  #watchIdleTime(request: ClientRequest, url: ServiceUrl, afterMs: number): void {
+    const { readMs } = this.#deps.timeouts;
+    this.#idleTimer?.cancel();
+    this.#idleTimer = this.#deps.timers.after(afterMs, () => {
+      const idleMs = this.#deps.clock.monotonicMs() - this.#lastActivityMs;
       const isConnecting = request.socket === null || request.socket.connecting;
-      if (isConnecting || silentMs < readMs) {
+      if (isConnecting || idleMs < readMs) {
         // As long as we are connecting, the dialer's own limit applies.
-        this.#watchSilence(request, url, isConnecting ? readMs : readMs - silentMs);
+        this.#watchIdleTime(request, url, isConnecting ? readMs : readMs - idleMs);
       } else {
         request.destroy(new Error("i/o timeout"));
       }
     });
   }
 
-  #read(request: ClientRequest, response: IncomingMessage, answer: AnswerSocket): void {
-    const { clock, local, log } = this.#around;
+  #read(request: ClientRequest, response: IncomingMessage, answer: ResponseSocket): void {
+    const { clock, local, log } = this.#deps;
     const decoder: FrameDecoder =
       this.#kind === "stream Message" ? new MessageDecoder() : new AppendDecoder(local.memberId, this.#peer);
     this.#status.activate();
@@ -175,7 +175,7 @@ export class StreamReader {
     response.on("error", (error) => this.#endOf(request, error.message));
     answer.takeBody({
       received: (piece) => {
-        this.#heardMs = clock.monotonicMs();
+        this.#lastActivityMs = clock.monotonicMs();
         this.#receivedBytes.add(piece.length);
         decoder.push(piece);
         const problem = this.#deliver(decoder, request);
@@ -199,14 +199,14 @@ export class StreamReader {
         throw error;
       }
       if (message === null) return null;
-      if (!isLinkHeartbeat(message)) this.#around.news.received(message, this.#peer);
+      if (!isLinkHeartbeat(message)) this.#deps.events.received(message, this.#peer);
     }
     return null;
   }
 
-  #refused(request: ClientRequest, url: ServiceUrl, response: IncomingMessage): void {
-    const { local, log, news } = this.#around;
-    readSmallBody(response, { silenceMs: this.#around.timeouts.readMs }, (body) => {
+  #rejected(request: ClientRequest, url: ServiceUrl, response: IncomingMessage): void {
+    const { local, log, events: news } = this.#deps;
+    readSmallBody(response, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body) => {
       const text = body?.toString("utf8").trimEnd() ?? "";
       if (this.#request !== request) return;
       switch (response.statusCode) {
@@ -261,35 +261,35 @@ export class StreamReader {
     if (this.#request !== request) return false;
     this.#request = null;
     this.#noteClosed();
-    this.#silence?.cancel();
+    this.#idleTimer?.cancel();
     if (!this.#isStopped) this.#retryLater();
     return true;
   }
 
   #noteClosed(): void {
-    if (this.#isOpen) this.#around.gate?.streamClosed(this.#peer);
+    if (this.#isOpen) this.#deps.gate?.streamClosed(this.#peer);
     this.#isOpen = false;
   }
 
   #retryLater(): void {
-    this.#retryAfter(Math.max(0, this.#dialledMs + DIAL_INTERVAL_MS - this.#around.clock.monotonicMs()));
+    this.#retryAfter(Math.max(0, this.#dialledMs + DIAL_INTERVAL_MS - this.#deps.clock.monotonicMs()));
   }
 
   #retryAfter(waitMs: number): void {
     this.#retry?.cancel();
-    this.#retry = this.#around.timers.after(waitMs, () => this.#dial());
+    this.#retry = this.#deps.timers.after(waitMs, () => this.#dial());
   }
 
   #fields(): Record<string, string> {
     return {
       "stream-reader-type": this.#kind,
-      "local-member-id": idText(this.#around.local.memberId),
+      "local-member-id": idText(this.#deps.local.memberId),
       "remote-peer-id": idText(this.#peer),
     };
   }
 }
 
 /** Whether the body comes in chunks, as it does in every answer without an announced length. */
-function isInChunks({ headers }: IncomingMessage): boolean {
+function isChunked({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"]?.toLowerCase() === "chunked";
 }

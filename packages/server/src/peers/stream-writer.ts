@@ -22,14 +22,14 @@ import {
   STREAM_WRITE_BYTES,
 } from "./limits.ts";
 import type { FrameEncoder } from "./message-frames.ts";
-import type { PeerStatus, PeerSurroundings } from "./transport-deps.ts";
+import type { PeerStatus, TransportDeps } from "./transport-deps.ts";
 
 export type StreamKind = "stream MsgApp v2" | "stream Message";
 
 export class StreamWriter {
   readonly #kind: StreamKind;
   readonly #peer: NodeId;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #status: PeerStatus;
   readonly #series: PeerSeries;
   readonly #makeEncoder: () => FrameEncoder;
@@ -46,21 +46,21 @@ export class StreamWriter {
   /** The sizes of the writes that the socket has not finished, in order; their sum; when it last finished one. */
   readonly #pending: number[] = [];
   #pendingBytes = 0;
-  #tookMs = 0;
+  #lastProgressMs = 0;
   #onWritten: (error?: Error | null) => void = () => {};
 
   constructor(
     kind: StreamKind,
     peer: NodeId,
-    around: PeerSurroundings,
+    deps: TransportDeps,
     status: PeerStatus,
     makeEncoder: () => FrameEncoder,
   ) {
     this.#kind = kind;
     this.#peer = peer;
-    this.#around = around;
+    this.#deps = deps;
     this.#status = status;
-    this.#series = around.metrics.of(peer);
+    this.#series = deps.metrics.of(peer);
     this.#makeEncoder = makeEncoder;
     this.#encoder = makeEncoder();
   }
@@ -72,24 +72,24 @@ export class StreamWriter {
   /** Writes to this response from now on, whose head has been sent. The connection that was used before is closed. */
   attach(response: ServerResponse): void {
     if (this.#response !== null) {
-      this.#around.log.warn("closed TCP streaming connection with remote peer", this.#fields());
+      this.#deps.log.warn("closed TCP streaming connection with remote peer", this.#fields());
       this.#detach(this.#response);
     }
     this.#response = response;
     this.#encoder = this.#makeEncoder();
-    this.#tookMs = this.#around.clock.monotonicMs();
+    this.#lastProgressMs = this.#deps.clock.monotonicMs();
     this.#onWritten = (error) => {
       if (this.#response === response && (error === null || error === undefined)) this.#written();
     };
     response.on("error", (error) => this.#lost(response, error.message));
     response.on("close", () => this.#lost(response, "connection closed"));
     this.#status.activate();
-    this.#around.log.info("established TCP streaming connection with remote peer", this.#fields());
+    this.#deps.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
 
   /** Queues a message until the next flush; only while attached. False if the queue is full: the message is not taken. */
   offer(message: Message): boolean {
-    const size = this.#encoder.mostBytes(message, messageSizeBytes(message));
+    const size = this.#encoder.maxBytes(message, messageSizeBytes(message));
     const count = this.#messages.length - this.#head;
     // The limit applies to the messages behind the first, and not to the new one. A single message may hold an
     // entry larger than the limit, and if the queue refused the messages after it, raft would think the member
@@ -130,18 +130,18 @@ export class StreamWriter {
   }
 
   /** Called at intervals. Closes the connection if a write has got nowhere for too long; large writes may take longer. */
-  cutIfStalled(): void {
+  closeIfStalled(): void {
     const response = this.#response;
     if (response === null || this.#pending.length === 0) return;
-    const { clock, timeouts } = this.#around;
-    const limitMs = timeouts.writeMs * Math.max(1, Math.ceil(this.#pendingBytes / STREAM_BACKLOG_BYTES));
-    if (clock.monotonicMs() - this.#tookMs > limitMs) this.#lost(response, "i/o timeout");
+    const { clock, timeouts } = this.#deps;
+    const timeoutMs = timeouts.writeMs * Math.max(1, Math.ceil(this.#pendingBytes / STREAM_BACKLOG_BYTES));
+    if (clock.monotonicMs() - this.#lastProgressMs > timeoutMs) this.#lost(response, "i/o timeout");
   }
 
   /** Closes the connection, if there is one, and loses what was queued. */
   close(): void {
     if (this.#response === null) return;
-    this.#around.log.warn("closed TCP streaming connection with remote peer", this.#fields());
+    this.#deps.log.warn("closed TCP streaming connection with remote peer", this.#fields());
     this.#detach(this.#response);
   }
 
@@ -177,7 +177,7 @@ export class StreamWriter {
 
   /** Writes the frame of a message with one large entry in three parts, so that the entry's data is not copied. */
   #writeLarge(response: ServerResponse, message: Message): void {
-    const { head, tail } = this.#encoder.around(message);
+    const { head, tail } = this.#encoder.splitFrame(message);
     const { data } = message.entries[0]!;
     this.#taken(this.#head + 1);
     const { socket } = response;
@@ -192,7 +192,7 @@ export class StreamWriter {
   }
 
   #began(chunkBytes: number): void {
-    if (this.#pending.length === 0) this.#tookMs = this.#around.clock.monotonicMs();
+    if (this.#pending.length === 0) this.#lastProgressMs = this.#deps.clock.monotonicMs();
     this.#pending.push(chunkBytes);
     this.#pendingBytes += chunkBytes;
   }
@@ -210,7 +210,7 @@ export class StreamWriter {
     const chunkBytes = this.#pending.shift()!;
     this.#pendingBytes -= chunkBytes;
     this.#series.sentBytes.add(chunkBytes - CHUNK_HEAD_BYTES - CHUNK_END_BYTES);
-    this.#tookMs = this.#around.clock.monotonicMs();
+    this.#lastProgressMs = this.#deps.clock.monotonicMs();
     if (this.#head < this.#messages.length) this.flush();
   }
 
@@ -218,7 +218,7 @@ export class StreamWriter {
     if (this.#response !== response) return;
     this.#series.sendFailures.add();
     this.#status.deactivate(`write ${this.#kind}`, reason);
-    this.#around.log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error: reason });
+    this.#deps.log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error: reason });
     this.#detach(response);
   }
 
@@ -232,13 +232,13 @@ export class StreamWriter {
     this.#pending.length = 0;
     this.#pendingBytes = 0;
     response.destroy();
-    this.#around.news.unreachable(this.#peer);
+    this.#deps.events.unreachable(this.#peer);
   }
 
   #fields(): Record<string, string> {
     return {
       "stream-writer-type": this.#kind,
-      "local-member-id": idText(this.#around.local.memberId),
+      "local-member-id": idText(this.#deps.local.memberId),
       "remote-peer-id": idText(this.#peer),
     };
   }

@@ -1,6 +1,6 @@
 /**
  * What all parts of one transport share: clock, timers and log, our identity, the dialer, time limits, metrics, and the
- * {@link PeerNews} to which they report what other members send and whether they can be reached.
+ * {@link PeerEvents} to which they report what other members send and whether they can be reached.
  */
 
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -14,7 +14,7 @@ import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
 import type { Dialer } from "./dialer.ts";
 import type { LinkTimeouts } from "./limits.ts";
 
-export interface PeerSurroundings {
+export interface TransportDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -22,7 +22,7 @@ export interface PeerSurroundings {
   readonly dialer: Dialer;
   readonly timeouts: LinkTimeouts;
   readonly metrics: PeerMetrics;
-  readonly news: PeerNews;
+  readonly events: PeerEvents;
   /** Judges who is at the other end of each request and stream. Default: every process passes for the member that it names. */
   readonly gate?: PeerGate | undefined;
   /** How far this member has come, for a cluster that has replaced its own (unmerged-writes.ts). Default: it does not say. */
@@ -36,7 +36,7 @@ export type Received = "stepped" | "removed sender" | "mismatched" | "refused";
  * What the streams and requests report to the transport, which passes it on to the member: never while the member is
  * calling the transport, so that its own turn is not interrupted, and not after the transport has stopped.
  */
-export interface PeerNews {
+export interface PeerEvents {
   /** Checks the message and hands it to raft. `via`: the member at the other end of the stream, null if not known. */
   received(message: Message, via: NodeId | null): Received;
   /** Messages to this member may have been lost. */
@@ -78,7 +78,7 @@ export class PeerStatus {
   readonly #series: PeerSeries;
   #activeSinceMs: number | null = null;
 
-  constructor(id: bigint, { clock, log, metrics }: PeerSurroundings) {
+  constructor(id: bigint, { clock, log, metrics }: TransportDeps) {
     this.#id = id;
     this.#clock = clock;
     this.#log = log;

@@ -117,16 +117,16 @@ test("a member named again keeps its streams, and loses only those to a URL it h
       (each) => each.fields["remote-peer-id"] === "1",
     ).length;
   /** What a closed before it sent this has been noticed by b when this has arrived. */
-  const heard = async (): Promise<void> => {
+  const noteActivity = async (): Promise<void> => {
     const before = b.stepped.length;
     a.send(heartbeat(1n, 2n));
     await b.until("a message", () => b.stepped.length > before);
     for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
   };
   a.transport.addPeer(2n, [b.url]);
-  await heard();
+  await noteActivity();
   a.transport.addPeer(2n, ["http://127.0.0.1:1", b.url]);
-  await heard();
+  await noteActivity();
   assert.equal(lost(), 0);
   assert.equal(b.transport.activeSinceMs(1n), activeSinceMs);
   a.transport.addPeer(2n, ["http://127.0.0.1:1"]);
@@ -163,12 +163,12 @@ test("a message to nobody, and one that finds the queue full, costs nothing but 
 // covers: RA-14 (etcd#17078)
 test("who is no member as far as we know may say what a leader or a candidate says, and nothing else", async () => {
   const [, b] = await pair();
-  const said = (type: MessageType): string => b.transport.received(new Message(type, 2n, 0xabcn), null);
+  const decoded = (type: MessageType): string => b.transport.received(new Message(type, 2n, 0xabcn), null);
   for (const type of [MessageType.App, MessageType.Heartbeat, MessageType.Vote, MessageType.PreVote]) {
-    assert.equal(said(type), "stepped", messageTypeName(type));
+    assert.equal(decoded(type), "stepped", messageTypeName(type));
   }
   for (const type of [MessageType.Prop, MessageType.TimeoutNow, MessageType.AppResp, MessageType.ReadIndex]) {
-    assert.equal(said(type), "refused", messageTypeName(type));
+    assert.equal(decoded(type), "refused", messageTypeName(type));
   }
   assert.equal(b.stepped.length, 4);
   assert.equal(b.logged("failed to process Raft message")[0]!.fields.error, "the sender is no member of this cluster");
@@ -217,7 +217,7 @@ test("a removed member learns of it when it dials, and only then", async () => {
 });
 
 // covers: MB-08
-for (const [what, options, line] of [
+for (const [what, options, stream] of [
   ["another cluster", { clusterId: 5n }, "request sent was ignored by remote peer due to cluster ID mismatch"],
   [
     "an incompatible version",
@@ -230,7 +230,7 @@ for (const [what, options, line] of [
     const b = await start({ id: 2n, ...options });
     a.meet(b);
     b.meet(a);
-    await b.until("a refusal", () => b.logged(line).length > 0);
+    await b.until("a refusal", () => b.logged(stream).length > 0);
     assert.equal(a.transport.activeSinceMs(2n), null);
     assert.equal(b.removals, 0);
   });
@@ -359,8 +359,8 @@ test("a snapshot arrives whole, in bounded memory, and its end is reported", asy
   for (let i = 0; i < file.length; i += 4) file.writeUInt32LE((i * 2654435761) >>> 0, i);
   writeFileSync(path, file);
   let released = 0;
-  a.snapshot = (asked) => ({
-    message: Object.assign(snapMessage(0x1234), { to: asked.to }),
+  a.snapshot = (pending) => ({
+    message: Object.assign(snapMessage(0x1234), { to: pending.to }),
     path,
     sizeBytes: file.length,
     release: () => released++,
@@ -541,9 +541,9 @@ test("how long a stream may be silent is the read timeout, and three heartbeats 
   mute.listen(0, "127.0.0.1");
   await once(mute, "listening");
   a.meet({ id: 3n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
-  const silentMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
+  const idleMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
   // With five seconds it would have been over in seven, half of what is asked for here.
-  assert.ok(silentMs > 14_000, `${silentMs} ms`);
+  assert.ok(idleMs > 14_000, `${idleMs} ms`);
   a.transport.removePeer(3n);
   mute.close();
 

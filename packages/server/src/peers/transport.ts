@@ -39,13 +39,13 @@ import { Dialer, urlsOf } from "./dialer.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { EncodedEntries } from "./message-frames.ts";
 import { Peer, Remote } from "./peer.ts";
-import { answerTo, PeerHandler } from "./peer-handler.ts";
-import type { FollowedRequests } from "./request-hooks.ts";
+import { PeerHandler, responseFor } from "./peer-handler.ts";
+import type { RequestTracker } from "./request-hooks.ts";
 import type { PeerPort } from "./router.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
-import type { PeerNews, PeerSurroundings, Received } from "./transport-deps.ts";
+import type { PeerEvents, Received, TransportDeps } from "./transport-deps.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
   readonly owner: PeerNetworkCallbacks;
@@ -64,11 +64,11 @@ export interface PeerTransportOptions extends LocalIdentity {
   /** The checkpoint of the key index, which new observers ask for. Default: there is none. */
   readonly checkpointPath?: string;
   /** Is told of every request between members. Default: none is followed. */
-  readonly followed?: FollowedRequests;
+  readonly followed?: RequestTracker;
   /** See {@link PeerNews.streamRejected}. Default: nothing. */
-  readonly streamRejected?: PeerNews["streamRejected"];
+  readonly streamRejected?: PeerEvents["streamRejected"];
   /** See {@link PeerSurroundings.gate}. */
-  readonly gate?: PeerSurroundings["gate"];
+  readonly gate?: TransportDeps["gate"];
   /** See {@link PeerSurroundings.position}. */
   readonly position?: () => string;
   /** Hears of a follower that has committed entries beyond this leader's log. Default: its message is logged as refused. */
@@ -78,7 +78,7 @@ export interface PeerTransportOptions extends LocalIdentity {
 }
 
 /** What a leader or a candidate sends. */
-const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
+const SENT_BY_LEADERS: ReadonlySet<MessageType> = new Set([
   MessageType.App,
   MessageType.Heartbeat,
   MessageType.Snap,
@@ -86,13 +86,13 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
   MessageType.PreVote,
 ]);
 
-export class PeerTransport implements PeerNetwork, PeerNews {
+export class PeerTransport implements PeerNetwork, PeerEvents {
   /** The routes that the transport serves, for `peerRouter`. */
   readonly port: PeerPort;
   readonly #owner: PeerNetworkCallbacks;
-  readonly #streamRejected: PeerNews["streamRejected"] | undefined;
+  readonly #streamRejected: PeerEvents["streamRejected"] | undefined;
   readonly #followerAhead: ((id: NodeId) => void) | undefined;
-  readonly #around: PeerSurroundings;
+  readonly #deps: TransportDeps;
   readonly #snapshots: SnapshotSender;
   readonly #encoded = new EncodedEntries();
   readonly #peers = new Map<NodeId, Peer>();
@@ -111,7 +111,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   /** What the owner is to hear in the next turn: members that could not be reached, and transfers that have ended. */
   readonly #unreachable = new Set<NodeId>();
   readonly #ended: { readonly id: NodeId; readonly status: "finished" | "failed" }[] = [];
-  #isTelling = false;
+  #isNotifyScheduled = false;
 
   constructor(options: PeerTransportOptions) {
     const { owner, requests, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } =
@@ -119,7 +119,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
     this.#followerAhead = options.followerAhead;
-    this.#around = {
+    this.#deps = {
       timers,
       clock,
       log,
@@ -127,7 +127,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       dialer: new Dialer(tls, electionTimeoutMs, timers, options.followed, options.localAddress),
       timeouts,
       metrics,
-      news: this,
+      events: this,
       gate: options.gate,
       position: options.position,
     };
@@ -138,11 +138,11 @@ export class PeerTransport implements PeerNetwork, PeerNews {
         if (listed !== undefined) this.addPeer(id, listed);
       },
     });
-    this.#snapshots = new SnapshotSender(this.#around);
-    const receiver = new SnapshotReceiver(this.#around, {
+    this.#snapshots = new SnapshotSender(this.#deps);
+    const receiver = new SnapshotReceiver(this.#deps, {
       directory: snapshotDirectory,
-      check: (message) => this.#snapshotRefusal(message),
-      take: (message, path, done) => this.#takeSnapshot(message, path, done),
+      check: (message) => this.#snapshotRejection(message),
+      install: (message, path, done) => this.#installSnapshot(message, path, done),
     });
     const streams = {
       hasPeer: (id: NodeId) => this.#peers.has(id),
@@ -151,7 +151,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
     };
     this.port = {
-      handlers: new PeerHandler(this.#around, streams, requests, receiver, options.checkpointPath ?? null).handlers,
+      handlers: new PeerHandler(this.#deps, streams, requests, receiver, options.checkpointPath ?? null).handlers,
       local: options,
       timers,
       log,
@@ -169,7 +169,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       for (const peer of this.#peerList) peer.heartbeat();
     });
     this.#intervals.every(timeouts.writeMs / 3, () => {
-      for (const peer of this.#peerList) peer.cutStalled();
+      for (const peer of this.#peerList) peer.closeStalled();
     });
   }
 
@@ -184,8 +184,8 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     const remote = this.#remotes.get(message.to);
     if (message.type === MessageType.Snap) this.snapshotEnded(message.to, "failed");
     else if (remote !== undefined) remote.send(message);
-    else if (this.#around.log.isEnabled("debug")) {
-      this.#around.log.debug("ignored message send request; unknown remote peer target", {
+    else if (this.#deps.log.isEnabled("debug")) {
+      this.#deps.log.debug("ignored message send request; unknown remote peer target", {
         type: messageTypeName(message.type),
         "unknown-target-peer-id": idText(message.to),
       });
@@ -199,7 +199,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   }
 
   addPeer(id: NodeId, urls: readonly string[]): void {
-    const { gate, local, log } = this.#around;
+    const { gate, local, log } = this.#deps;
     const parsed = urlsOf(gate?.urlsOf(id, urls) ?? urls) ?? urlsOf(urls);
     if (this.#isStopped || id === local.memberId) return;
     this.#listedUrls.set(id, urls);
@@ -220,13 +220,13 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     }
     this.#remotes.get(id)?.stop();
     this.#remotes.delete(id);
-    this.#peers.set(id, new Peer(id, parsed, this.#around, this.#encoded));
+    this.#peers.set(id, new Peer(id, parsed, this.#deps, this.#encoded));
     this.#peerList = [...this.#peers.values()];
     log.info("added remote peer", fields);
   }
 
   addRemote(id: NodeId, urls: readonly string[]): void {
-    const { local, log } = this.#around;
+    const { local, log } = this.#deps;
     if (this.#isStopped || id === local.memberId || this.#peers.has(id) || this.#remotes.has(id)) return;
     const parsed = urlsOf(urls);
     const fields = {
@@ -238,12 +238,12 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       log.warn("ignored remote peer", fields);
       return;
     }
-    this.#remotes.set(id, new Remote(id, parsed, this.#around));
+    this.#remotes.set(id, new Remote(id, parsed, this.#deps));
     log.info("added new remote peer", fields);
   }
 
   removePeer(id: NodeId): void {
-    const { local, log } = this.#around;
+    const { local, log } = this.#deps;
     const fields = { "local-member-id": idText(local.memberId), "removed-remote-peer-id": idText(id) };
     this.#remotes.get(id)?.stop();
     this.#remotes.delete(id);
@@ -284,7 +284,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   /** @internal For the parts of the transport, as are the methods below. */
   received(message: Message, via: NodeId | null): Received {
     if (this.#isStopped) return "refused";
-    const { local, log } = this.#around;
+    const { local, log } = this.#deps;
     if (this.#owner.isRemoved(message.from)) {
       // Members that go on without one that was forced into a cluster of its own send it heartbeats for ever.
       if (!this.#rejected.has(message.from)) {
@@ -303,7 +303,8 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       });
       return "mismatched";
     }
-    const problem = this.#strangeness(message) ?? problemOf(message, via, local.memberId) ?? this.#step(message);
+    const problem =
+      this.#unknownSenderProblem(message) ?? problemOf(message, via, local.memberId) ?? this.#step(message);
     if (problem === null) return "stepped";
     log.warn("failed to process Raft message", {
       "local-member-id": idText(local.memberId),
@@ -318,9 +319,9 @@ export class PeerTransport implements PeerNetwork, PeerNews {
    * Why a message is refused if its sender is no member that we know; null if it is taken. A member that was added
    * while we were away may lead or stand for election, so strangers may send what leaders and candidates send.
    */
-  #strangeness({ type, from }: Message): string | null {
+  #unknownSenderProblem({ type, from }: Message): string | null {
     if (this.#peers.has(from)) return null;
-    return SAID_BY_LEADERS.has(type) ? null : "the sender is no member of this cluster";
+    return SENT_BY_LEADERS.has(type) ? null : "the sender is no member of this cluster";
   }
 
   /** @internal */
@@ -330,13 +331,13 @@ export class PeerTransport implements PeerNetwork, PeerNews {
 
   unreachable(id: NodeId): void {
     this.#unreachable.add(id);
-    this.#tellLater();
+    this.#notifyLater();
   }
 
   /** @internal */
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void {
     this.#ended.push({ id, status });
-    this.#tellLater();
+    this.#notifyLater();
   }
 
   /** @internal */
@@ -345,7 +346,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     form: SnapshotForm,
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
   ): void {
-    this.#around.timers.nextTurn(() => {
+    this.#deps.timers.nextTurn(() => {
       if (this.#isStopped) return;
       this.#owner.openSnapshot(message, done, form);
     });
@@ -360,7 +361,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   removedFromCluster(by: NodeId): void {
     if (this.#removers.has(by)) return;
     this.#removers.add(by);
-    this.#around.timers.nextTurn(() => {
+    this.#deps.timers.nextTurn(() => {
       if (!this.#isStopped) this.#owner.removedFromCluster(by);
     });
   }
@@ -387,11 +388,11 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     }
   }
 
-  #tellLater(): void {
-    if (this.#isTelling || this.#isStopped) return;
-    this.#isTelling = true;
-    this.#around.timers.nextTurn(() => {
-      this.#isTelling = false;
+  #notifyLater(): void {
+    if (this.#isNotifyScheduled || this.#isStopped) return;
+    this.#isNotifyScheduled = true;
+    this.#deps.timers.nextTurn(() => {
+      this.#isNotifyScheduled = false;
       const unreachable = [...this.#unreachable];
       const ended = this.#ended.splice(0);
       this.#unreachable.clear();
@@ -400,20 +401,20 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     });
   }
 
-  #snapshotRefusal(message: Message): ReturnType<typeof answerTo> | null {
-    const { local, log } = this.#around;
+  #snapshotRejection(message: Message): ReturnType<typeof responseFor> | null {
+    const { local, log } = this.#deps;
     const fields = { "local-member-id": idText(local.memberId), "remote-snapshot-sender-id": idText(message.from) };
     if (this.#owner.isRemoved(message.from)) {
       log.warn("rejected Raft message from removed member", fields);
-      return answerTo("removed sender");
+      return responseFor("removed sender");
     }
     if (message.to === local.memberId) return null;
     const error = "cannot process message to mismatch member";
     log.warn("failed to process Raft message", { ...fields, error });
-    return { ...answerTo("mismatched"), body: `failed to process raft message (${error})\n` };
+    return { ...responseFor("mismatched"), body: `failed to process raft message (${error})\n` };
   }
 
-  #takeSnapshot(message: Message, path: string, done: (error: Error | null) => void): void {
+  #installSnapshot(message: Message, path: string, done: (error: Error | null) => void): void {
     if (this.#isStopped) done(new Error("server stopped"));
     else this.#owner.receiveSnapshot(message, path, done);
   }

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
-import { passingCertificate } from "../bootstrap/pre-join-listeners.ts";
+import { temporaryCertificate } from "../bootstrap/pre-join-listeners.ts";
 import { rewriteAsLegacy } from "../testing/legacy-certificates.ts";
 import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
-import { Authority } from "./built-in-ca.ts";
+import { BuiltInCa } from "./built-in-ca.ts";
 
 const directories: string[] = [];
 after(() => {
@@ -22,50 +22,50 @@ const START_MS = Date.UTC(2026, 5, 1);
 const HOST = "10.0.0.1";
 const at = (wallMs: number) => ({ wallMs: () => wallMs, monotonicMs: () => 0 });
 
-function begun(wallMs = START_MS): Authority {
+function begun(wallMs = START_MS): BuiltInCa {
   const directory = mkdtempSync(join(tmpdir(), "authority-"));
   directories.push(directory);
-  const authority = new Authority(directory);
-  authority.create(at(wallMs));
-  assert.equal(authority.renew(HOST, at(wallMs)), "renewed");
-  return authority;
+  const ca = new BuiltInCa(directory);
+  ca.create(at(wallMs));
+  assert.equal(ca.renew(HOST, at(wallMs)), "renewed");
+  return ca;
 }
 
-function verdictOf(authority: Authority, pem: string, purpose: "server" | "client", host: string, wallMs: number) {
-  const authorities = new Authorities([readCertificate(new X509Certificate(authority.certificatePem))]);
+function verdictOf(ca: BuiltInCa, pem: string, purpose: "server" | "client", host: string, wallMs: number) {
+  const authorities = new Authorities([readCertificate(new X509Certificate(ca.certificatePem))]);
   const verdict = judge(certificatesIn(pem), { authorities, purpose, wallMs }, purpose === "server" ? host : null);
   return "refusal" in verdict ? verdict.refusal.text : "good";
 }
 
 test("a member's certificate is good for its address, in both directions, and for no other", () => {
-  const authority = begun();
-  const pem = authority.certify(createPublicKey(authority.memberKey()), HOST, at(START_MS));
+  const ca = begun();
+  const pem = ca.certify(createPublicKey(ca.memberKey()), HOST, at(START_MS));
   for (const wallMs of [START_MS - DAY_MS / 2, START_MS, START_MS + 364 * DAY_MS]) {
-    assert.equal(verdictOf(authority, pem, "server", HOST, wallMs), "good");
-    assert.equal(verdictOf(authority, pem, "client", HOST, wallMs), "good");
+    assert.equal(verdictOf(ca, pem, "server", HOST, wallMs), "good");
+    assert.equal(verdictOf(ca, pem, "client", HOST, wallMs), "good");
   }
-  assert.match(verdictOf(authority, pem, "server", "10.0.0.2", START_MS), /valid for .*10\.0\.0\.1/);
+  assert.match(verdictOf(ca, pem, "server", "10.0.0.2", START_MS), /valid for .*10\.0\.0\.1/);
   assert.match(verdictOf(begun(), pem, "server", HOST, START_MS), /unknown authority/);
-  assert.match(verdictOf(authority, pem, "server", HOST, START_MS + 366 * DAY_MS), /expired/);
+  assert.match(verdictOf(ca, pem, "server", HOST, START_MS + 366 * DAY_MS), /expired/);
 });
 
 test("a client's certificate is good for nothing else, and never has a member's name", () => {
-  const authority = begun();
-  const pem = authority.identify("app", 30 * DAY_MS, at(START_MS));
+  const ca = begun();
+  const pem = ca.identify("app", 30 * DAY_MS, at(START_MS));
   assert.equal(certificatesIn(pem)[0]!.subject, "O=quorate\nCN=app");
-  assert.equal(verdictOf(authority, pem, "client", "", START_MS), "good");
-  assert.notEqual(verdictOf(authority, pem, "server", HOST, START_MS), "good");
-  assert.match(verdictOf(authority, pem, "client", "", START_MS + 31 * DAY_MS), /expired/);
-  assert.throws(() => authority.identify("quorate-member", DAY_MS, at(START_MS)), /name of all members/);
+  assert.equal(verdictOf(ca, pem, "client", "", START_MS), "good");
+  assert.notEqual(verdictOf(ca, pem, "server", HOST, START_MS), "good");
+  assert.match(verdictOf(ca, pem, "client", "", START_MS + 31 * DAY_MS), /expired/);
+  assert.throws(() => ca.identify("quorate-member", DAY_MS, at(START_MS)), /name of all members/);
 });
 
 test("it is renewed when half of its time has passed, or for another address, with the same key", () => {
-  const authority = begun();
-  const key = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" });
-  assert.equal(authority.renew(HOST, at(START_MS + 180 * DAY_MS)), "still good");
-  assert.equal(authority.renew("10.0.0.9", at(START_MS + 180 * DAY_MS)), "renewed");
-  assert.equal(authority.renew("10.0.0.9", at(START_MS + 370 * DAY_MS)), "renewed");
-  assert.equal(createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }), key);
+  const ca = begun();
+  const key = createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" });
+  assert.equal(ca.renew(HOST, at(START_MS + 180 * DAY_MS)), "still good");
+  assert.equal(ca.renew("10.0.0.9", at(START_MS + 180 * DAY_MS)), "renewed");
+  assert.equal(ca.renew("10.0.0.9", at(START_MS + 370 * DAY_MS)), "renewed");
+  assert.equal(createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }), key);
 });
 
 test("nobody else can read the files", () => {
@@ -86,7 +86,7 @@ test("a new voter takes only the authority's own key, and then makes the same pr
     /not the authority's/,
   );
   second.becomeVoter(first.keyPem);
-  assert.deepEqual(second.invitationSecret, first.invitationSecret);
+  assert.deepEqual(second.joinTokenSecret, first.joinTokenSecret);
   assert.equal(second.invitation, null);
 });
 
@@ -95,26 +95,26 @@ const WRONG_CLOCKS = {
   "a year ahead": START_MS + 365 * DAY_MS,
   "in 1970": 0,
 };
-const memberPem = ({ directory }: Authority): string => readFileSync(join(directory, "member.pem"), "latin1");
+const memberPem = ({ directory }: BuiltInCa): string => readFileSync(join(directory, "member.pem"), "latin1");
 
 for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
   for (const release of ["this release", "an earlier release"]) {
     test(`a CA that ${release} made with the clock ${wrong} works once the clock is right, with the same key`, () => {
-      const authority = begun(wrongMs);
-      if (release !== "this release") rewriteAsLegacy(authority);
-      const [fingerprint, secret] = [authority.fingerprint, authority.invitationSecret];
-      authority.renew(HOST, at(START_MS));
-      assert.equal(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), "good");
-      assert.ok(memberPem(authority).endsWith(authority.certificatePem));
-      assert.deepEqual([authority.fingerprint, authority.invitationSecret], [fingerprint, secret]);
-      assert.equal(authority.renew(HOST, at(START_MS)), "still good");
+      const ca = begun(wrongMs);
+      if (release !== "this release") rewriteAsLegacy(ca);
+      const [fingerprint, secret] = [ca.fingerprint, ca.joinTokenSecret];
+      ca.renew(HOST, at(START_MS));
+      assert.equal(verdictOf(ca, memberPem(ca), "server", HOST, START_MS), "good");
+      assert.ok(memberPem(ca).endsWith(ca.certificatePem));
+      assert.deepEqual([ca.fingerprint, ca.joinTokenSecret], [fingerprint, secret]);
+      assert.equal(ca.renew(HOST, at(START_MS)), "still good");
     });
   }
 
   test(`a renewal with the clock ${wrong} leaves a certificate that machines with the right time accept`, () => {
-    const authority = begun();
-    assert.equal(authority.renew(HOST, at(wrongMs), true), "renewed");
-    assert.equal(verdictOf(authority, memberPem(authority), "client", HOST, START_MS), "good");
+    const ca = begun();
+    assert.equal(ca.renew(HOST, at(wrongMs), true), "renewed");
+    assert.equal(verdictOf(ca, memberPem(ca), "client", HOST, START_MS), "good");
   });
 }
 
@@ -164,6 +164,6 @@ test("every kind of certificate passes OpenSSL's strict checks", { skip: without
       for (const purpose of ["sslserver", "sslclient"]) assert.equal(verified(ca, pem, purpose), "good");
     }
   }
-  const { cert } = passingCertificate();
+  const { cert } = temporaryCertificate();
   assert.equal(verified(cert, cert, "sslserver"), "good");
 });

@@ -46,7 +46,7 @@ const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
 
 /** The files of a directory. Whoever holds an object reads them anew each time: another part may have written them. */
-export class Authority {
+export class BuiltInCa {
   readonly directory: string;
 
   /** The directory must exist, for its owner alone. */
@@ -87,7 +87,7 @@ export class Authority {
   }
 
   /** The key for the proofs of invitations. All voters have the same. */
-  get invitationSecret(): Buffer {
+  get joinTokenSecret(): Buffer {
     const key = createPrivateKey(this.keyPem).export({ type: "pkcs8", format: "der" });
     return createHmac("sha256", key).update(SECRET_PURPOSE).digest();
   }
@@ -100,23 +100,23 @@ export class Authority {
   /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see join-token.ts. */
   invite(peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
     const memberId = randomId();
-    const invitation = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
-    return encodeJoinToken(invitation, this.invitationSecret);
+    const joinToken = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
+    return encodeJoinToken(joinToken, this.joinTokenSecret);
   }
 
   /** The code for any number of observers, and for no member. */
   inviteObservers(peerUrls: readonly string[], untilMs: number): string {
     const places = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
-    return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.invitationSecret);
+    return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.joinTokenSecret);
   }
 
   /** This machine is to join by `invitation`, with the certificate that it has. */
-  keepInvitation(invitation: string): void {
-    this.#write("invitation", invitation);
+  saveJoinToken(joinToken: string): void {
+    this.#write("invitation", joinToken);
   }
 
   /** A member that was removed may not sign for the cluster. */
-  forgetKey(): void {
+  deleteKey(): void {
     rmSync(this.#path("authority.key"), { force: true });
   }
 
@@ -124,7 +124,7 @@ export class Authority {
     return existsSync(this.#path("has-run"));
   }
 
-  noteRun(): void {
+  markAsRun(): void {
     if (!this.hasRun) this.#write("has-run", "");
   }
 
@@ -139,7 +139,7 @@ export class Authority {
   }
 
   /** Becomes the same authority as `other`, which has its key. */
-  adopt(other: Authority): void {
+  adopt(other: BuiltInCa): void {
     this.#become(other.certificatePem, other.keyPem);
   }
 
@@ -251,7 +251,7 @@ export class Authority {
   /** Why this machine needs a new certificate for `hosts`; null if it needs none. */
   renewalReason(hosts: readonly string[], clock: Clock): RenewalReason | null {
     const own = this.ownCertificate;
-    const current = own && { ...validityOf(own), namesAllHosts: hosts.every((each) => isFor(own, each)) };
+    const current = own && { ...validityOf(own), namesAllHosts: hosts.every((each) => isValidForHost(own, each)) };
     return renewalReason(current, clock.wallMs());
   }
 
@@ -265,11 +265,11 @@ export class Authority {
    * Keeps what another member has signed. `certificatePem`: this member's, followed by the authority's. The invitation comes last: where
    * it is, the rest belongs to it. An observer keeps none.
    */
-  accept(certificatePem: string, authorityPem: string, invitation: string | null): void {
+  accept(certificatePem: string, caPem: string, joinToken: string | null): void {
     for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
-    this.#write("authority.pem", authorityPem);
+    this.#write("authority.pem", caPem);
     this.#write("member.pem", certificatePem);
-    if (invitation !== null) this.keepInvitation(invitation);
+    if (joinToken !== null) this.saveJoinToken(joinToken);
   }
 
   /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
@@ -295,22 +295,22 @@ export class Authority {
 }
 
 /** Whether `pem` begins with the certificate of an authority that a member has made. */
-export function isOwnAuthority(pem: string): boolean {
+export function isBuiltInCa(pem: string): boolean {
   return OWN_CA_NAME.test(new X509Certificate(pem).subject);
 }
 
 /** Whether a certificate names such a CA as its issuer. The signature is not checked. */
-export function isByOwnAuthority({ issuer }: X509Certificate): boolean {
+export function isIssuedByBuiltInCa({ issuer }: X509Certificate): boolean {
   return OWN_CA_NAME.test(issuer);
 }
 
 /** `host`: an IP address or a DNS name. */
-export function isFor(certificate: X509Certificate, host: string): boolean {
+export function isValidForHost(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
 }
 
 /** The certificate is taken as it is: whether the authority has signed it is not looked at. */
-export function isObservers(certificate: X509Certificate): boolean {
+export function isObserverCertificate(certificate: X509Certificate): boolean {
   return commonNameOf(certificate.raw) === OBSERVER_NAME;
 }
 

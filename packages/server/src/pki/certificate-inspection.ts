@@ -12,12 +12,12 @@ import { Credentials } from "../tls/credentials.ts";
 import { causeOf } from "../tls/pem-files.ts";
 import { ownCertificates } from "./local-ca.ts";
 
-export { readRoster } from "../data-directory/member-list-cache.ts";
+export { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 
 /** The certificates that the server at `to` shows, good or not, its own first. Rejects with an Error for people. */
-export async function certificatesAt(to: ServerAddress, limitMs: number): Promise<readonly X509Certificate[]> {
+export async function certificatesAt(to: ServerAddress, timeoutMs: number): Promise<readonly X509Certificate[]> {
   const socket = connect(to);
-  const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${limitMs / 1000} s`)), limitMs);
+  const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)), timeoutMs);
   try {
     return await glanceAt(socket, "host" in to ? to.host : "localhost");
   } catch (error) {
@@ -43,16 +43,20 @@ export function checkKeyInFile(contents: Uint8Array, certificates: readonly X509
 }
 
 /**
- * Why a verifier that trusts `authorities` refuses the first of `shown` for any host; null if it accepts it, or if only the dates are wrong.
+ * Why a verifier that trusts `authorities` refuses the first of `presented` for any host; null if it accepts it, or if only the dates are wrong.
  */
-export function refusalApartFromDates(
-  shown: readonly X509Certificate[],
+export function rejectionApartFromDates(
+  presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   purpose: "client" | "server",
 ): string | null {
   // At this time the leaf itself is valid, so the verifier goes on to its signature.
-  const wallMs = Date.parse(shown[0]!.validTo);
-  const verdict = judge(shown, { authorities: Authorities.readable(authorities.map(String)), purpose, wallMs }, null);
+  const wallMs = Date.parse(presented[0]!.validTo);
+  const verdict = judge(
+    presented,
+    { authorities: Authorities.readable(authorities.map(String)), purpose, wallMs },
+    null,
+  );
   if (!("refusal" in verdict)) return null;
   const { code, text } = verdict.refusal;
   return code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID" ? null : text;
@@ -62,10 +66,10 @@ export function refusalApartFromDates(
  * Tells a member, in the name of the one in `dataDirectory`, to renew its certificate. Resolves with what went wrong, or with null. Throws
  * if the certificates in that directory cannot be used.
  */
-export async function askToRenew(
+export async function requestRenewal(
   dataDirectory: string,
   peerUrls: readonly string[],
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<string | null> {
   const { caFile, certFile, keyFile } = ownCertificates(dataDirectory)!;
   const flags = { "peer-trusted-ca-file": caFile, "peer-cert-file": certFile, "peer-key-file": keyFile };
@@ -74,7 +78,7 @@ export async function askToRenew(
     true,
   );
   const tls = new Credentials(peerTls, new MachineClock(), silentLog);
-  const client = new PeerClient({ tls, electionTimeoutMs: limitMs, timers: new MachineTimers() });
-  const outcome = await client.renew(peerUrls, limitMs);
+  const client = new PeerClient({ tls, electionTimeoutMs: timeoutMs, timers: new MachineTimers() });
+  const outcome = await client.renew(peerUrls, timeoutMs);
   return outcome.kind === "renewed" ? null : outcome.message;
 }

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { closedDirectory, directoryWithAuthority } from "./local-ca.ts";
+import { directoryWithCa, unreadableDirectory } from "./local-ca.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "this-machine-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -13,11 +13,11 @@ const skip = process.getuid?.() === 0 ? false : "only root can be another user";
 test("another user hears that the data is closed to them, not that there is no authority", { skip }, () => {
   mkdirSync(join(directory, "authority"));
   writeFileSync(join(directory, "authority/authority.pem"), "");
-  assert.equal(directoryWithAuthority(directory, "/"), directory);
-  assert.equal(closedDirectory(directory, "/"), null);
+  assert.equal(directoryWithCa(directory, "/"), directory);
+  assert.equal(unreadableDirectory(directory, "/"), null);
   process.seteuid!(65_534);
   try {
-    assert.equal(closedDirectory(directory, "/"), directory);
+    assert.equal(unreadableDirectory(directory, "/"), directory);
   } finally {
     process.seteuid!(0);
   }
@@ -28,8 +28,8 @@ test("a working directory that the user may not list counts as an empty one", { 
   t.after(() => rmSync(empty, { recursive: true }));
   chmodSync(empty, 0o755);
   const foundFrom = (workingDirectory: string): unknown[] => [
-    directoryWithAuthority(undefined, workingDirectory),
-    closedDirectory(undefined, workingDirectory),
+    directoryWithCa(undefined, workingDirectory),
+    unreadableDirectory(undefined, workingDirectory),
   ];
   process.seteuid!(65_534);
   try {

@@ -7,14 +7,14 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
-import { hasObserverNote } from "../data-directory/observer-state-file.ts";
+import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
-import { Authority, isByOwnAuthority, isOwnAuthority } from "./built-in-ca.ts";
+import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
 export { issuedAtMsOf } from "../tls/certificate-issuer.ts";
-export { isByOwnAuthority, isOwnAuthority };
+export { isBuiltInCa, isIssuedByBuiltInCa };
 
 /** Where packages and containers keep the data. */
 const INSTALLED = "/var/lib/quorate/data";
@@ -24,19 +24,19 @@ const INSTALLED = "/var/lib/quorate/data";
  * an address of this machine, or that of an installed service, or else the only one below `workingDirectory` whose member runs.
  * Null if there is none.
  */
-export function directoryWithAuthority(given: string | undefined, workingDirectory: string): string | null {
-  if (given !== undefined) return has(given) ? given : null;
+export function directoryWithCa(given: string | undefined, workingDirectory: string): string | null {
+  if (given !== undefined) return hasCa(given) ? given : null;
   const here = namesIn(workingDirectory)
     .map((name) => join(workingDirectory, name))
-    .filter(has);
+    .filter(hasCa);
   const found = here.filter(isOfThisMachine);
-  if (has(INSTALLED)) found.push(INSTALLED);
+  if (hasCa(INSTALLED)) found.push(INSTALLED);
   // Behind NAT a member's certificate names no address of its machine. A copy of another member's directory is not locked.
   const running =
     found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
   if (running.length === 1) return running[0]!;
   // A member can do all that an observer can, and sign besides.
-  return found.find((directory) => !hasObserverNote(directory)) ?? found[0] ?? null;
+  return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;
 }
 
 /**
@@ -44,15 +44,15 @@ export function directoryWithAuthority(given: string | undefined, workingDirecto
  * if it could be several.
  */
 export function directoryWithData(workingDirectory: string): string | undefined {
-  const own = directoryWithAuthority(undefined, workingDirectory);
+  const own = directoryWithCa(undefined, workingDirectory);
   if (own !== null) return own;
   const here = namesIn(workingDirectory)
     .filter((name) => name.endsWith(".etcd"))
     .map((name) => join(workingDirectory, name))
-    .filter((directory) => existsSync(`${directory}/member`) && !hasObserverNote(directory));
+    .filter((directory) => existsSync(`${directory}/member`) && !hasObserverState(directory));
   if (here.length > 1)
     throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
-  const closed = here.length === 0 ? closedDirectory(undefined, workingDirectory) : null;
+  const closed = here.length === 0 ? unreadableDirectory(undefined, workingDirectory) : null;
   if (closed !== null)
     throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
   return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
@@ -72,18 +72,18 @@ export function divergedDirectory(given: string | undefined, workingDirectory: s
  * Whether the file has the certificate of an authority that a member has made, so that new members come by invitation. `caFile`: its path,
  * or its PEM.
  */
-export function isOfAuthority(caFile: string): boolean {
+export function isBuiltInCaFile(caFile: string): boolean {
   try {
-    return isOwnAuthority(caFile.includes("-----BEGIN") ? caFile : readFileSync(caFile, "latin1"));
+    return isBuiltInCa(caFile.includes("-----BEGIN") ? caFile : readFileSync(caFile, "latin1"));
   } catch {
     return false;
   }
 }
 
-/** Where {@link directoryWithAuthority} may have overlooked a member, because this user cannot look into its data directory. */
-export function closedDirectory(given: string | undefined, workingDirectory: string): string | null {
+/** Where {@link directoryWithCa} may have overlooked a member, because this user cannot look into its data directory. */
+export function unreadableDirectory(given: string | undefined, workingDirectory: string): string | null {
   const here = namesIn(workingDirectory).filter((name) => name.endsWith(".etcd"));
-  const isClosed = (directory: string): boolean => {
+  const isUnreadable = (directory: string): boolean => {
     try {
       statSync(`${directory}/authority`);
       return false;
@@ -92,7 +92,7 @@ export function closedDirectory(given: string | undefined, workingDirectory: str
     }
   };
   const possible = given === undefined ? [...here.map((name) => join(workingDirectory, name)), INSTALLED] : [given];
-  return possible.find(isClosed) ?? null;
+  return possible.find(isUnreadable) ?? null;
 }
 
 /** None if this user may not list the directory: `sudo -u quorate` stays in the home of whoever has typed it. */
@@ -118,7 +118,7 @@ function isOfThisMachine(directory: string): boolean {
   }
 }
 
-function has(directory: string): boolean {
+function hasCa(directory: string): boolean {
   return existsSync(`${directory}/authority/authority.pem`);
 }
 
@@ -136,14 +136,14 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
 }
 
 /** Throws an Error for people if this machine, or this user, cannot sign. */
-function signingAuthority(dataDirectory: string): Authority {
-  const authority = new Authority(`${dataDirectory}/authority`);
-  if (hasObserverNote(dataDirectory))
+function signingCa(dataDirectory: string): BuiltInCa {
+  const ca = new BuiltInCa(`${dataDirectory}/authority`);
+  if (hasObserverState(dataDirectory))
     throw new Error("this is an observer, and only voters can do that: run it on the machine of one");
-  if (!authority.hasKey) throw new Error("this member has no vote yet, and only voters can do that: try again soon");
+  if (!ca.hasKey) throw new Error("this member has no vote yet, and only voters can do that: try again soon");
   try {
-    accessSync(`${authority.directory}/authority.key`, constants.R_OK);
-    return authority;
+    accessSync(`${ca.directory}/authority.key`, constants.R_OK);
+    return ca;
   } catch (error) {
     throw new Error("only the member's own user can do that, because the authority's key is for nobody else's eyes", {
       cause: error,
@@ -153,21 +153,25 @@ function signingAuthority(dataDirectory: string): Authority {
 
 /** The certificate of the authority. Throws an Error for people if this machine, or this user, cannot sign. */
 export function signingCertificate(dataDirectory: string): X509Certificate {
-  return new X509Certificate(signingAuthority(dataDirectory).certificatePem);
+  return new X509Certificate(signingCa(dataDirectory).certificatePem);
 }
 
-/** The code for `quorate serve --join`, as `Authority.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */
+/** The code for `quorate serve --join`, as `BuiltInCa.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
-  return signingAuthority(dataDirectory).invite(peerUrls, untilMs, replaces);
+  return signingCa(dataDirectory).invite(peerUrls, untilMs, replaces);
 }
 
 /** The same for `quorate serve --join CODE --observer` on any number of machines. */
 export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
-  return signingAuthority(dataDirectory).inviteObservers(peerUrls, untilMs);
+  return signingCa(dataDirectory).inviteObservers(peerUrls, untilMs);
 }
 
 /** What a client called `name` shows, and whom it trusts, as PEM. Throws an Error for people if this machine, or this user, cannot sign. */
-export function identify(dataDirectory: string, name: string, validMs: number): { own: string; authority: string } {
-  const own = signingAuthority(dataDirectory).identify(name, validMs, new MachineClock());
+export function issueClientCertificate(
+  dataDirectory: string,
+  name: string,
+  validMs: number,
+): { own: string; authority: string } {
+  const own = signingCa(dataDirectory).identify(name, validMs, new MachineClock());
   return { own, authority: own.slice(own.lastIndexOf("-----BEGIN CERTIFICATE-----")) };
 }

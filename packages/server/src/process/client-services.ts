@@ -13,7 +13,7 @@ import {
 } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { RpcServer } from "@quorate/rpc";
-import type { BackupDuty } from "../backups/backup-controller.ts";
+import type { BackupController } from "../backups/backup-controller.ts";
 import type { Config } from "../config/config.ts";
 import { collectClusterReport, sharedReports } from "../diagnosis/cluster-report.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
@@ -24,7 +24,7 @@ import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf } from "../peers/leader-client.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import type { UnmergedFile } from "../recovery/unmerged-writes-file.ts";
+import type { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFrontEnds } from "../web/front-ends.ts";
 import { HttpRouter } from "../web/http-router.ts";
@@ -42,11 +42,11 @@ export interface ServiceDeps {
   readonly member: Member;
   readonly client: PeerClient;
   readonly metrics: ServerMetrics;
-  readonly backups: BackupDuty | null;
+  readonly backups: BackupController | null;
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly hooks: ServerHooks;
-  readonly unmerged: UnmergedFile;
+  readonly unmerged: UnmergedWritesFile;
   readonly ofProcess: () => ProcessReport;
 }
 

@@ -10,8 +10,8 @@ import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
-import { readRoster } from "../data-directory/member-list-cache.ts";
-import { hasObserverNote } from "../data-directory/observer-state-file.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 
 /**
@@ -20,11 +20,11 @@ import { DirectoryLock } from "../system/directory-lock.ts";
  */
 export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
   const { builtInCa, dataDirectory } = config;
-  if (builtInCa === null || config.observes || hasObserverNote(dataDirectory) || holdsMember(dataDirectory))
+  if (builtInCa === null || config.observes || hasObserverState(dataDirectory) || holdsMember(dataDirectory))
     return config;
   const siblings = await Promise.all(
     directoriesHere()
-      .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverNote(path))
+      .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverState(path))
       .map((path) => siblingAt(path, builtInCa.host)),
   );
   if (siblings.length === 0) return config;
@@ -86,7 +86,7 @@ function namesIn(directory: string): string[] | null {
 
 async function siblingAt(path: string, ownHost: string): Promise<Sibling> {
   if (namesIn(path) === null) return { path, memberId: null, isRunning: false, address: "other" };
-  const memberList = readRoster(path);
+  const memberList = readCachedMemberList(path);
   const url = memberList?.members.find(({ id }) => id === memberList.memberId)?.peerUrls[0];
   const isRunning = await DirectoryLock.isHeld(`${path}/member`);
   const known = { path, memberId: memberList?.memberId ?? null, isRunning };

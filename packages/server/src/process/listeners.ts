@@ -16,8 +16,8 @@ import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { ROUTES } from "../peers/routes.ts";
-import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
-import { commonNameOf, NOTHING_SHOWN } from "../tls/certificate-verification.ts";
+import { explainRejection, TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
+import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 import type { HttpRouter } from "../web/http-router.ts";
 
@@ -125,13 +125,13 @@ export class Listeners {
     traffic: Traffic,
     { builtInCa }: Config,
     platform: ListenersDeps,
-  ): Pick<TlsAcceptorOptions, "tellRefused" | "expectsNewcomers"> {
-    if (traffic !== "peer") return { tellRefused: (secure, error) => tellRefused(secure, error, platform) };
+  ): Pick<TlsAcceptorOptions, "explainRejection" | "expectsJoiningMembers"> {
+    if (traffic !== "peer") return { explainRejection: (secure, error) => explainRejection(secure, error, platform) };
     if (builtInCa === null) return {};
     return {
-      expectsNewcomers: true,
-      tellRefused: (secure, error) => {
-        if (error === NOTHING_SHOWN && this.#acceptJoiner !== null) this.#acceptJoiner(secure);
+      expectsJoiningMembers: true,
+      explainRejection: (secure, error) => {
+        if (error === NO_CERTIFICATE && this.#acceptJoiner !== null) this.#acceptJoiner(secure);
         else secure.destroy();
       },
     };

@@ -35,35 +35,35 @@ import { assert, type Log } from "@quorate/platform";
 import type { RpcServer } from "@quorate/rpc";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
-import type { BackupDuty } from "../backups/backup-controller.ts";
+import type { BackupController } from "../backups/backup-controller.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
-import { hasObserverNote } from "../data-directory/observer-state-file.ts";
+import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import {
   makePrivate,
   openDataDirectory,
-  refuseForeign,
+  rejectEtcdData,
   snapshotDirectoryOf,
 } from "../data-directory/open-data-directory.ts";
 import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { text } from "../http/responses.ts";
-import type { AuthorityDuties } from "../join/join-controller.ts";
+import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
-import type { ObserverDuties } from "../observer/observer-controller.ts";
+import type { ObserverController } from "../observer/observer-controller.ts";
 import { identityRoute } from "../peers/identity-route.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
-import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
-import { FollowedRequests } from "../peers/request-hooks.ts";
+import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
+import { RequestTracker } from "../peers/request-hooks.ts";
 import { type PeerPort, peerRouter } from "../peers/router.ts";
-import { answerSummary, exchangeSummary } from "../peers/split-brain-probe.ts";
+import { exchangeSummary, handleSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { noteDamage, recallDamage } from "../recovery/corruption-marker.ts";
-import { answerDiverged } from "../recovery/diverged-member-route.ts";
+import { recordCorruption, restoreCorruptionState } from "../recovery/corruption-marker.ts";
+import { handleDiverged } from "../recovery/diverged-member-route.ts";
 import { supersededResponse } from "../recovery/old-member-fencing.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
-import { UnmergedFile } from "../recovery/unmerged-writes-file.ts";
+import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { logTls } from "../tls/credentials.ts";
@@ -94,13 +94,13 @@ export interface OpenedServer {
   readonly corruption: CorruptionMonitor;
   readonly findingLog: FindingLog;
   /** Null without --backup-to. */
-  readonly backups: BackupDuty | null;
+  readonly backups: BackupController | null;
   /** Null without --keep-quorum. */
   readonly guard: QuorumGuard | null;
   /** Null unless this is a member of a cluster with an authority of its own. */
-  readonly duties: AuthorityDuties | null;
+  readonly duties: JoinController | null;
   /** Null unless this is an observer. It has no `duties` then. */
-  readonly observing: ObserverDuties | null;
+  readonly observing: ObserverController | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
@@ -132,9 +132,9 @@ export async function openServer(
   const { world: platform, doors: limiters } = processResourcesOf(wanted, log);
   const { clock } = platform;
   logStart(wanted, log);
-  const observes = wanted.observes || hasObserverNote(wanted.dataDirectory);
+  const observes = wanted.observes || hasObserverState(wanted.dataDirectory);
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
-  refuseForeign(wanted, platform.disk);
+  rejectEtcdData(wanted, platform.disk);
 
   // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
   // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
@@ -142,7 +142,7 @@ export async function openServer(
   const caController = observes ? null : await caControllerOf(wanted, platform, log.for("authority"));
   const tls = openTls(wanted, platform, log.for("tls"));
   const listeners = new Listeners(wanted, tls, limiters, platform, log.for("http/listener"));
-  const followed = new FollowedRequests(clock, log.for("rafthttp"), hooks.peers ?? null);
+  const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
   const client = new PeerClient({
     tls: tls.peer,
     electionTimeoutMs: electionMsOf(wanted),
@@ -195,7 +195,7 @@ export async function openServer(
     const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
-    const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
+    const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
     const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
       disk: new NodeDisk(),
       log: log.for("recovery"),
@@ -241,7 +241,7 @@ export async function openServer(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
-        fetchVersions: askVersionsOf(client),
+        fetchVersions: versionFetcherOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
         network: (networkOwner, view) => {
           transport = new PeerTransport({
@@ -273,7 +273,7 @@ export async function openServer(
         corruptionFound: (error) =>
           isObserver
             ? listener.damaged(corruptionMessage(error))
-            : noteDamage(corruptionMessage(error), config, log.for("recovery")),
+            : recordCorruption(corruptionMessage(error), config, log.for("recovery")),
         corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
         removed: () => listener.removed(),
         flush: () => rpc.flush(),
@@ -281,16 +281,16 @@ export async function openServer(
       },
     );
 
-    recallDamage(member, config, log);
+    restoreCorruptionState(member, config, log);
     // It is never an observer's turn, and it must not remove backups by what it knows.
-    const backups: BackupDuty | null = isObserver
+    const backups: BackupController | null = isObserver
       ? null
       : await backupSchedulerOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
 
     const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
 
-    const askHash = askHashOf(client, member.requestTimeoutMs);
+    const askHash = hashFetcherOf(client, member.requestTimeoutMs);
     const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
 
     const serviceDeps = {
@@ -318,9 +318,9 @@ export async function openServer(
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),
-          diverged: (call) => answerDiverged(diverged, call),
+          diverged: (call) => handleDiverged(diverged, call),
           recoveryLock: answerRecoveryLock,
-          summary: (call) => answerSummary(splits, call),
+          summary: (call) => handleSummary(splits, call),
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
         fence: (call) => supersededResponse(member, unmerged, call),
@@ -389,11 +389,11 @@ function splitDetectorOf(
 }
 
 /** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
-async function caControllerOf(config: Config, platform: Platform, log: Log): Promise<AuthorityDuties | null> {
+async function caControllerOf(config: Config, platform: Platform, log: Log): Promise<JoinController | null> {
   const { builtInCa } = config;
   if (builtInCa === null) return null;
-  const { AuthorityDuties } = await import("../join/join-controller.ts");
-  return AuthorityDuties.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), {
+  const { JoinController } = await import("../join/join-controller.ts");
+  return JoinController.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), {
     ...platform,
     log,
   });
@@ -404,9 +404,9 @@ async function observerControllerOf(
   platform: Platform,
   log: Log,
   hooks: ServerHooks,
-): Promise<ObserverDuties> {
-  const { ObserverDuties } = await import("../observer/observer-controller.ts");
-  return ObserverDuties.begin(config, { ...platform, log }, (text) => hooks.waiting?.(text));
+): Promise<ObserverController> {
+  const { ObserverController } = await import("../observer/observer-controller.ts");
+  return ObserverController.begin(config, { ...platform, log }, (text) => hooks.waiting?.(text));
 }
 
 /** Null, and nothing loaded, without --backup-to. */
@@ -415,10 +415,10 @@ async function backupSchedulerOf(
   member: Member,
   client: PeerClient,
   log: Log,
-): Promise<BackupDuty | null> {
+): Promise<BackupController | null> {
   if (backups === null) return null;
-  const { BackupDuty } = await import("../backups/backup-controller.ts");
-  return new BackupDuty({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
+  const { BackupController } = await import("../backups/backup-controller.ts");
+  return new BackupController({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
 }
 
 /** Null, and nothing loaded, without --keep-quorum. */

@@ -16,7 +16,7 @@ import { Intervals, sleep } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
-import { RecoveryWatch } from "../recovery/recovery-monitor.ts";
+import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
 import { type OpenedServer, openServer } from "./open-server.ts";
 import {
@@ -50,7 +50,7 @@ export class RunningServer {
   onWaiting: (text: string) => void = () => {};
   readonly #opened: OpenedServer;
   readonly #intervals: Intervals;
-  readonly #recovery: RecoveryWatch;
+  readonly #recovery: RecoveryMonitor;
   /** The member was removed or replaced, or is being stopped: a start under way ends, and no client is served. */
   #isStopping = false;
   #hasStarted = false;
@@ -77,7 +77,7 @@ export class RunningServer {
   private constructor(opened: OpenedServer) {
     this.#opened = opened;
     this.#intervals = new Intervals(opened.platform.timers);
-    this.#recovery = new RecoveryWatch({
+    this.#recovery = new RecoveryMonitor({
       member: opened.member,
       client: opened.client,
       dataDirectory: opened.config.dataDirectory,
@@ -172,7 +172,7 @@ export class RunningServer {
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
     if (!this.#isStopping) await Promise.all([isMember && this.#recovery.askOthers(), identityMonitor.ready()]);
     if (this.#isStopping) return false;
-    if (isMember) this.#recovery.keepRoster();
+    if (isMember) this.#recovery.saveMemberList();
     listeners.openToClients(handlers);
     if (!config.builtInCa?.gathering) this.#openToJoiners();
     caController?.serve(member, client, this.#intervals);
@@ -213,7 +213,7 @@ export class RunningServer {
       },
       waiting: (text) => {
         // A rescue may have replaced the cluster, here or on another machine.
-        this.#recovery.lookForSuccessor();
+        this.#recovery.checkForStagedDirectory();
         void this.#recovery.askOthers();
         if (text === lastLogged) return;
         lastLogged = text;
@@ -228,7 +228,7 @@ export class RunningServer {
 
   #openToJoiners(): void {
     const { member, listeners, duties: caController, client, splits } = this.#opened;
-    const joinService = caController?.reception(member, client, splits);
+    const joinService = caController?.createJoinListener(member, client, splits);
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
@@ -294,7 +294,7 @@ export class RunningServer {
     if (interruption !== null) {
       // Its state may hold a part of an entry, or another history, which no client must read.
       this.#opened.listeners.abandon();
-      if (interruption.kind === "diverged") this.#recovery.keepRoster();
+      if (interruption.kind === "diverged") this.#recovery.saveMemberList();
       if (interruption.kind === "rolledBack") {
         this.#opened.log.warn(
           "the leader counts on entries that this member has acknowledged and no longer has, as after a revert of its VM or disk; it stops taking part",

@@ -86,11 +86,10 @@ export class SupervisedServer implements Host {
     const exit = await this.#supervisor.run().finally(() => this.#wait.end());
     if (exit.kind === "stopped" || exit.kind === "removed") return exit;
     if (exit.kind === "failed") throw exit.error;
-    const { comebackAdvice } = await import("../recovery/member-rejoin.ts");
-    if (exit.kind === "superseded")
-      return { ...exit, text: `${exit.text}; ${comebackAdvice(this.#config, exit.kind)}` };
+    const { rejoinAdvice } = await import("../recovery/member-rejoin.ts");
+    if (exit.kind === "superseded") return { ...exit, text: `${exit.text}; ${rejoinAdvice(this.#config, exit.kind)}` };
     const { error, cause } = exit;
-    const advice = `${error.message}; ${comebackAdvice(this.#config, cause)}`;
+    const advice = `${error.message}; ${rejoinAdvice(this.#config, cause)}`;
     throw new BootstrapError(error.message, { cause: error, advice });
   }
 
@@ -143,7 +142,7 @@ export class SupervisedServer implements Host {
         await this.#convert(action);
         break;
       case "finishRepair":
-        await (await import("../recovery/database-repair.ts")).finishMending(config, platform);
+        await (await import("../recovery/database-repair.ts")).finishRepair(config, platform);
         break;
       case "follow":
         stage(buildFollower(config.dataDirectory, action, platform), config.dataDirectory, "following", platform);
@@ -197,7 +196,7 @@ export class SupervisedServer implements Host {
       this.#config = { ...config, builtInCa: config.builtInCa && { ...config.builtInCa, invitation: null } };
     }
     if (staged === "rescued")
-      await (await import("../recovery/obsolete-rescue-check.ts")).callOffIfObsolete(config, this.#platform);
+      await (await import("../recovery/obsolete-rescue-check.ts")).cancelRescueIfObsolete(config, this.#platform);
     await adoptStaged(config, this.#platform);
   }
 
@@ -220,8 +219,8 @@ export class SupervisedServer implements Host {
     if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
     else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
     else this.#platform.log.error("the database is damaged", { error });
-    const { mend } = await import("../recovery/database-repair.ts");
-    const repair = (): Promise<boolean> => mend(this.#config, this.#platform, { canRun: error === null });
+    const { repairDatabase } = await import("../recovery/database-repair.ts");
+    const repair = (): Promise<boolean> => repairDatabase(this.#config, this.#platform, { canRun: error === null });
     const isRepaired = await this.#answeringProbes(repair);
     return isRepaired ? DONE : DECLINED;
   }
@@ -232,7 +231,7 @@ export class SupervisedServer implements Host {
 
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
     const { log } = this.#platform;
-    const { comeBack } = await import("../recovery/member-rejoin.ts");
+    const { rejoin } = await import("../recovery/member-rejoin.ts");
     // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
     if (error !== null && this.#config.builtInCa?.gathering) {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
@@ -240,7 +239,7 @@ export class SupervisedServer implements Host {
     }
     // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
     await (error === null || this.#config.builtInCa?.gathering ? this.#wait.end() : this.#wait.begin());
-    const admitted = await comeBack(this.#config, cause, this.#platform, () => this.#close());
+    const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#close());
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };
     if (error !== null) log.warn("this member gets its data from the others", { error });
@@ -259,8 +258,8 @@ export class SupervisedServer implements Host {
   }
 
   async #resync(action: ActionOf<"resync">): Promise<void> {
-    const { beginAnew } = await import("../observer/resync.ts");
-    const resync = (): Promise<void> => beginAnew(this.#config, action, this.#platform);
+    const { quarantineForResync } = await import("../observer/resync.ts");
+    const resync = (): Promise<void> => quarantineForResync(this.#config, action, this.#platform);
     await (this.#server?.answeringProbes(resync) ?? resync());
   }
 }

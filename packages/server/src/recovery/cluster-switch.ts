@@ -27,23 +27,23 @@ import { parseUrl } from "@quorate/membership";
 import { shellQuote, silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
-import { readRoster } from "../data-directory/member-list-cache.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import {
   adoptStaged,
-  asideDirectoryOf,
   buildFollower,
   layoutProblem,
-  setAside,
+  quarantine,
+  quarantineDirectoryOf,
   stage,
 } from "../data-directory/staging-and-quarantine.ts";
-import { Newcomer } from "../join/joining-member.ts";
+import { JoiningMember } from "../join/joining-member.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
-import { Authority } from "../pki/built-in-ca.ts";
+import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { isRoot, ownerFor } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
-import { UnmergedFile } from "./unmerged-writes-file.ts";
+import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
 export interface SwitchOutcome {
   /** False: nothing has changed. */
@@ -55,7 +55,7 @@ export interface SwitchOutcome {
 /** The other cluster has admitted the member. Calling this quarantines its files, and resolves with the configuration to open it with. */
 type Leave = () => Promise<Config>;
 
-const ANSWER_MS_MIN = 2000;
+const RESPONSE_TIMEOUT_MS_MIN = 2000;
 
 /** Leaves a request for the member of the directory, which takes it at once or at its next start. Throws the system's error. */
 export function requestSwitch(dataDirectory: string, text: string): void {
@@ -88,75 +88,86 @@ export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
  * Carries out the request in the directory. The member is closed. Resolves with the configuration to open it with, or with null if nothing
  * has changed. Rejects with the system's error.
  */
-export async function switchAsRequested(config: Config, world: Platform): Promise<Config | null> {
+export async function switchAsRequested(config: Config, platform: Platform): Promise<Config | null> {
   const { dataDirectory } = config;
   const path = markerPath(dataDirectory, "switchRequested");
-  const tell = (outcome: SwitchOutcome): void => writePrivateFile(outcomePath(dataDirectory), JSON.stringify(outcome));
+  const writeOutcome = (outcome: SwitchOutcome): void =>
+    writePrivateFile(outcomePath(dataDirectory), JSON.stringify(outcome));
   let leave: Leave;
   try {
     const text = readFileSync(path, "utf8");
     rmSync(path);
-    world.disk.syncDirectory(`${dataDirectory}/member`);
-    leave = await admission(config, switchRequestIn(text), true, world);
+    platform.disk.syncDirectory(`${dataDirectory}/member`);
+    leave = await admission(config, switchRequestIn(text), true, platform);
   } catch (error) {
     throwIfBroken(error);
-    world.log.warn("this member stays in its cluster", { error });
-    tell({ isDone: false, text: (error as Error).message });
+    platform.log.warn("this member stays in its cluster", { error });
+    writeOutcome({ isDone: false, text: (error as Error).message });
     return null;
   }
-  const { admitted, text } = await leaveCluster(config, leave, world);
-  tell({ isDone: true, text });
+  const { admitted, text } = await leaveCluster(config, leave, platform);
+  writeOutcome({ isDone: true, text });
   return admitted;
 }
 
 /** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
-export async function switchAtStart(config: Config, failure: Error, world: Platform): Promise<Config> {
-  const leave = await admission(config, { token: config.builtInCa!.invitation! }, false, world).catch(
+export async function switchAtStart(config: Config, failure: Error, platform: Platform): Promise<Config> {
+  const leave = await admission(config, { token: config.builtInCa!.invitation! }, false, platform).catch(
     (error: Error) => {
       if (!(error instanceof BootstrapError)) throw error;
       const text = `${failure.message}. This member does not move to that cluster, because ${error.message}`;
       throw new BootstrapError(text, { cause: error });
     },
   );
-  return (await leaveCluster(config, leave, world)).admitted;
+  return (await leaveCluster(config, leave, platform)).admitted;
 }
 
 /** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
-async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: Platform): Promise<Leave> {
-  const roster = readRoster(config.dataDirectory);
+async function admission(
+  config: Config,
+  request: SwitchRequest,
+  isExplicit: boolean,
+  platform: Platform,
+): Promise<Leave> {
+  const cached = readCachedMemberList(config.dataDirectory);
   const secret = config.builtInCa?.gathering?.secret;
   const problem =
-    switchProblem(roster, request, config.builtInCa !== null, secret !== undefined) ?? layoutProblem(config, world);
+    switchProblem(cached, request, config.builtInCa !== null, secret !== undefined) ?? layoutProblem(config, platform);
   if (problem !== null) throw new BootstrapError(problem);
   if (await isRunningIn(config.dataDirectory)) {
     throw new BootstrapError('it runs in another process: "quorate cluster rejoin TOKEN" moves a running member');
   }
-  if ("token" in request) return admissionByToken(config, request.token, isExplicit, world);
-  if (secret === undefined) return admissionByFlags(config, request.peerUrls, roster!, world);
+  if ("token" in request) return admissionByToken(config, request.token, isExplicit, platform);
+  if (secret === undefined) return admissionByFlags(config, request.peerUrls, cached!, platform);
   // In the handshake each side proves that it has the secret, so neither relies on the other's CA.
-  const network = await Handshakes.of(secret, world.timers);
+  const network = await Handshakes.of(secret, platform.timers);
   const decision = await askForJoinToken(request.peerUrls.map(parseUrl), network, request.peerUrls.join());
-  if (decision.kind === "join") return admissionByToken(config, decision.token, isExplicit, world);
+  if (decision.kind === "join") return admissionByToken(config, decision.token, isExplicit, platform);
   throw new BootstrapError(
     `its join secret gets it no join token${decision.kind === "wait" ? `: ${decision.why}` : ""}`,
   );
 }
 
-async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: Platform): Promise<Leave> {
-  const authority = new Authority(config.builtInCa!.directory);
-  if (decodeJoinToken(token).authority.equals(authority.fingerprint)) {
+async function admissionByToken(
+  config: Config,
+  token: string,
+  isExplicit: boolean,
+  platform: Platform,
+): Promise<Leave> {
+  const ca = new BuiltInCa(config.builtInCa!.directory);
+  if (decodeJoinToken(token).authority.equals(ca.fingerprint)) {
     throw new BootstrapError("the join token is one of its own cluster");
   }
-  const answer = await new Newcomer(token, config.advertisePeerUrls[0]!, world).certificateFor(authority);
+  const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);
   // Otherwise this may be an unrelated cluster, in whose directory the command was typed by mistake.
   if (!isExplicit && answer.hasMemberThere !== true) {
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }
   return async () => {
     // Client files of the cluster that ends are valid only with its CA.
-    cpSync(authority.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
-    await setAside(config, "split", world);
-    authority.accept(answer.certificate, answer.authority, codeIn(token));
+    cpSync(ca.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
+    await quarantine(config, "split", platform);
+    ca.accept(answer.certificate, answer.authority, codeIn(token));
     return { ...config, builtInCa: { ...config.builtInCa!, invitation: token } };
   };
 }
@@ -165,11 +176,11 @@ async function admissionByFlags(
   config: Config,
   peerUrls: readonly string[],
   own: Roster,
-  world: Platform,
+  platform: Platform,
 ): Promise<Leave> {
-  const client = clientOf(config, world);
-  const limitMs = Math.max(ANSWER_MS_MIN, electionMsOf(config));
-  const { answers, problems } = await fanOut(peerUrls, (url) => client.members([url], limitMs));
+  const client = clientOf(config, platform);
+  const timeoutMs = Math.max(RESPONSE_TIMEOUT_MS_MIN, electionMsOf(config));
+  const { answers, problems } = await fanOut(peerUrls, (url) => client.members([url], timeoutMs));
   if (answers.size === 0) throw new BootstrapError(problems.join("; "));
   const identity = awaitedIdentity([...answers.values()], own, config.advertisePeerUrls);
   if (identity === null) {
@@ -180,8 +191,8 @@ async function admissionByFlags(
   }
   return async () => {
     // A WAL with the new identity outranks the flags, which would start another empty cluster.
-    stage(buildFollower(config.dataDirectory, identity, world), config.dataDirectory, "following", world);
-    await adoptStaged(config, world);
+    stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
+    await adoptStaged(config, platform);
     return config;
   };
 }
@@ -189,20 +200,20 @@ async function admissionByFlags(
 async function leaveCluster(
   config: Config,
   leave: Leave,
-  world: Platform,
+  platform: Platform,
 ): Promise<{ admitted: Config; text: string }> {
-  const copy = await contentsOf(config, world);
-  const roster = readRoster(config.dataDirectory)!;
-  const held = heldText(copy?.revision ?? null, roster);
-  const record = unmergedOfLeft(copy, roster, config.advertisePeerUrls[0]!, world.clock.wallMs());
-  const unmerged = new UnmergedFile(config.dataDirectory, world.log);
-  const aside = resolve(asideDirectoryOf(config.dataDirectory));
-  const names = (): string[] => (existsSync(aside) ? readdirSync(aside) : []);
+  const copy = await contentsOf(config, platform);
+  const cached = readCachedMemberList(config.dataDirectory)!;
+  const held = heldText(copy?.revision ?? null, cached);
+  const record = unmergedOfLeft(copy, cached, config.advertisePeerUrls[0]!, platform.clock.wallMs());
+  const unmerged = new UnmergedWritesFile(config.dataDirectory, platform.log);
+  const quarantineDirectory = resolve(quarantineDirectoryOf(config.dataDirectory));
+  const names = (): string[] => (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
   const before = names();
   // The record comes first, so that no crash leaves quarantined writes of which status says nothing.
   if (record !== null) unmerged.replace(record);
   const admitted = await leave();
-  const path = resolve(aside, names().find((name) => !before.includes(name)) ?? "");
+  const path = resolve(quarantineDirectory, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
   const directory = shellQuote(path);
   const target = config.builtInCa === null ? ` --endpoints=${shellQuote(config.advertiseClientUrls[0]!)}` : "";
@@ -210,20 +221,20 @@ async function leaveCluster(
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
     `cluster, run here: quorate cluster merge ${directory} --after-revision 1${target}`;
-  world.log.warn("this member has left its cluster, and joins the one that claims its address", { advice: text });
+  platform.log.warn("this member has left its cluster, and joins the one that claims its address", { advice: text });
   return { admitted, text };
 }
 
 /** With every entry of the WAL applied. Null if the data cannot be read, which is no reason to keep two clusters. */
-async function contentsOf({ dataDirectory, walDirectory }: Config, world: Platform): Promise<Copy | null> {
+async function contentsOf({ dataDirectory, walDirectory }: Config, platform: Platform): Promise<Copy | null> {
   const scratch = `${dataDirectory}/member.counting`;
   rmSync(scratch, { recursive: true, force: true });
   try {
-    const silent = { ...world, log: silentLog, raftLog: silentLog };
+    const silent = { ...platform, log: silentLog, raftLog: silentLog };
     return await readCopy({ path: dataDirectory, walDirectory, scratch }, silent);
   } catch (error) {
     throwIfBroken(error);
-    world.log.warn("cannot count the changes of this member's cluster", { error });
+    platform.log.warn("cannot count the changes of this member's cluster", { error });
     return null;
   } finally {
     rmSync(scratch, { recursive: true, force: true });

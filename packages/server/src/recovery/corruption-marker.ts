@@ -7,13 +7,13 @@ import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
 import { writeMarker } from "../data-directory/staging-and-quarantine.ts";
 import { NodeDisk } from "../system/disk.ts";
 
-export function noteDamage(text: string, config: Config, log: Log): void {
+export function recordCorruption(text: string, config: Config, log: Log): void {
   writeMarker(config.dataDirectory, "corrupt", text, log);
   advise(config, log);
 }
 
 /** Logs the corruption that an earlier run has found, and tells the member of it. */
-export function recallDamage(member: Member, config: Config, log: Log): void {
+export function restoreCorruptionState(member: Member, config: Config, log: Log): void {
   const text = recallCorruption(member, config.dataDirectory, new NodeDisk());
   if (text === null) return;
   log.warn(`${text}; it serves the rest until it is repaired`);

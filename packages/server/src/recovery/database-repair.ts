@@ -5,7 +5,7 @@ import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { DatabaseDirectories } from "../data-directory/database-directories.ts";
-import { readRoster } from "../data-directory/member-list-cache.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { stagedIn } from "../data-directory/staging-and-quarantine.ts";
 import { fetchDatabase } from "../peers/database-fetcher.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
@@ -17,44 +17,44 @@ import { clientOf } from "./member-rejoin.ts";
  * the log says why. A member that `canRun` with its damage gives up soon. Another one waits for as long as no other member answers at
  * all, as it would wait for them to elect a leader.
  */
-export async function mend(
+export async function repairDatabase(
   config: Config,
-  world: Platform,
+  platform: Platform,
   { canRun }: { readonly canRun: boolean },
 ): Promise<boolean> {
-  const others = donorsOf(readRoster(config.dataDirectory), config.initialCluster, config.advertisePeerUrls);
+  const others = donorsOf(readCachedMemberList(config.dataDirectory), config.initialCluster, config.advertisePeerUrls);
   if (others.length === 0) return false;
   try {
-    return await withLog(config, world, async (log) => {
+    return await withLog(config, platform, async (log) => {
       const hasSecret = Boolean(config.builtInCa?.gathering);
       const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
       const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
-      const mending = mendingOf(config, world, log);
-      const isFetched = await mending.fetch(giversAt(others, config, world, log), {
+      const repair = repairOf(config, platform, log);
+      const isFetched = await repair.fetch(donorsAt(others, config, platform, log), {
         canRun,
         waitsForPeers: waitsOn,
         isCanceled: isCalledOff,
       });
-      return isFetched ? mending.finish() : isCalledOff();
+      return isFetched ? repair.finish() : isCalledOff();
     });
   } catch (error) {
     throwIfBroken(error);
-    world.log.warn("cannot mend the database", { error });
+    platform.log.warn("cannot mend the database", { error });
     return false;
   }
 }
 
 /** Takes the steps that a crash has left. Rejects with DirectoryLockError, the log's error or the system's. */
-export async function finishMending(config: Config, world: Platform): Promise<void> {
-  await withLog(config, world, (log) => mendingOf(config, world, log).finish());
+export async function finishRepair(config: Config, platform: Platform): Promise<void> {
+  await withLog(config, platform, (log) => repairOf(config, platform, log).finish());
 }
 
-async function withLog<T>(config: Config, world: Platform, work: (log: OfflineWal) => Promise<T>): Promise<T> {
+async function withLog<T>(config: Config, platform: Platform, work: (log: OfflineWal) => Promise<T>): Promise<T> {
   const locks = [await DirectoryLock.acquire(`${config.dataDirectory}/member`)];
   let log: OfflineWal | null = null;
   try {
     locks.push(await DirectoryLock.acquire(config.walDirectory));
-    log = new OfflineWal(config.walDirectory, world);
+    log = new OfflineWal(config.walDirectory, platform);
     return await work(log);
   } finally {
     log?.close();
@@ -62,19 +62,24 @@ async function withLog<T>(config: Config, world: Platform, work: (log: OfflineWa
   }
 }
 
-function mendingOf(config: Config, world: Platform, log: OfflineWal): DatabaseRepair {
+function repairOf(config: Config, platform: Platform, log: OfflineWal): DatabaseRepair {
   const databasesAt = (directory: string): DatabaseDirectories =>
-    new DatabaseDirectories(directory, directory, world.log, storageMachine(config.isSynced, world.disk));
+    new DatabaseDirectories(directory, directory, platform.log, storageMachine(config.isSynced, platform.disk));
   return new DatabaseRepair({
     memberDirectory: `${config.dataDirectory}/member`,
     wal: log,
-    platform: world,
+    platform,
     databasesAt,
   });
 }
 
-function giversAt(others: readonly (readonly string[])[], config: Config, world: Platform, log: OfflineWal): Donor[] {
-  const client = clientOf(config, world);
+function donorsAt(
+  others: readonly (readonly string[])[],
+  config: Config,
+  platform: Platform,
+  log: OfflineWal,
+): Donor[] {
+  const client = clientOf(config, platform);
   const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
   const local = { ...log.identity, ...versions, peerUrls: config.advertisePeerUrls };
   return others.map((peerUrls) => ({

@@ -9,7 +9,7 @@ import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { text } from "../http/responses.ts";
 import type { PeerCall } from "../peers/router.ts";
 
-export function answerDiverged(diverged: DivergedPeers, { request, respond }: PeerCall): void {
+export function handleDiverged(diverged: DivergedPeers, { request, respond }: PeerCall): void {
   const id = idOf(headerOf(request.headers, "x-server-from"));
   if (id === null) respond(text(400, ""));
   else respond(text(diverged.heard(id, request.method !== "POST") ? 204 : 410, ""));

@@ -31,7 +31,7 @@ export function ownerProblem({ uid, directory }: Owner): string | null {
 }
 
 /** Gives `directory` and all that is in it to `owner`, if this process is root's. Returns `directory`. Throws the system's error. */
-export function handedTo({ uid, gid }: Owner, directory: string): string {
+export function chownedTo({ uid, gid }: Owner, directory: string): string {
   if (!isRoot()) return directory;
   for (const name of ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })]) {
     lchownSync(join(directory, name), uid, gid);

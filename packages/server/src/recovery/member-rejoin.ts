@@ -8,60 +8,60 @@ import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmis
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
-import { readRoster } from "../data-directory/member-list-cache.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
-import { setAside } from "../data-directory/staging-and-quarantine.ts";
-import { Newcomer } from "../join/joining-member.ts";
+import { quarantine } from "../data-directory/staging-and-quarantine.ts";
+import { JoiningMember } from "../join/joining-member.ts";
 import { PeerClient } from "../peers/peer-client.ts";
-import { Authority } from "../pki/built-in-ca.ts";
+import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { Credentials } from "../tls/credentials.ts";
 
-const ANSWER_MS = 2000;
-const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
+const RESPONSE_TIMEOUT_MS = 2000;
+const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
  * Resolves with the configuration to open the emptied directory with, or else nothing has changed: with "leaderless" if the member
  * can rejoin once the others have a leader, and with null if it needs an operator. `free` is awaited before files are moved, for a member that has them open.
  * Rejects with DirectoryLockError or the system's error.
  */
-export async function comeBack(
+export async function rejoin(
   config: Config,
-  trouble: RejoinCause,
-  world: Platform,
+  cause: RejoinCause,
+  platform: Platform,
   free?: () => Promise<void>,
 ): Promise<Config | "leaderless" | null> {
-  const roster = readRoster(config.dataDirectory);
-  const outcome = await readmit(trouble, {
+  const cached = readCachedMemberList(config.dataDirectory);
+  const outcome = await readmit(cause, {
     mode: config.builtInCa === null ? "flags" : config.builtInCa.gathering === null ? "ca" : "secret",
-    isAwaited: () => isAwaited(config, roster, world),
-    issueToken: () => inviteItself(config, roster, world),
-    hasUnusedToken: () => hasUnusedToken(config, roster),
-    redeemToken: () => isInvited(config, world),
+    isAwaited: () => isAwaited(config, cached, platform),
+    issueToken: () => issueOwnJoinToken(config, cached, platform),
+    hasUnusedToken: () => hasUnusedToken(config, cached),
+    redeemToken: () => redeemJoinToken(config, platform),
     close: async () => free?.(),
-    quarantine: async () => void (await setAside(config, trouble, world)),
+    quarantine: async () => void (await quarantine(config, cause, platform)),
   });
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   // Without any, a machine with a secret would look for the others once more.
-  const invitation = config.builtInCa?.gathering ? new Authority(config.builtInCa.directory).invitation : null;
-  const authority = config.builtInCa === null ? null : { ...config.builtInCa, invitation };
+  const joinToken = config.builtInCa?.gathering ? new BuiltInCa(config.builtInCa.directory).invitation : null;
+  const ca = config.builtInCa === null ? null : { ...config.builtInCa, invitation: joinToken };
   return {
     ...config,
-    builtInCa: authority,
-    initialClusterState: authority === null ? "existing" : config.initialClusterState,
+    builtInCa: ca,
+    initialClusterState: ca === null ? "existing" : config.initialClusterState,
   };
 }
 
 /** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
-export async function announceDivergence(config: Config, isMerged: boolean, world: Platform): Promise<boolean> {
-  const roster = readRoster(config.dataDirectory);
-  if (roster === null) return true;
-  const { clusterId, memberId, members } = roster;
-  const client = clientOf(config, world);
+export async function announceDivergence(config: Config, isMerged: boolean, platform: Platform): Promise<boolean> {
+  const cached = readCachedMemberList(config.dataDirectory);
+  if (cached === null) return true;
+  const { clusterId, memberId, members } = cached;
+  const client = clientOf(config, platform);
   const isStillMemberAt = async ({ peerUrls }: Member): Promise<boolean> => {
     const [{ isRemoved }, news] = await Promise.all([
-      client.announceDivergence(peerUrls, roster, isMerged, ANSWER_MS),
-      client.supersession(peerUrls, clusterId, memberId, ANSWER_MS),
+      client.announceDivergence(peerUrls, cached, isMerged, RESPONSE_TIMEOUT_MS),
+      client.supersession(peerUrls, clusterId, memberId, RESPONSE_TIMEOUT_MS),
     ]);
     return !isRemoved && news.kind !== "answered";
   };
@@ -69,86 +69,86 @@ export async function announceDivergence(config: Config, isMerged: boolean, worl
   return [...(await fanOut(others, isStillMemberAt)).answers.values()].every(Boolean);
 }
 
-/** What an operator can do for a member that {@link comeBack} has found no way for. */
-export function comebackAdvice(config: Config, trouble: RejoinCause): string {
-  const { name, builtInCa: authority, dataDirectory } = config;
+/** What an operator can do for a member that {@link rejoin} has found no way for. */
+export function rejoinAdvice(config: Config, cause: RejoinCause): string {
+  const { name, builtInCa: ca, dataDirectory } = config;
   const wayIn =
-    authority === null
-      ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
+    ca === null
+      ? `run "quorate cluster ${cause === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
       : BY_INVITATION;
-  if (trouble === "cloned") return `to make this machine a new member, ${wayIn}; the copy is kept aside then`;
-  if (trouble !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
+  if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is kept aside then`;
+  if (cause !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
-  if (readRoster(dataDirectory)?.members.length === 1)
+  if (readCachedMemberList(dataDirectory)?.members.length === 1)
     return `this member has no others to get its data from, so ${salvage}`;
-  const ifWell = authority === null ? wayIn : `start this one again, or ${wayIn}`;
+  const ifHealthy = ca === null ? wayIn : `start this one again, or ${wayIn}`;
   return (
-    `if most of the other members are well, ${ifWell}: it keeps the damaged files aside and gets its data from them. If not, ` +
+    `if most of the other members are well, ${ifHealthy}: it keeps the damaged files aside and gets its data from them. If not, ` +
     `go on with "quorate cluster rescue" where the data is whole, or with "quorate cluster restore" and a backup, or ${salvage}`
   );
 }
 
-async function isAwaited(config: Config, roster: Roster | null, world: Platform): Promise<boolean> {
+async function isAwaited(config: Config, cached: Roster | null, platform: Platform): Promise<boolean> {
   const isOwn = (url: string): boolean => config.advertisePeerUrls.includes(url);
-  const urls = [...config.initialCluster, ...(roster?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
-  const client = clientOf(config, world);
+  const urls = [...config.initialCluster, ...(cached?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
+  const client = clientOf(config, platform);
   const others = new Set(urls.filter((url) => !isOwn(url)));
-  const { answers } = await fanOut(others, (url) => client.members([url], ANSWER_MS));
+  const { answers } = await fanOut(others, (url) => client.members([url], RESPONSE_TIMEOUT_MS));
   const isSuccessor = (listed: Member): boolean =>
-    isAwaitedReplacement(listed, config.advertisePeerUrls, roster?.memberId);
+    isAwaitedReplacement(listed, config.advertisePeerUrls, cached?.memberId);
   return [...answers.values()].some(({ members }) => members.some(isSuccessor));
 }
 
 /** False for the token by which this member came, which a unit file keeps. */
-function hasUnusedToken({ builtInCa: authority }: Config, roster: Roster | null): boolean {
-  const code = authority?.invitation ?? null;
-  return code !== null && decodeJoinToken(code).memberId !== roster?.memberId;
+function hasUnusedToken({ builtInCa: ca }: Config, cached: Roster | null): boolean {
+  const code = ca?.invitation ?? null;
+  return code !== null && decodeJoinToken(code).memberId !== cached?.memberId;
 }
 
 /** With "now", the directory has a join token. */
-async function inviteItself(
+async function issueOwnJoinToken(
   config: Config,
-  roster: Roster | null,
-  world: Platform,
+  cached: Roster | null,
+  platform: Platform,
 ): Promise<ReturnType<typeof whenToRejoin>> {
-  const authority = new Authority(config.builtInCa!.directory);
-  if (roster === null || !authority.hasKey) return "never";
-  const others = roster.members.filter(({ id }) => id !== roster.memberId);
-  const client = clientOf(config, world);
+  const ca = new BuiltInCa(config.builtInCa!.directory);
+  if (cached === null || !ca.hasKey) return "never";
+  const others = cached.members.filter(({ id }) => id !== cached.memberId);
+  const client = clientOf(config, platform);
   const list = await client.members(
     others.flatMap(({ peerUrls }) => peerUrls),
-    ANSWER_MS,
+    RESPONSE_TIMEOUT_MS,
   );
-  const asked = list.kind === "answered" ? list.members.filter(({ id }) => id !== roster.memberId) : [];
-  const { answers } = await fanOut(asked, (member) => client.report(member, roster.clusterId, ANSWER_MS));
-  const seats = (list.kind === "answered" ? list : roster).members.map((member) => {
+  const asked = list.kind === "answered" ? list.members.filter(({ id }) => id !== cached.memberId) : [];
+  const { answers } = await fanOut(asked, (member) => client.report(member, cached.clusterId, RESPONSE_TIMEOUT_MS));
+  const memberStates = (list.kind === "answered" ? list : cached).members.map((member) => {
     const outcome = answers.get(member);
     return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
   });
-  const listed = seats.find(({ id }) => id === roster.memberId)?.peerUrls ?? [];
-  const when = whenToRejoin(roster.memberId, seats, !listed.includes(config.advertisePeerUrls[0]!));
+  const listed = memberStates.find(({ id }) => id === cached.memberId)?.peerUrls ?? [];
+  const when = whenToRejoin(cached.memberId, memberStates, !listed.includes(config.advertisePeerUrls[0]!));
   if (when !== "now") return when;
-  const well = seats.filter(({ hasLeader }) => hasLeader).flatMap(({ peerUrls }) => peerUrls);
-  authority.keepInvitation(authority.invite(well, world.clock.wallMs() + INVITED_FOR_MS));
+  const healthyUrls = memberStates.filter(({ hasLeader }) => hasLeader).flatMap(({ peerUrls }) => peerUrls);
+  ca.saveJoinToken(ca.invite(healthyUrls, platform.clock.wallMs() + JOIN_TOKEN_TTL_MS));
   return when;
 }
 
-async function isInvited(config: Config, world: Platform): Promise<boolean> {
-  const { directory, invitation, gathering } = config.builtInCa!;
-  const introduce = (code: string): Promise<void> =>
-    new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
+async function redeemJoinToken(config: Config, platform: Platform): Promise<boolean> {
+  const { directory, invitation: joinToken, gathering } = config.builtInCa!;
+  const obtainCertificate = (code: string): Promise<void> =>
+    new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory));
   if (gathering !== null) {
     const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-    await findCluster(config, { gathering, knowsCluster: true, redeem: introduce }, world);
+    await findCluster(config, { gathering, knowsCluster: true, redeem: obtainCertificate }, platform);
     return true;
   }
-  if (invitation === null) return false;
+  if (joinToken === null) return false;
   try {
-    await introduce(invitation);
+    await obtainCertificate(joinToken);
     return true;
   } catch (error) {
     if (!(error instanceof BootstrapError)) throw error;
-    world.log.warn("the invitation of --join does not bring this member back", { error });
+    platform.log.warn("the invitation of --join does not bring this member back", { error });
     return false;
   }
 }

@@ -8,12 +8,12 @@ import { type HttpResponse, json } from "../http/responses.ts";
 import { urlsOf } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
-import type { UnmergedFile } from "./unmerged-writes-file.ts";
+import type { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
 /** The response to any request by a member of a cluster that was replaced; null for other callers. */
 export function supersededResponse(
   member: MemberView,
-  unmerged: UnmergedFile,
+  unmerged: UnmergedWritesFile,
   { request, path }: PeerCall,
 ): HttpResponse | null {
   const { headers } = request;
@@ -24,7 +24,7 @@ export function supersededResponse(
   const position = positionIn(headerOf(headers, POSITION_HEADER));
   const peerUrl = urlsOf([headerOf(headers, "x-peerurls")])?.[0]?.text;
   if (position !== null && peerUrl !== undefined)
-    unmerged.heard(lineageOf(member.state)!, { ...position, clusterId, memberId, peerUrl });
+    unmerged.recordCaller(lineageOf(member.state)!, { ...position, clusterId, memberId, peerUrl });
   if (path === ROUTES.lineage.path) return json(200, JSON.stringify(news));
   return {
     status: request.method === "GET" ? 410 : 403,

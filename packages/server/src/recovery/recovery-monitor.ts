@@ -12,13 +12,13 @@ import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescu
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
-import { writeRoster } from "../data-directory/member-list-cache.ts";
+import { writeCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { stagedIn, withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
 
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
-interface RecoveryWatchOptions {
+interface RecoveryMonitorOptions {
   readonly member: Member;
   readonly client: Pick<PeerClient, "databaseOffer" | "supersession">;
   readonly dataDirectory: string;
@@ -27,13 +27,13 @@ interface RecoveryWatchOptions {
   readonly replaced: (interruption: Interruption) => void;
 }
 
-export class RecoveryWatch {
+export class RecoveryMonitor {
   readonly repairs: RepairMonitor;
-  readonly #options: RecoveryWatchOptions;
+  readonly #options: RecoveryMonitorOptions;
   readonly #inquiry: LineageInquiry;
-  #writtenRoster = "";
+  #writtenMemberList = "";
 
-  constructor(options: RecoveryWatchOptions) {
+  constructor(options: RecoveryMonitorOptions) {
     this.#options = options;
     this.#inquiry = new LineageInquiry(options);
     const { member, client, replaced } = options;
@@ -47,9 +47,9 @@ export class RecoveryWatch {
   }
 
   start(intervals: Intervals): void {
-    intervals.every(LOOK_EVERY_MS, () => {
-      this.keepRoster();
-      this.lookForSuccessor();
+    intervals.every(POLL_INTERVAL_MS, () => {
+      this.saveMemberList();
+      this.checkForStagedDirectory();
       void this.repairs.check();
     });
   }
@@ -69,13 +69,13 @@ export class RecoveryWatch {
     return this.#inquiry.askOthers();
   }
 
-  keepRoster(): void {
+  saveMemberList(): void {
     const { member, dataDirectory, log } = this.#options;
     const encoded = encodeRoster(rosterOf(member));
-    if (encoded === this.#writtenRoster) return;
-    this.#writtenRoster = encoded;
+    if (encoded === this.#writtenMemberList) return;
+    this.#writtenMemberList = encoded;
     try {
-      writeRoster(dataDirectory, encoded);
+      writeCachedMemberList(dataDirectory, encoded);
     } catch (error) {
       throwIfBroken(error);
       log.warn("cannot write down who the members are", { error });
@@ -83,7 +83,7 @@ export class RecoveryWatch {
   }
 
   /** Interrupts the member if a directory is staged. */
-  lookForSuccessor(): void {
+  checkForStagedDirectory(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
     if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
     const kind = stagedIn(dataDirectory);

@@ -26,21 +26,21 @@ import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { notedSettings } from "../backups/settings-file.ts";
+import { savedSettings } from "../backups/settings-file.ts";
 import { callerAt } from "../bootstrap/lost-disk-detection.ts";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
-import { holdDatabase } from "../data-directory/database-directories.ts";
-import { readRoster } from "../data-directory/member-list-cache.ts";
-import { hasObserverNote } from "../data-directory/observer-state-file.ts";
-import { makeDurably, refuseForeign } from "../data-directory/open-data-directory.ts";
+import { hasDatabase } from "../data-directory/database-directories.ts";
+import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+import { hasObserverState } from "../data-directory/observer-state-file.ts";
+import { makeDurably, rejectEtcdData } from "../data-directory/open-data-directory.ts";
 import {
   buildFollower,
   discardFollower,
   layoutProblem,
-  requireRoomToAdopt,
+  requireSpaceToAdopt,
   stage,
   stagedIn,
   withdraw,
@@ -48,22 +48,22 @@ import {
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
-import { machineWorld } from "../offline-tools/staging-directory.ts";
+import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import { Authority, randomId } from "../pki/built-in-ca.ts";
+import { BuiltInCa, randomId } from "../pki/built-in-ca.ts";
 import { ownCertificates } from "../pki/local-ca.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
-import { handedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
+import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
-export { isRunningIn, readRoster };
+export { isRunningIn, readCachedMemberList };
 
-export interface SiteOptions {
+export interface RecoveryTargetOptions {
   /** Flags of `quorate serve` without their dashes, which say where the data is and, for an empty directory, who its member will be. */
   readonly settings: Settings;
   /** The files of the certificate that this command shows at https peer URLs. Null: the certificates in the data directory. */
@@ -77,7 +77,7 @@ export interface CorruptDirectory {
   readonly salvage: (sources: SalvageSources) => SalvagedCopy;
 }
 
-export interface Founding extends NewClusterOptions {
+export interface NewClusterPlan extends NewClusterOptions {
   readonly copy: Copy;
   /** Other copies that were read, of which one may have the key of the authority. */
   readonly others: readonly Copy[];
@@ -86,13 +86,13 @@ export interface Founding extends NewClusterOptions {
 }
 
 /** A member looks for a successor twice a second, and gives its calls a second to end. */
-const TAKEN_WITHIN_MS = 20_000;
-const ANSWER_MS = 2000;
-const LOOK_EVERY_MS = 100;
+const ADOPTION_TIMEOUT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 100;
 
-export class Site {
+export class RecoveryTarget {
   readonly config: Config;
-  readonly #world: Platform = machineWorld(silentLog);
+  readonly #platform: Platform = machinePlatform(silentLog);
   readonly #client: PeerClient;
   readonly #scratch: string;
   readonly #owner: Owner;
@@ -104,31 +104,31 @@ export class Site {
   #offered: "rescued" | "restored" | null = null;
 
   /** Rejects with the reason if the directory cannot be used, or another such command works in it. Close it after use. */
-  static async open(options: SiteOptions): Promise<Site> {
-    const site = new Site(options);
-    refuseForeign(site.config, site.#world.disk);
-    const { dataDirectory, walDirectory } = site.config;
+  static async open(options: RecoveryTargetOptions): Promise<RecoveryTarget> {
+    const target = new RecoveryTarget(options);
+    rejectEtcdData(target.config, target.#platform.disk);
+    const { dataDirectory, walDirectory } = target.config;
     const problem =
       newDirectoryProblem("data-dir", dataDirectory) ??
       newDirectoryProblem("wal-dir", walDirectory) ??
-      layoutProblem(site.config, site.#world) ??
-      ownerProblem(site.#owner);
+      layoutProblem(target.config, target.#platform) ??
+      ownerProblem(target.#owner);
     if (problem !== null) throw new RefusedError(problem);
-    if (hasObserverNote(dataDirectory)) {
+    if (hasObserverState(dataDirectory)) {
       throw new RefusedError(
         `${dataDirectory} is an observer's, which follows a new cluster by itself and begins none: run this on the machine of a member, ` +
           "or with --address and another --data-dir. There this directory may be named as a copy",
       );
     }
-    makeDurably(site.#scratch, site.#world);
+    makeDurably(target.#scratch, target.#platform);
     // If this command is killed, the next one takes the owner from the directories that this one has made.
-    if (site.#isNew && existsSync(site.#owner.directory)) handedTo(site.#owner, site.#owner.directory);
-    site.#lock = await DirectoryLock.acquire(site.#scratch);
-    rmSync(`${site.#scratch}/work`, { recursive: true, force: true });
-    return site;
+    if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
+    target.#lock = await DirectoryLock.acquire(target.#scratch);
+    rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
+    return target;
   }
 
-  private constructor({ settings, tls }: SiteOptions) {
+  private constructor({ settings, tls }: RecoveryTargetOptions) {
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);
     // On the data's own disk, which has room, and from which a directory can be renamed into place.
@@ -143,11 +143,11 @@ export class Site {
     };
     const shown = Object.entries(peerTls).filter((each): each is [string, string] => each[1] !== undefined);
     const listening: [string, string][] = files === null ? [] : [["listen-peer-urls", "https://localhost:2380"]];
-    this.#client = clientOf(configOf(new Map([...shown, ...listening]), true), this.#world);
+    this.#client = clientOf(configOf(new Map([...shown, ...listening]), true), this.#platform);
   }
 
   get hasMember(): boolean {
-    return holdsMember(this.config);
+    return hasMemberData(this.config);
   }
 
   /** Who gets the files that this command makes, if it runs as root; null for any other user, who keeps them. */
@@ -158,7 +158,7 @@ export class Site {
   /** The backup settings that a copy or the member here has recorded, the most recent kind of record first. */
   backupSettingsOf(copies: readonly Copy[]): BackupSettings | undefined {
     const directories = [this.config.dataDirectory, ...copies.map(({ path }) => path)];
-    return [...directories.map(notedSettings), ...copies.map(({ backups }) => backups)].find(
+    return [...directories.map(savedSettings), ...copies.map(({ backups }) => backups)].find(
       (each) => each !== undefined,
     );
   }
@@ -166,7 +166,7 @@ export class Site {
   /** A path on the data's own disk at which nothing is yet. Whatever is put there goes when the site is closed. */
   freePath(): string {
     const path = `${this.#scratch}/work/copy-${++this.#copyCount}`;
-    makeDurably(dirname(path), this.#world);
+    makeDurably(dirname(path), this.#platform);
     return path;
   }
 
@@ -176,7 +176,7 @@ export class Site {
     const scratch = this.freePath();
     return readCopy(
       path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, walDirectory: walOfPath, scratch },
-      this.#world,
+      this.#platform,
     );
   }
 
@@ -185,14 +185,14 @@ export class Site {
    * if no data in it is corrupt. Fails as `filesOf` does.
    */
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
-    const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
-    if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
+    const paths = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
+    if (!existsSync(paths.walDirectory) || !hasMemberData(paths)) return null;
     const { filesOf, salvageCopy } = await import("../offline-tools/salvage-directory.ts");
-    const files = filesOf(place);
+    const files = filesOf(paths);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
     const salvage: CorruptDirectory["salvage"] = (sources) =>
-      salvageCopy(place, { ...sources, scratch: this.freePath(), files }, this.#world);
-    return { path: place.dataDirectory, files, salvage };
+      salvageCopy(paths, { ...sources, scratch: this.freePath(), files }, this.#platform);
+    return { path: paths.dataDirectory, files, salvage };
   }
 
   /**
@@ -200,30 +200,30 @@ export class Site {
    * cluster can begin with them, but a salvage can take records from them. Fails as `filesOf` does.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
-    if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !holdDatabase(`${path}/member`))
+    if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
       return null;
     const { filesOf } = await import("../offline-tools/salvage-directory.ts");
     const walDirectory = this.freePath();
-    makeDurably(walDirectory, this.#world);
+    makeDurably(walDirectory, this.#platform);
     return filesOf({ dataDirectory: path, walDirectory });
   }
 
   /** The members that run, the one here included. */
-  look({ members, clusterId }: Roster): Promise<Sighting[]> {
-    return lookForAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#world.timers), ownUrls: [] });
+  findRunningMembers({ members, clusterId }: Roster): Promise<Sighting[]> {
+    return lookForAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#platform.timers), ownUrls: [] });
   }
 
   /**
    * The peer URL at which a cluster answers that goes on without the member here: by a rescue or a restore, or with the old id, as after
    * --force-new-cluster. Null if none does.
    */
-  async successorOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
+  async replacementClusterOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
     const client = this.#client;
     const goesOn = async ({ id, peerUrls }: Member): Promise<boolean> => {
       const [news, list, told] = await Promise.all([
-        client.supersession(peerUrls, clusterId, memberId, ANSWER_MS),
-        client.members(peerUrls, ANSWER_MS),
-        client.report({ id, peerUrls }, clusterId, ANSWER_MS),
+        client.supersession(peerUrls, clusterId, memberId, RESPONSE_TIMEOUT_MS),
+        client.members(peerUrls, RESPONSE_TIMEOUT_MS),
+        client.report({ id, peerUrls }, clusterId, RESPONSE_TIMEOUT_MS),
       ]);
       return goesOnWithout(memberId, {
         isSuperseded: news.kind === "answered",
@@ -236,22 +236,22 @@ export class Site {
   }
 
   /** Takes the recovery locks of the running members of the new cluster. Resolves with null, or with why the command must not go on. */
-  async lockMembers({ old, own, along }: Founding, isRunning: boolean): Promise<string | null> {
+  async lockMembers({ old, own, along }: NewClusterPlan, isRunning: boolean): Promise<string | null> {
     if (old === null) return null;
     const running = [...(isRunning ? [own] : []), ...along.filter(({ dataDirectory }) => dataDirectory === undefined)];
     return takeRecoveryLocks(running, ({ peerUrls }) =>
-      this.#client.recoveryLock(peerUrls, old.clusterId, own.peerUrls[0]!, ANSWER_MS),
+      this.#client.recoveryLock(peerUrls, old.clusterId, own.peerUrls[0]!, RESPONSE_TIMEOUT_MS),
     );
   }
 
   /** Whether the new cluster gets an authority that no client knows. A voter that is taken along would hand the old one's key over. */
-  makesAuthority(founding: Founding): boolean {
-    const authority = this.#keylessAuthority();
-    return authority !== null && this.#caSource(authority, founding).kind === "create";
+  createsCa(plan: NewClusterPlan): boolean {
+    const ca = this.#keylessCa();
+    return ca !== null && this.#caSource(ca, plan).kind === "create";
   }
 
   /** The member here has been shown to lack entries that it had confirmed, and does not start. */
-  get isForgetful(): boolean {
+  get isRolledBack(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
   }
 
@@ -267,26 +267,26 @@ export class Site {
 
   /** Listens in place of a member that does not run, for members that have joined while it was away. See `callerAt`. */
   callerAt(peerUrl: string): Promise<string | null> {
-    return callerAt(parseUrl(peerUrl), this.#world.timers);
+    return callerAt(parseUrl(peerUrl), this.#platform.timers);
   }
 
   /**
    * Builds the new cluster's first member. Nothing has changed before the call that it resolves with puts that in place. If the member
    * here `isRunning`, the call waits until it has taken its successor, and rejects with RefusedError if it does not.
    */
-  async build(founding: Founding): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
-    const { by, old, along } = founding;
-    const world = this.#world;
+  async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
+    const { by, old, along } = plan;
+    const platform = this.#platform;
     // A snapshot has no identity file. It counts as a copy of the history here.
     const [source, ids] =
-      founding.copy.roster === null ? [this.config.dataDirectory, old] : [founding.copy.path, founding.copy.roster];
-    const forced = ids === null ? undefined : storedFork(source, ids, world);
-    const { bootstrap, contents, successors } = newCluster({ ...founding, forced }, randomId, world.clock.wallMs());
+      plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
+    const forced = ids === null ? undefined : storedFork(source, ids, platform);
+    const { bootstrap, contents, successors } = newCluster({ ...plan, forced }, randomId, platform.clock.wallMs());
     const { clusterId } = bootstrap;
     const directory = `${this.#scratch}/work/member`;
-    makeDurably(`${directory}/wal`, world);
-    await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...world, storage: storageMachine() });
-    world.disk.syncDirectory(directory);
+    makeDurably(`${directory}/wal`, platform);
+    await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...platform, storage: storageMachine() });
+    platform.disk.syncDirectory(directory);
 
     return async (isRunning) => {
       const { dataDirectory } = this.config;
@@ -297,18 +297,18 @@ export class Site {
       try {
         // Whatever needs space comes before the first directory is staged, so that a full volume changes nothing.
         for (const { member, there } of stopped) {
-          makeDurably(there, world);
-          followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, world));
+          makeDurably(there, platform);
+          followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, platform));
         }
-        requireRoomToAdopt(this.config, directory);
-        makeDurably(dataDirectory, world);
-        this.#provideAuthority(founding);
+        requireSpaceToAdopt(this.config, directory);
+        makeDurably(dataDirectory, platform);
+        this.#provideCa(plan);
         const kind = by === "rescue" ? "rescued" : "restored";
-        if (this.#isNew) handedTo(this.#owner, this.#owner.directory);
-        stage(handedTo(this.#owner, directory), dataDirectory, kind, world);
-        if (isRunning) await this.#untilTaken(kind, old);
+        if (this.#isNew) chownedTo(this.#owner, this.#owner.directory);
+        stage(chownedTo(this.#owner, directory), dataDirectory, kind, platform);
+        if (isRunning) await this.#untilAdopted(kind, old);
         for (const [there, follower] of followers)
-          stage(handedTo(ownerFor(there), follower), there, "following", world);
+          stage(chownedTo(ownerFor(there), follower), there, "following", platform);
       } finally {
         for (const { there } of stopped) discardFollower(there);
       }
@@ -316,26 +316,26 @@ export class Site {
     };
   }
 
-  async #untilTaken(kind: "rescued" | "restored", old: Roster | null): Promise<void> {
+  async #untilAdopted(kind: "rescued" | "restored", old: Roster | null): Promise<void> {
     const { dataDirectory } = this.config;
     this.#offered = kind;
-    for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += LOOK_EVERY_MS) {
-      if (waitedMs >= TAKEN_WITHIN_MS && withdraw(dataDirectory, kind)) {
+    for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += POLL_INTERVAL_MS) {
+      if (waitedMs >= ADOPTION_TIMEOUT_MS && withdraw(dataDirectory, kind)) {
         throw new RefusedError(
           "the member here has not taken the new data, and goes on as it was: stop it, and try again",
         );
       }
-      await sleep(this.#world.timers, LOOK_EVERY_MS);
+      await sleep(this.#platform.timers, POLL_INTERVAL_MS);
     }
     this.#offered = null;
-    if (old !== null && readRoster(dataDirectory)?.clusterId === old.clusterId) {
+    if (old !== null && readCachedMemberList(dataDirectory)?.clusterId === old.clusterId) {
       throw new RefusedError("the cluster has a leader again, so its member here has called the rescue off");
     }
   }
 
   /** The members of the new cluster, as the one here lists them; those that serve have client URLs. Null: it does not answer yet. */
   async membersOf({ clusterId, memberId, members }: Bootstrap): Promise<readonly Member[] | null> {
-    const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, ANSWER_MS);
+    const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, RESPONSE_TIMEOUT_MS);
     return list.kind === "answered" && list.clusterId === clusterId ? list.members : null;
   }
 
@@ -350,33 +350,33 @@ export class Site {
   }
 
   /** Null if the member here has no authority, or has its key. */
-  #keylessAuthority(): Authority | null {
-    const authority = new Authority(`${this.config.dataDirectory}/authority`);
-    return (this.config.builtInCa !== null || authority.exists) && !authority.hasKey ? authority : null;
+  #keylessCa(): BuiltInCa | null {
+    const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
+    return (this.config.builtInCa !== null || ca.exists) && !ca.hasKey ? ca : null;
   }
 
   /** A new machine, or a learner's, takes the authority that came with a copy, so that clients' certificates stay good, or makes one. */
-  #provideAuthority(founding: Founding): void {
-    const authority = this.#keylessAuthority();
-    if (authority === null) return;
-    makeDurably(authority.directory, this.#world);
-    const source = this.#caSource(authority, founding);
-    if (source.kind === "copy") authority.adopt(source.from);
-    else if (source.kind === "create") authority.create(this.#world.clock);
-    authority.renew(parseUrl(founding.own.peerUrls[0]!).host, this.#world.clock);
-    handedTo(this.#owner, authority.directory);
+  #provideCa(plan: NewClusterPlan): void {
+    const ca = this.#keylessCa();
+    if (ca === null) return;
+    makeDurably(ca.directory, this.#platform);
+    const source = this.#caSource(ca, plan);
+    if (source.kind === "copy") ca.adopt(source.from);
+    else if (source.kind === "create") ca.create(this.#platform.clock);
+    ca.renew(parseUrl(plan.own.peerUrls[0]!).host, this.#platform.clock);
+    chownedTo(this.#owner, ca.directory);
   }
 
-  #caSource(own: Authority, { copy, others, old, along }: Founding): CaSource<Authority> {
-    const copies = [copy, ...others].map(({ path }) => new Authority(`${path}/authority`));
+  #caSource(own: BuiltInCa, { copy, others, old, along }: NewClusterPlan): CaSource<BuiltInCa> {
+    const copies = [copy, ...others].map(({ path }) => new BuiltInCa(`${path}/authority`));
     const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
     return caSourceFor(own, copies, isVoterAlong === true);
   }
 }
 
 /** A member whose database is lost altogether still has its log, and the note of whose database it was. */
-function holdsMember({ dataDirectory, walDirectory }: MemberPaths): boolean {
-  if (holdDatabase(`${dataDirectory}/member`)) return true;
+function hasMemberData({ dataDirectory, walDirectory }: MemberPaths): boolean {
+  if (hasDatabase(`${dataDirectory}/member`)) return true;
   return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }
 

@@ -19,7 +19,7 @@ import { writePrivateFile } from "../system/private-file.ts";
 
 const FILES = { open: "unmerged.json", dismissed: "dismissed.json" } as const;
 
-export class UnmergedFile {
+export class UnmergedWritesFile {
   readonly #dataDirectory: string;
   readonly #log: Log;
   #ledger: Ledger;
@@ -43,11 +43,11 @@ export class UnmergedFile {
   }
 
   /** The record is durable on return. The file is written only when a caller has something new, a few times after a rescue. */
-  heard(lineage: Lineage, caller: OldCaller): void {
+  recordCaller(lineage: Lineage, caller: OldCaller): void {
     for (const record of withCaller([], lineage, caller)) this.add(record);
   }
 
-  /** As {@link heard}, for a member of a rival history. */
+  /** As {@link recordCaller}, for a member of a rival history. */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
   /** As {@link add}, for a split. It replaces the cluster's record that names no directory, which an unfinished quarantine leaves. */

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Fetches } from "./file-prefetcher.ts";
+import { FilePrefetcher } from "./file-prefetcher.ts";
 
 test("every fetch ends, also that of a file which is gone, and never at once", async () => {
-  const fetches = new Fetches();
+  const prefetcher = new FilePrefetcher();
   let endedCount = 0;
   const paths = [import.meta.filename, `${import.meta.filename}.absent`, import.meta.dirname];
   const ending = Array.from({ length: 30 }, (_, i) =>
-    new Promise<void>((done) => fetches.add(paths[i % 3]!, i, 1024, done)).then(() => endedCount++),
+    new Promise<void>((done) => prefetcher.add(paths[i % 3]!, i, 1024, done)).then(() => endedCount++),
   );
   await Promise.resolve();
   assert.equal(endedCount, 0);

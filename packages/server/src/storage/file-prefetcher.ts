@@ -8,7 +8,7 @@ const RUNNING_MAX = 2;
 /** The system reads ahead by itself behind a long read. */
 const FETCHED_BYTES_MAX = 2 * 1024 * 1024;
 
-export class Fetches {
+export class FilePrefetcher {
   readonly #waiting = new Set<() => void>();
   #runningCount = 0;
 

@@ -8,7 +8,7 @@ import { volumeSpace } from "../system/volume-space.ts";
 /** With `isSynced` false nothing is forced to the disk: it survives the end of the process, but not that of the machine. */
 export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): StorageDisk {
   const disk = new NodeDisk({
-    openFile: withRightsOfDatabase(openFile),
+    openFile: withDatabasePermissions(openFile),
     ...(isSynced ? {} : { durableWriteMethod: "none" }),
   });
   return { disk, freeBytes };
@@ -23,7 +23,7 @@ export function freeBytes(directory: string): number {
  * Gives new files of a database the owner and the rights of its file `version`. If root runs a tool on a member's directory, the
  * member must be able to open what the tool has made; and a volume may be open to a group, whose users take turns.
  */
-function withRightsOfDatabase(openFile: OpenFile): OpenFile {
+function withDatabasePermissions(openFile: OpenFile): OpenFile {
   return (path, flags, mode) => {
     const model =
       (flags & constants.O_CREAT) === 0 ? undefined : statSync(`${dirname(path)}/version`, { throwIfNoEntry: false });

@@ -20,7 +20,7 @@ import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/ad
 import { MachineClock } from "../system/clock.ts";
 import { descriptorLimit, extraDatabaseFiles } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
-import { Fetches } from "./file-prefetcher.ts";
+import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
@@ -30,11 +30,11 @@ const OPEN_FILES_MIN = 16;
 /** @param disk for the caller's thread. Default: one like those of the other threads. */
 export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
-  const fetches = new Fetches();
+  const prefetcher = new FilePrefetcher();
   return {
     openFilesMax: OPEN_FILES_MIN + extraDatabaseFiles(descriptorLimit()),
     clock: new MachineClock(),
-    fetch: (path, offset, sizeBytes, done) => fetches.add(path, offset, sizeBytes, done),
+    fetch: (path, offset, sizeBytes, done) => prefetcher.add(path, offset, sizeBytes, done),
     disk: disk ?? own.disk,
     freeBytes: own.freeBytes,
     later: (run) => queueMicrotask(run),
@@ -49,11 +49,11 @@ class Writer implements WriterThread {
   #answered: ((answer: WriterResponse) => void) | null = null;
   #ended: (() => void) | null = null;
   /** Why the thread is gone; null while it runs. */
-  #death: SerializedError | null = null;
+  #exitProblem: SerializedError | null = null;
 
   constructor(setup: WriterSetup, isSynced: boolean) {
     this.#thread = startThread("quorate-storage", { work: { kind: "writer", setup }, isSynced }, (problem) => {
-      this.#death = problem;
+      this.#exitProblem = problem;
       this.#answer({ kind: "failed", problem });
       this.#ended?.();
     });
@@ -61,14 +61,14 @@ class Writer implements WriterThread {
   }
 
   send(request: WriterRequest, answered: (answer: WriterResponse) => void): void {
-    const problem = this.#death;
+    const problem = this.#exitProblem;
     if (problem !== null) return queueMicrotask(() => answered({ kind: "failed", problem }));
     this.#answered = answered;
     this.#send(request);
   }
 
   end(done: () => void): void {
-    if (this.#death !== null) return queueMicrotask(done);
+    if (this.#exitProblem !== null) return queueMicrotask(done);
     this.#ended = done;
     this.#send(null);
   }
@@ -91,7 +91,7 @@ function startTask(task: Task, isSynced: boolean, done: (outcome: TaskOutcome) =
   const wasThere = existsSync(task.kind === "write" ? task.path : task.directory);
   let outcome: TaskOutcome | null = null;
   const thread = startThread("quorate-snapshot", { work: { kind: "task", task, cancelled }, isSynced }, (problem) => {
-    if (outcome === null && !wasThere) removeMade(task, isSynced);
+    if (outcome === null && !wasThere) removeLeftovers(task, isSynced);
     done(outcome ?? { kind: "failed", problem });
   });
   thread?.on("message", (message: TaskOutcome) => {
@@ -101,7 +101,7 @@ function startTask(task: Task, isSynced: boolean, done: (outcome: TaskOutcome) =
 }
 
 /** Removes what a thread that died has left. If that fails, the next start does. */
-function removeMade(task: Task, isSynced: boolean): void {
+function removeLeftovers(task: Task, isSynced: boolean): void {
   try {
     if (task.kind === "write") rmSync(task.path, { force: true });
     else removeDirectory(storageDisk(isSynced).disk, task.directory);

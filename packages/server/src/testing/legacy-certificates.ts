@@ -2,14 +2,14 @@
 import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type Element, element, elementAt, elementsOf, objectId, Tag } from "@quorate/certificates/der";
-import type { Authority } from "../pki/built-in-ca.ts";
+import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_KEY_ID = objectId("2.5.29.35");
 
 /** Rewrites the CA certificate and the member's certificate in the directory of `ca`, which has the CA key. */
-export function rewriteAsLegacy(ca: Authority): void {
+export function rewriteAsLegacy(ca: BuiltInCa): void {
   for (const name of ["authority.pem", "member.pem"]) {
     const path = `${ca.directory}/${name}`;
     writeFileSync(path, asLegacy(readFileSync(path, "latin1"), ca));
@@ -17,7 +17,7 @@ export function rewriteAsLegacy(ca: Authority): void {
 }
 
 /** The same text, in which each certificate starts a day before its issue, has a random serial number, and no authority key identifier. */
-export function asLegacy(text: string, { keyPem }: Authority): string {
+export function asLegacy(text: string, { keyPem }: BuiltInCa): string {
   return text.replace(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----\n/g, (pem) => {
     const certificate = new X509Certificate(pem);
     const issuedAtMs = issuedAtMsOf(certificate);

@@ -93,7 +93,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     return new Credentials(tlsConfigFrom("client", ...files, ...flags), clock, silentLog);
   };
   const trusting = (name: string): string => `--trusted-ca-file=${made.path(name)}`;
-  const shown = (name: string): ConnectionOptions => ({
+  const presented = (name: string): ConnectionOptions => ({
     cert: readFileSync(made.path(name)),
     key: readFileSync(made.path(name, "key")),
   });
@@ -130,18 +130,24 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 
   test("which clients are let in, which are not, and why", async () => {
     const port = await Port.open(credentialsOf(trusting("ca")));
-    assert.equal((await converse(port, shown("client"))).said, "client");
+    assert.equal((await converse(port, presented("client"))).said, "client");
     for (const [options, reason] of [
       [{}, /^tls: client didn't provide a certificate$/],
       [
-        shown("expired"),
+        presented("expired"),
         /^tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current/,
       ],
-      [shown("stranger"), /^tls: failed to verify certificate: x509: certificate signed by unknown authority$/],
-      [shown("server"), /^tls: failed to verify certificate: x509: certificate specifies an incompatible key usage$/],
-      [{ ...shown("client"), minVersion: "TLSv1.1", maxVersion: "TLSv1.1", ciphers: "ALL:@SECLEVEL=0" }, /protocol/],
-      [{ ...shown("client"), maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES128-SHA" }, /no shared cipher/],
-      [{ ...shown("client"), ALPNProtocols: ["nonsense"] }, /no application protocol/],
+      [presented("stranger"), /^tls: failed to verify certificate: x509: certificate signed by unknown authority$/],
+      [
+        presented("server"),
+        /^tls: failed to verify certificate: x509: certificate specifies an incompatible key usage$/,
+      ],
+      [
+        { ...presented("client"), minVersion: "TLSv1.1", maxVersion: "TLSv1.1", ciphers: "ALL:@SECLEVEL=0" },
+        /protocol/,
+      ],
+      [{ ...presented("client"), maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES128-SHA" }, /no shared cipher/],
+      [{ ...presented("client"), ALPNProtocols: ["nonsense"] }, /no application protocol/],
     ] as const) {
       assert.equal((await converse(port, options)).said, null);
       const { level, fields } = await port.rejection();
@@ -149,7 +155,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
       assert.match(String(fields.error), reason);
       assert.match(String(fields["remote-addr"]), /^127\.0\.0\.1:\d+$/);
     }
-    const named = await converse(port, { ...shown("stranger"), servername: "localhost" });
+    const named = await converse(port, { ...presented("stranger"), servername: "localhost" });
     assert.equal(named.said, null);
     const { fields } = await port.rejection();
     assert.equal(fields["server-name"], "localhost");
@@ -161,9 +167,9 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     const mine = await Port.open(
       credentialsOf(trusting("ca"), "--client-cert-allowed-hostname=a.example,client.example"),
     );
-    assert.equal((await converse(mine, shown("client"))).said, "client");
+    assert.equal((await converse(mine, presented("client"))).said, "client");
     const other = await Port.open(credentialsOf(trusting("ca"), "--client-cert-allowed-hostname=other.example"));
-    assert.equal((await converse(other, shown("client"))).said, null);
+    assert.equal((await converse(other, presented("client"))).said, null);
     const { fields } = await other.rejection();
     assert.equal(fields.error, "client certificate authentication failed");
     assert.deepEqual(fields["dns-names"], ["client.example"]);
@@ -213,21 +219,21 @@ describe("TLS connections", { skip: without("openssl") }, () => {
       test("are resumed, by another listener as well", async () => {
         const credentials = credentialsOf(trusting("ca"));
         const [one, two] = [await Port.open(credentials), await Port.open(credentials)];
-        const first = await converse(one, { ...shown("client"), ...speaks });
+        const first = await converse(one, { ...presented("client"), ...speaks });
         assert.deepEqual([first.said, first.isResumed], ["client", false]);
         for (const port of [one, two]) {
-          const again = await converse(port, { ...shown("client"), ...speaks, session: first.session! });
+          const again = await converse(port, { ...presented("client"), ...speaks, session: first.session! });
           assert.deepEqual([again.said, again.isResumed], ["client", true]);
         }
       });
 
       test("are good for nothing once the revocation list or the authority has changed", async () => {
-        const [list, authority] = [made.path("list", "pem"), made.path("authority")];
+        const [list, ca] = [made.path("list", "pem"), made.path("authority")];
         made.revocationList([]);
         copyFileSync(made.path("crl", "pem"), list);
-        copyFileSync(made.path("ca"), authority);
+        copyFileSync(made.path("ca"), ca);
         const port = await Port.open(credentialsOf(trusting("authority"), `--client-crl-file=${list}`));
-        const options = { ...shown("client"), ...speaks };
+        const options = { ...presented("client"), ...speaks };
         const { session } = await converse(port, options);
         assert.equal((await converse(port, { ...options, session: session! })).isResumed, true);
 
@@ -242,7 +248,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         copyFileSync(made.path("crl", "pem"), list);
         aSecondPasses();
         const { session: fresh } = await converse(port, options);
-        copyFileSync(made.path("other-ca"), authority);
+        copyFileSync(made.path("other-ca"), ca);
         aSecondPasses();
         const untrusted = await converse(port, { ...options, session: fresh! });
         assert.deepEqual([untrusted.said, untrusted.isResumed], [null, false]);
@@ -251,7 +257,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 
       test("end with the certificate they began with", async () => {
         const port = await Port.open(credentialsOf(trusting("ca")));
-        const options = { ...shown("client"), ...speaks };
+        const options = { ...presented("client"), ...speaks };
         const { session } = await converse(port, options);
         wallMs = Date.UTC(2050, 1, 1);
         const late = await converse(port, { ...options, session: session! });
@@ -264,7 +270,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         made.certificate("middle", { serial: 0x31, isCa: true });
         made.certificate("below", { serial: 0x32, ca: "middle" });
         const cert = Buffer.concat([readFileSync(made.path("below")), readFileSync(made.path("middle"))]);
-        const below = { ...shown("below"), cert, ...speaks };
+        const below = { ...presented("below"), cert, ...speaks };
         const port = await Port.open(credentialsOf(trusting("ca")));
         const { said, session } = await converse(port, below);
         assert.equal(said, "below");
@@ -313,7 +319,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const { port } = server.address() as AddressInfo;
     const ca = readFileSync(made.path("ca"));
-    const client = connect({ host: "127.0.0.1", port, ca, maxVersion: "TLSv1.2", ...shown("client") });
+    const client = connect({ host: "127.0.0.1", port, ca, maxVersion: "TLSv1.2", ...presented("client") });
     const outcome = await new Promise<string>((resolve) => {
       client.on("error", () => resolve("refused"));
       client.on("close", () => resolve("refused"));

@@ -13,7 +13,7 @@ import { shownBy } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { type HttpHandler, RpcServer } from "@quorate/rpc";
 import { remoteOf } from "../system/sockets.ts";
-import { checkAccepted, NOTHING_SHOWN, type Rejection, type Resolver } from "./certificate-verification.ts";
+import { checkAccepted, NO_CERTIFICATE, type Rejection, type Resolver } from "./certificate-verification.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./pem-files.ts";
 
@@ -33,17 +33,17 @@ export interface TlsAcceptorOptions {
    * Tells a client that speaks HTTP/1.1 why it is refused, and closes the connection. Default: the connection is closed, if
    * there was no certificate with an alert of TLS.
    */
-  readonly tellRefused?: (secure: TLSSocket, error: string) => void;
+  readonly explainRejection?: (secure: TLSSocket, error: string) => void;
   /** Those without a certificate are expected, and not worth a warning. Default false. */
-  readonly expectsNewcomers?: boolean;
+  readonly expectsJoiningMembers?: boolean;
 }
 
 /** What the listener knows of a client before the handshake. */
-interface Newcomer {
+interface PendingClient {
   /** Called when the handshake's turn has come, from when on the client can go on. Default: nothing. */
   begins?(): void;
   /** It may speak HTTP/1.1, and so is no gRPC client. Default false. */
-  readonly mayAskHttp1?: boolean;
+  readonly maySpeakHttp1?: boolean;
 }
 
 export class TlsAcceptor {
@@ -64,18 +64,22 @@ export class TlsAcceptor {
    * Takes over a paused socket. Calls `accepted` with the TLS socket once its client has been let in; otherwise the
    * socket is closed.
    */
-  accept(socket: Socket, accepted: (secure: TLSSocket) => void, newcomer: Newcomer = {}): void {
+  accept(socket: Socket, accepted: (secure: TLSSocket) => void, client: PendingClient = {}): void {
     const begin = (): void => {
       if (socket.destroyed) return;
-      newcomer.begins?.();
-      this.#begin(socket, accepted, newcomer.mayAskHttp1 === true ? this.#options.tellRefused : undefined);
+      client.begins?.();
+      this.#begin(socket, accepted, client.maySpeakHttp1 === true ? this.#options.explainRejection : undefined);
     };
     // Members are few, and no client can be served before they have reached each other.
     if (this.#options.endpoint === "peer") begin();
     else this.#queue.add(begin);
   }
 
-  #begin(socket: Socket, accepted: (secure: TLSSocket) => void, tellRefused: TlsAcceptorOptions["tellRefused"]): void {
+  #begin(
+    socket: Socket,
+    accepted: (secure: TLSSocket) => void,
+    explainRejection: TlsAcceptorOptions["explainRejection"],
+  ): void {
     const { TLSSocket } = process.getBuiltinModule("node:tls");
     const { protocols, handshakeMs, clock } = this.#options;
     const { config } = this.#credentials;
@@ -89,7 +93,7 @@ export class TlsAcceptor {
       requestCert: config.requireClientCertificate,
       // OpenSSL refuses clients that show no certificate, unless they can be told why. A certificate that is shown is
       // judged by certificate-verification.ts instead.
-      rejectUnauthorized: config.requireClientCertificate && tellRefused === undefined,
+      rejectUnauthorized: config.requireClientCertificate && explainRejection === undefined,
       ALPNProtocols: [...protocols],
       handshakeTimeout: handshakeMs,
     };
@@ -97,14 +101,14 @@ export class TlsAcceptor {
     // The context forbids it as well, and credentials.ts says why.
     secure.disableRenegotiation();
     let isOver = false;
-    const reject = (refusal: Rejection, level: "debug" | "warn" = "warn"): void => {
+    const reject = (rejection: Rejection, level: "debug" | "warn" = "warn"): void => {
       if (isOver) return;
       isOver = true;
-      this.#log(remote, secure, refusal, level);
+      this.#log(remote, secure, rejection, level);
     };
     const fail = (error: NodeJS.ErrnoException): void => {
-      const isNothingShown = error.code === "ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE";
-      reject({ error: isNothingShown ? NOTHING_SHOWN : causeOf(error), names: null });
+      const isCertificateMissing = error.code === "ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE";
+      reject({ error: isCertificateMissing ? NO_CERTIFICATE : causeOf(error), names: null });
       secure.destroy(error);
     };
     secure.on("error", fail);
@@ -115,12 +119,12 @@ export class TlsAcceptor {
     secure.once("secure", () => {
       const resolver = this.#options.resolver ?? process.getBuiltinModule("node:dns/promises");
       const about = { config, files, wallMs: clock.wallMs(), resolver };
-      checkAccepted(secure, shownBy(secure), about, (refusal) => {
-        if (refusal !== null) {
-          const isNewcomer = this.#options.expectsNewcomers === true && refusal.error === NOTHING_SHOWN;
-          reject(refusal, isNewcomer ? "debug" : "warn");
-          if (tellRefused === undefined || secure.destroyed) secure.destroy();
-          else tellRefused(secure, refusal.error);
+      checkAccepted(secure, shownBy(secure), about, (rejection) => {
+        if (rejection !== null) {
+          const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;
+          reject(rejection, isJoiningMember ? "debug" : "warn");
+          if (explainRejection === undefined || secure.destroyed) secure.destroy();
+          else explainRejection(secure, rejection.error);
           return;
         }
         if (isOver) return;
@@ -142,11 +146,12 @@ export class TlsAcceptor {
     const { endpoint, log } = this.#options;
     // `names` is null for a certificate that is not trusted: its names could fill the log, 88 KB
     // at a time. etcd omits them, too.
-    const shown = names === null ? {} : { "ip-addresses": names.addresses.map(addressText), "dns-names": names.hosts };
+    const presented =
+      names === null ? {} : { "ip-addresses": names.addresses.map(addressText), "dns-names": names.hosts };
     log[level](`rejected connection on ${endpoint} endpoint`, {
       "remote-addr": remote,
       "server-name": secure.servername || "",
-      ...shown,
+      ...presented,
       error,
     });
   }
@@ -197,11 +202,11 @@ export class HandshakeQueue {
 }
 
 /** How long the client may take to ask, and to read the answer. */
-const PATIENCE_MS = 5000;
+const REJECTION_TIMEOUT_MS = 5000;
 const NOTHING_RECEIVED = Buffer.alloc(0);
-const ASKS = "this server asks for a client certificate; with curl: --cert FILE --key FILE\n";
+const CERTIFICATE_REQUIRED = "this server asks for a client certificate; with curl: --cert FILE --key FILE\n";
 
-interface RefusedClientOptions {
+interface RejectedClientDeps {
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -216,16 +221,16 @@ interface RefusedClientOptions {
  *
  * Answers the client's first request with status 403 and `error`, why it was refused, and closes the connection.
  */
-export function tellRefused(secure: TLSSocket, error: string, { clock, timers }: RefusedClientOptions): void {
-  const body = error === NOTHING_SHOWN ? ASKS : `certificate refused: ${error}\n`;
+export function explainRejection(secure: TLSSocket, error: string, { clock, timers }: RejectedClientDeps): void {
+  const body = error === NO_CERTIFICATE ? CERTIFICATE_REQUIRED : `certificate refused: ${error}\n`;
   const headers = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
   const answer: HttpHandler = (exchange) => {
-    server.drain(PATIENCE_MS, () => {});
+    server.drain(REJECTION_TIMEOUT_MS, () => {});
     exchange.respond(403, headers, body);
   };
   const server = new RpcServer({ methods: new Map(), clock, timers, plainHandler: answer });
-  const timer = timers.after(PATIENCE_MS, () => secure.destroy());
+  const timer = timers.after(REJECTION_TIMEOUT_MS, () => secure.destroy());
   secure.once("close", () => timer.cancel());
   if (secure.alpnProtocol === "h2") server.accept(secure, NOTHING_RECEIVED, { isTls: true, traffic: "http" });
-  else server.acceptHttp1(secure, NOTHING_RECEIVED, { isTls: true, headMs: PATIENCE_MS, handler: answer });
+  else server.acceptHttp1(secure, NOTHING_RECEIVED, { isTls: true, headMs: REJECTION_TIMEOUT_MS, handler: answer });
 }

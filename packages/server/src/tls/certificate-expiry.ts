@@ -6,30 +6,30 @@ import type { Certificate } from "@quorate/health";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
 /** It belongs to the process: it only remembers what files have said, so that they are not parsed for each report. */
-const KNOWN: WeakMap<LoadedFiles, { readonly certificates: readonly Certificate[]; readonly atMs: number }> =
+const CACHE: WeakMap<LoadedFiles, { readonly certificates: readonly Certificate[]; readonly atMs: number }> =
   new WeakMap();
 /** Which certificate of a renewed CA counts depends on the time. */
-const KNOWN_MS = 60_000;
+const CACHE_MS = 60_000;
 
 /**
- * Those of the files as they are now; empty without TLS. `authorityDirectory`: where a cluster with an authority of its own keeps this
+ * Those of the files as they are now; empty without TLS. `caDirectory`: where a cluster with an authority of its own keeps this
  * member's certificate, else null.
  */
 export function expiriesOf(
   { client, peer }: Readonly<Record<"client" | "peer", Credentials>>,
-  authorityDirectory: string | null,
+  caDirectory: string | null,
 ): Certificate[] {
   const ofPort = (shownTo: Certificate["shownTo"], credentials: Credentials): readonly Certificate[] => {
     const { keyPair, selfSigned } = credentials.config;
     if (keyPair === null) return [];
     const files = credentials.current();
-    const isOwn = dirname(keyPair.certFile) === authorityDirectory;
+    const isOwn = dirname(keyPair.certFile) === caDirectory;
     const renewer = isOwn ? "member" : selfSigned === null ? "operator" : "auto-tls";
     const nowMs = credentials.clock.wallMs();
-    const known = KNOWN.get(files);
-    if (known !== undefined && Math.abs(nowMs - known.atMs) < KNOWN_MS) return known.certificates;
+    const known = CACHE.get(files);
+    if (known !== undefined && Math.abs(nowMs - known.atMs) < CACHE_MS) return known.certificates;
     const certificates = expiriesIn(files, shownTo, renewer, nowMs);
-    KNOWN.set(files, { certificates, atMs: nowMs });
+    CACHE.set(files, { certificates, atMs: nowMs });
     return certificates;
   };
   return [...ofPort("clients", client), ...ofPort("members", peer)];
@@ -44,11 +44,11 @@ function expiriesIn(
   const chains = pems.own.map((pem) => certificatesIn(pem));
   const leaves = chains.map(([first]) => first!);
   const trusted = pems.trusted === null ? [] : certificatesIn(pems.trusted);
-  const authorities = chains.flatMap((chain) => authoritiesOf(chain, trusted, nowMs));
+  const cas = chains.flatMap((chain) => issuersOf(chain, trusted, nowMs));
   // The member renews the built-in CA's certificate together with its own.
-  if (renewer !== "operator") return [{ shownTo, ...validityOf([...leaves, ...authorities]), renewer }];
+  if (renewer !== "operator") return [{ shownTo, ...validityOf([...leaves, ...cas]), renewer }];
   const own = { shownTo, ...validityOf(leaves), renewer };
-  return authorities.length === 0 ? [own] : [own, { shownTo, ...validityOf(authorities), renewer: "authority" }];
+  return cas.length === 0 ? [own] : [own, { shownTo, ...validityOf(cas), renewer: "authority" }];
 }
 
 /** The time in which all of these are valid. */
@@ -57,7 +57,7 @@ function validityOf(all: readonly X509Certificate[]): Pick<Required<Certificate>
 }
 
 /** Those that vouch for the first of `chain`, at any remove. Of an authority that was renewed, the later certificate counts once it is valid. */
-function authoritiesOf(
+function issuersOf(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[],
   nowMs: number,
@@ -66,10 +66,10 @@ function authoritiesOf(
   const candidates = [...chain.slice(1), ...trusted].sort((a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a));
   const found: X509Certificate[] = [];
   for (let signed = chain[0]!; !isSignedBy(signed, signed); ) {
-    const authority = candidates.find((each) => isSignedBy(signed, each));
-    if (authority === undefined || found.includes(authority)) break;
-    found.push(authority);
-    signed = authority;
+    const ca = candidates.find((each) => isSignedBy(signed, each));
+    if (ca === undefined || found.includes(ca)) break;
+    found.push(ca);
+    signed = ca;
   }
   return found;
 }
@@ -82,6 +82,6 @@ function untilMsOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
-  return certificate.issuer === authority.subject && certificate.verify(authority.publicKey);
+function isSignedBy(certificate: X509Certificate, ca: X509Certificate): boolean {
+  return certificate.issuer === ca.subject && certificate.verify(ca.publicKey);
 }

@@ -32,7 +32,7 @@ export interface CertificateContents {
   /** At most {@link NEVER_MS}. */
   readonly notAfterMs: number;
   /** May sign other certificates. */
-  readonly isAuthority: boolean;
+  readonly isCa: boolean;
   /** Bits of {@link KeyUsage}. */
   readonly keyUsage: number;
   /** Values of {@link Purpose}; none: any. */
@@ -92,7 +92,7 @@ function nameOf({ organization, commonName }: Name): Buffer {
 }
 
 function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buffer[] {
-  const { publicKey, isAuthority, keyUsage, purposes, hosts } = contents;
+  const { publicKey, isCa, keyUsage, purposes, hosts } = contents;
   const isTrue = element(Tag.Boolean, Buffer.from([0xff]));
   const extension = (id: string, critical: boolean, value: Buffer): Buffer =>
     element(Tag.Sequence, objectId(id), ...(critical ? [isTrue] : []), element(Tag.OctetString, value));
@@ -101,7 +101,7 @@ function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buff
   return [
     extension("2.5.29.15", true, element(Tag.BitString, Buffer.from([unused, keyUsage]))),
     ...(purposes.length === 0 ? [] : [extension("2.5.29.37", false, element(Tag.Sequence, ...purposes.map(objectId)))]),
-    extension("2.5.29.19", true, element(Tag.Sequence, ...(isAuthority ? [isTrue] : []))),
+    extension("2.5.29.19", true, element(Tag.Sequence, ...(isCa ? [isTrue] : []))),
     extension("2.5.29.14", false, element(Tag.OctetString, keyIdOf(publicKey))),
     // The authority key identifier names the key alone, and no serial number, so that it fits every certificate of that CA.
     extension("2.5.29.35", false, element(Tag.Sequence, element(0x80, keyIdOf(issuerKey)))),

@@ -30,24 +30,24 @@ export interface Resolver {
   lookup(name: string, options: { all: true }): Promise<{ readonly address: string }[]>;
 }
 
-/** Why we refuse the server that we dialled as `host`, or null. `shown`: the certificates that it has sent, its own first. */
-export function refusalOfDialled(
+/** Why we refuse the server that we dialled as `host`, or null. `presented`: the certificates that it has sent, its own first. */
+export function verifyDialedServer(
   { config, clock }: Credentials,
   files: LoadedFiles,
   host: string,
-  shown: readonly X509Certificate[],
+  presented: readonly X509Certificate[],
 ): Refusal | null {
   // With --peer-auto-tls all members sign their own certificates, and no authority vouches for them.
   if (config.selfSigned !== null) return null;
-  const options: VerifyOptions = { authorities: files.dialAuthorities(), purpose: "server", wallMs: clock.wallMs() };
-  const verdict = judge(shown, options, host);
+  const options: VerifyOptions = { authorities: files.dialCas(), purpose: "server", wallMs: clock.wallMs() };
+  const verdict = judge(presented, options, host);
   if ("refusal" in verdict) return verdict.refusal;
-  const text = isAllowed(config, shown[0]!) ? revocationOf(files, shown, verdict.chain) : NOT_ALLOWED;
+  const text = isAllowed(config, presented[0]!) ? revocationOf(files, presented, verdict.chain) : NOT_ALLOWED;
   return text === null ? null : { text, code: "CERT_REJECTED" };
 }
 
 const NOT_ALLOWED = "client certificate authentication failed";
-export const NOTHING_SHOWN = "tls: client didn't provide a certificate";
+export const NO_CERTIFICATE = "tls: client didn't provide a certificate";
 
 export interface Rejection {
   readonly error: string;
@@ -67,25 +67,25 @@ interface Accepted {
 
 /**
  * Checks a client or member that has connected to us, after the handshake. `done` gets null, or why it is refused.
- * `shown`: the certificates that it has sent, its own first.
+ * `presented`: the certificates that it has sent, its own first.
  */
 export function checkAccepted(
   secure: TLSSocket,
-  shown: readonly X509Certificate[],
+  presented: readonly X509Certificate[],
   { config, files, wallMs, resolver }: Accepted,
-  done: (refusal: Rejection | null) => void,
+  done: (rejection: Rejection | null) => void,
 ): void {
   // In this case the handshake did not ask for a certificate.
   if (!config.requireClientCertificate) return done(null);
-  const leaf = shown[0];
-  if (leaf === undefined) return done({ error: NOTHING_SHOWN, names: null });
-  const chain = chainOfClient(secure, shown, files, wallMs);
+  const leaf = presented[0];
+  if (leaf === undefined) return done({ error: NO_CERTIFICATE, names: null });
+  const chain = chainOfClient(secure, presented, files, wallMs);
   if (typeof chain === "string") return done({ error: chain, names: null });
   const { names } = readCertificate(leaf);
   const finish = (error: string | null): void => done(error === null ? null : { error, names });
-  const isWelcome = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
-  const refusal = isWelcome ? revocationOf(files, shown, chain) : NOT_ALLOWED;
-  if (refusal !== null) return finish(refusal);
+  const isAllowedName = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
+  const rejection = isAllowedName ? revocationOf(files, presented, chain) : NOT_ALLOWED;
+  if (rejection !== null) return finish(rejection);
   if (chain.length > 0) files.verified.add(leaf, Math.min(...chain.map((each) => each.notAfterMs)));
   const remote = secure.remoteAddress;
   if (names === null || !config.checksRemoteAddress || remote === undefined) return done(null);
@@ -98,12 +98,12 @@ export function checkAccepted(
  */
 function chainOfClient(
   secure: TLSSocket,
-  shown: readonly X509Certificate[],
+  presented: readonly X509Certificate[],
   files: LoadedFiles,
   wallMs: number,
 ): string | readonly Certificate[] {
-  if (secure.isSessionReused() && files.verified.has(shown[0]!, wallMs)) return [];
-  const verdict = judge(shown, { authorities: files.authorities(), purpose: "client", wallMs }, null);
+  if (secure.isSessionReused() && files.verified.has(presented[0]!, wallMs)) return [];
+  const verdict = judge(presented, { authorities: files.acceptCas(), purpose: "client", wallMs }, null);
   return "refusal" in verdict ? verdict.refusal.text : verdict.chain;
 }
 
@@ -111,7 +111,7 @@ function checkRemoteAddress(
   names: AlternativeNames,
   remote: string,
   resolver: Resolver,
-  done: (refusal: string | null) => void,
+  done: (rejection: string | null) => void,
 ): void {
   const address = plainAddress(remote);
   if (names.addresses.length > 0) {
@@ -135,11 +135,11 @@ function checkRemoteAddress(
  */
 function revocationOf(
   { revoked }: LoadedFiles,
-  shown: readonly X509Certificate[],
+  presented: readonly X509Certificate[],
   chain: readonly Certificate[],
 ): string | null {
   if (revoked === null) return null;
-  for (const { serialNumber } of [...shown, ...chain.map((each) => each.x509)]) {
+  for (const { serialNumber } of [...presented, ...chain.map((each) => each.x509)]) {
     if (revoked.has(BigInt(`0x${serialNumber}`))) {
       return `transport: certificate serial ${serialNumber.toLowerCase()} revoked`;
     }

@@ -27,7 +27,7 @@ export class ClientTls {
     const pair = certFile === null || keyFile === null ? null : readPair({ certFile, keyFile });
     const trusted = caFile === null ? null : readTrustedByClient(caFile);
     const system = new SystemTrust();
-    this.#trust = { authorities: () => trusted?.authorities ?? system.dialling, checksServer, wallMs };
+    this.#trust = { authorities: () => trusted?.cas ?? system.dialling, checksServer, wallMs };
     this.#context = clientContext(pair === null ? {} : { cert: pair.cert, key: pair.key, ca: trusted?.pem ?? [] });
   }
 

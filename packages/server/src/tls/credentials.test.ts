@@ -82,10 +82,10 @@ describe("TLS files", { skip: without("openssl") }, () => {
     copyFileSync(made.path("crl", "pem"), crl);
     copyFileSync(made.path("other-ca"), ca);
     nowMs += 1000;
-    const { revoked, authorities, serverOptions } = credentials.current();
+    const { revoked, acceptCas: cas, serverOptions } = credentials.current();
     assert.ok(revoked!.has(0x77n));
     const isTrusted = (name: string): boolean =>
-      authorities().has(readCertificate(new X509Certificate(readFileSync(made.path(name)))));
+      cas().has(readCertificate(new X509Certificate(readFileSync(made.path(name)))));
     assert.deepEqual([isTrusted("ca"), isTrusted("other-ca")], [false, true]);
     assert.equal(serverOptions!.cert, before);
   });
@@ -112,7 +112,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
       const [message, error] = lines[0]!.split(/: (.*)/);
       assert.equal(message, "cannot use a changed TLS file; going on with what it was before");
       assert.match(error!, reason);
-      assert.throws(open, (refusal) => refusal instanceof UnusableTlsFile && reason.test(refusal.message));
+      assert.throws(open, (rejection) => rejection instanceof UnusableTlsFile && reason.test(rejection.message));
 
       writeFileSync(ca, readFileSync(made.path("ca")));
       copyFileSync(made.path("crl", "pem"), crl);

@@ -27,7 +27,7 @@ import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
-import { type KeyPair, readPair, readRevoked, readTrusted, type Trusted } from "./pem-files.ts";
+import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } from "./pem-files.ts";
 
 /** How long a changed file may go unnoticed. */
 const RECHECK_MS = 1000;
@@ -46,9 +46,9 @@ export interface LoadedFiles {
   /** Serial numbers of certificates to refuse; null if there is no list. */
   readonly revoked: ReadonlySet<bigint> | null;
   /** The authorities trusted for clients and members that connect to us. */
-  authorities(): Authorities;
+  acceptCas(): Authorities;
   /** The authorities trusted for members that we dial. */
-  dialAuthorities(): Authorities;
+  dialCas(): Authorities;
   /** The verified certificates whose sessions can be resumed. */
   readonly verified: VerifiedLeaves;
   /** The files' certificates: those that we show, each followed by its chain, and those that we trust. */
@@ -59,11 +59,11 @@ export class Credentials {
   readonly config: TlsConfig;
   readonly clock: Clock;
   readonly #log: Log;
-  readonly #shown: Part<KeyPair | null>;
-  /** The certificate for connections that we open: the same as `#shown`, unless another one is configured. */
-  readonly #dialled: Part<KeyPair | null>;
-  readonly #trusted: Part<Trusted | null>;
-  readonly #revoked: Part<ReadonlySet<bigint> | null>;
+  readonly #presented: WatchedFiles<KeyPair | null>;
+  /** The certificate for connections that we open: the same as `#presented`, unless another one is configured. */
+  readonly #dialled: WatchedFiles<KeyPair | null>;
+  readonly #trusted: WatchedFiles<TrustedCas | null>;
+  readonly #revoked: WatchedFiles<ReadonlySet<bigint> | null>;
   readonly #system = new SystemTrust();
   #loaded: LoadedFiles;
   #checkedMs: number;
@@ -75,10 +75,10 @@ export class Credentials {
     this.clock = clock;
     this.#log = log;
     this.#checkedMs = clock.monotonicMs();
-    this.#shown = pairPart(keyPair);
-    this.#dialled = dialKeyPair === keyPair ? this.#shown : pairPart(dialKeyPair);
-    this.#trusted = filePart(trustedCaFile, readTrusted);
-    this.#revoked = filePart(crlFile, readRevoked);
+    this.#presented = watchedPair(keyPair);
+    this.#dialled = dialKeyPair === keyPair ? this.#presented : watchedPair(dialKeyPair);
+    this.#trusted = watchedFile(trustedCaFile, readTrusted);
+    this.#revoked = watchedFile(crlFile, readRevoked);
     this.#loaded = this.#load();
   }
 
@@ -101,7 +101,7 @@ export class Credentials {
         this.#log.warn("cannot use a changed TLS file; going on with what it was before", { error });
       }
     };
-    for (const part of new Set<Part<unknown>>([this.#shown, this.#dialled, this.#trusted, this.#revoked])) {
+    for (const part of new Set<WatchedFiles<unknown>>([this.#presented, this.#dialled, this.#trusted, this.#revoked])) {
       unlessUnusable(() => {
         if (part.recheck()) changed.push(...part.files);
       });
@@ -115,8 +115,8 @@ export class Credentials {
 
   #load(): LoadedFiles {
     const { minVersion, maxVersion, ciphers } = this.config;
-    const [shown, dialled, trusted] = [this.#shown.value, this.#dialled.value, this.#trusted.value];
-    for (const { warning } of new Set([shown, dialled].filter((each) => each !== null))) {
+    const [presented, dialled, trusted] = [this.#presented.value, this.#dialled.value, this.#trusted.value];
+    for (const { warning } of new Set([presented, dialled].filter((each) => each !== null))) {
       if (warning !== null) this.#log.warn(warning);
     }
     const rules: SecureContextOptions = {
@@ -131,34 +131,34 @@ export class Credentials {
       process.getBuiltinModule("node:tls").createSecureContext({ ...rules, ...pemOf(dialled) });
     // Where TLS is configured this is made at once, so that a file that OpenSSL refuses is
     // found before a connection needs it.
-    let dialContext = shown === null && dialled === null && trusted === null ? null : context();
+    let dialContext = presented === null && dialled === null && trusted === null ? null : context();
     return {
-      serverOptions: shown === null ? null : { ...rules, ...pemOf(shown), ...sessionOptions() },
+      serverOptions: presented === null ? null : { ...rules, ...pemOf(presented), ...sessionOptions() },
       dialContext: () => {
         dialContext ??= context();
         return dialContext;
       },
       revoked: this.#revoked.value,
-      authorities: () => trusted?.authorities ?? this.#system.accepting,
-      dialAuthorities: () => trusted?.authorities ?? this.#system.dialling,
+      acceptCas: () => trusted?.cas ?? this.#system.accepting,
+      dialCas: () => trusted?.cas ?? this.#system.dialling,
       verified: new VerifiedLeaves(),
-      pems: { own: [shown, dialled].flatMap((pair) => pair?.cert ?? []), trusted: trusted?.pem ?? null },
+      pems: { own: [presented, dialled].flatMap((pair) => pair?.cert ?? []), trusted: trusted?.pem ?? null },
     };
   }
 }
 
 /** One or two files that are read together, and the value that was last read from them successfully. */
-class Part<T> {
+class WatchedFiles<T> {
   readonly files: readonly string[];
   readonly #read: () => T;
   /** The files' identity, size and times when they were last read, successfully or not. */
-  #stamp: string;
+  #fingerprint: string;
   value: T;
 
   constructor(files: readonly string[], read: () => T) {
     this.files = files;
     this.#read = read;
-    this.#stamp = stampOf(files);
+    this.#fingerprint = fingerprintOf(files);
     this.value = read();
   }
 
@@ -168,24 +168,28 @@ class Part<T> {
    */
   recheck(): boolean {
     // Taken before reading, so that a change during the reading is noticed the next time.
-    const stamp = stampOf(this.files);
-    if (stamp === this.#stamp) return false;
-    this.#stamp = stamp;
+    const fingerprint = fingerprintOf(this.files);
+    if (fingerprint === this.#fingerprint) return false;
+    this.#fingerprint = fingerprint;
     this.value = this.#read();
     return true;
   }
 }
 
-function pairPart(pair: KeyPairFiles | null): Part<KeyPair | null> {
-  return pair === null ? new Part([], () => null) : new Part([pair.certFile, pair.keyFile], () => readPair(pair));
+function watchedPair(pair: KeyPairFiles | null): WatchedFiles<KeyPair | null> {
+  return pair === null
+    ? new WatchedFiles([], () => null)
+    : new WatchedFiles([pair.certFile, pair.keyFile], () => readPair(pair));
 }
 
-function filePart<T>(file: string | null, read: (file: string) => T): Part<T | null> {
-  return file === null ? new Part<T | null>([], () => null) : new Part<T | null>([file], () => read(file));
+function watchedFile<T>(file: string | null, read: (file: string) => T): WatchedFiles<T | null> {
+  return file === null
+    ? new WatchedFiles<T | null>([], () => null)
+    : new WatchedFiles<T | null>([file], () => read(file));
 }
 
 /** A text that differs whenever a file has been written, replaced, linked elsewhere or removed. */
-function stampOf(files: readonly string[]): string {
+function fingerprintOf(files: readonly string[]): string {
   return files
     .map((file) => {
       try {

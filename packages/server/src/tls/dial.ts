@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
-import { refusalOfDialled } from "./certificate-verification.ts";
+import { verifyDialedServer } from "./certificate-verification.ts";
 import type { Credentials } from "./credentials.ts";
 
 /**
@@ -17,8 +17,8 @@ export function dialMember(
 ): TLSSocket {
   const files = credentials.current();
   const name = credentials.config.serverName ?? host;
-  return connectVerified({ socket: raw, context: files.dialContext(), host: name, protocols }, (shown) =>
-    refusalOfDialled(credentials, files, name, shown),
+  return connectVerified({ socket: raw, context: files.dialContext(), host: name, protocols }, (presented) =>
+    verifyDialedServer(credentials, files, name, presented),
   );
 }
 

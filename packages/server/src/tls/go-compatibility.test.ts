@@ -46,7 +46,8 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
       });
       const port = await portOf(server);
       const good: string[] = [];
-      for (const [what, , shown] of rows) if ((await requestWithCertificate(port, shown)) !== null) good.push(what);
+      for (const [what, , presented] of rows)
+        if ((await requestWithCertificate(port, presented)) !== null) good.push(what);
       server.close();
       // Members have to come from where their certificate says.
       const expected = isGoodAs("client").filter((what) => endpoint === "client" || what !== "another address");
@@ -56,8 +57,8 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
 
   test("shown by the member that we dial, which hears nothing from us otherwise", async () => {
     const dialling = credentials("peer");
-    const hears = async (shown: readonly BuiltCertificate[]): Promise<boolean> => {
-      const tls = { cert: chainPem(shown), key: shown[0]!.keyPem, ciphers: "DEFAULT@SECLEVEL=0" };
+    const hears = async (presented: readonly BuiltCertificate[]): Promise<boolean> => {
+      const tls = { cert: chainPem(presented), key: presented[0]!.keyPem, ciphers: "DEFAULT@SECLEVEL=0" };
       let isHeard = false;
       const server = createTlsServer(tls, (socket) => {
         socket.on("error", () => {});
@@ -78,7 +79,7 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
       return isHeard;
     };
     const good: string[] = [];
-    for (const [what, , shown] of rows) if (await hears(shown)) good.push(what);
+    for (const [what, , presented] of rows) if (await hears(presented)) good.push(what);
     assert.deepEqual(good, isGoodAs("server"));
   });
 });

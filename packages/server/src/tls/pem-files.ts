@@ -34,7 +34,7 @@ export function readPair({ certFile, keyFile }: KeyPairFiles): KeyPair {
   const key = firstKeyIn(pemText(readTlsFile(keyFile)));
   try {
     if (/ENCRYPTED/.test(key)) throw new Error("the key is encrypted, and there is no way to give its passphrase");
-    checkFit(certificates[0]!, key);
+    checkKeyMatches(certificates[0]!, key);
   } catch (error) {
     throw unusable(`cannot use TLS key ${keyFile} with certificate ${certFile}`, error);
   }
@@ -42,19 +42,19 @@ export function readPair({ certFile, keyFile }: KeyPairFiles): KeyPair {
 }
 
 /** The authorities that are trusted. */
-export interface Trusted {
+export interface TrustedCas {
   readonly pem: string;
-  readonly authorities: Authorities;
+  readonly cas: Authorities;
 }
 
 /** Reads the CA file of a member, which is refused if only one of its certificates is damaged, or cannot be read by Go's rules. */
-export function readTrusted(file: string): Trusted {
+export function readTrusted(file: string): TrustedCas {
   const pem = pemText(readTlsFile(file));
   try {
     const certificates = trustedByMember(pem);
     return {
       pem: certificates.map(({ x509 }) => x509.toString()).join(""),
-      authorities: new Authorities(certificates),
+      cas: new Authorities(certificates),
     };
   } catch (error) {
     throw unusable(`cannot use TLS certificate ${file}`, error);
@@ -62,10 +62,10 @@ export function readTrusted(file: string): Trusted {
 }
 
 /** Reads a CA file as clients do, which can do without the damaged certificates in it. */
-export function readTrustedByClient(file: string): Trusted {
+export function readTrustedByClient(file: string): TrustedCas {
   const pem = pemText(readTlsFile(file));
   try {
-    return { pem, authorities: authoritiesIn(pem) };
+    return { pem, cas: authoritiesIn(pem) };
   } catch (error) {
     throw unusable(`cannot use TLS certificate ${file}`, error);
   }
@@ -110,7 +110,7 @@ function readTlsFile(file: string): Buffer {
 }
 
 /** Throws an error if the key does not belong to the certificate, or if clients would refuse it. */
-function checkFit(leaf: X509Certificate, key: string): void {
+function checkKeyMatches(leaf: X509Certificate, key: string): void {
   // Loaded only here, because a member without TLS does not need them.
   const { createPrivateKey } = process.getBuiltinModule("node:crypto");
   const { createSecureContext } = process.getBuiltinModule("node:tls");

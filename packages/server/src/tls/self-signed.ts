@@ -13,7 +13,7 @@ import type { TlsConfig } from "../config/tls.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
-interface AutoTlsWorld {
+interface AutoTlsDeps {
   /** Makes a directory that no other user can read, unless it exists. Its parent exists. */
   makePrivate(directory: string): void;
   readonly clock: Clock;
@@ -25,7 +25,7 @@ const NOT_YET_VALID =
   "the self-signed certificate is not yet valid; if this machine's clock is right, delete the file and restart to get a new one";
 
 /** Does nothing unless the configuration asks for it. Throws the system's error if a file cannot be written. */
-export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePrivate, clock, log }: AutoTlsWorld): void {
+export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePrivate, clock, log }: AutoTlsDeps): void {
   if (selfSigned === null || keyPair === null) return;
   const { certFile, keyFile } = keyPair;
   const nowMs = clock.wallMs();

@@ -5,7 +5,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import { endsSoon } from "@quorate/health";
-import { askToRenew } from "@quorate/server/certificate-inspection";
+import { requestRenewal } from "@quorate/server/certificate-inspection";
 import { signingCertificate } from "@quorate/server/local-ca";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
@@ -96,7 +96,9 @@ async function renew(before: readonly PresentedCertificates[], directory: string
   let problem: string | null = "it was not asked";
   while (performance.now() < deadlineMs) {
     if (problem !== null)
-      problem = await askToRenew(directory, peerUrls, STATUS_TIMEOUTS.timeoutMs).catch(({ message }: Error) => message);
+      problem = await requestRenewal(directory, peerUrls, STATUS_TIMEOUTS.timeoutMs).catch(
+        ({ message }: Error) => message,
+      );
     await sleep(POLL_INTERVAL_MS);
     if (!(await Promise.all(before.map(fetchCertificates))).every(isNew)) continue;
     printLine(`... ${before[0]!.member} shows its new certificate`);

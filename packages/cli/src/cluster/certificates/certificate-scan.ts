@@ -9,7 +9,7 @@
 import type { X509Certificate } from "node:crypto";
 import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { parseUrl } from "@quorate/membership";
-import { certificatesAt, readRoster } from "@quorate/server/certificate-inspection";
+import { certificatesAt, readCachedMemberList } from "@quorate/server/certificate-inspection";
 import { directoryWithData } from "@quorate/server/local-ca";
 import {
   type ConnectionOptions,
@@ -80,7 +80,7 @@ function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: Op
     // There are several, or it is another user's.
     return null;
   }
-  const members = directory === undefined ? undefined : readRoster(directory)?.members;
+  const members = directory === undefined ? undefined : readCachedMemberList(directory)?.members;
   if (members === undefined) return null;
   const advertised = members
     .flatMap(({ clientUrls }) => clientUrls)

@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
-import { directoryWithAuthority, ownCertificates } from "@quorate/server/local-ca";
+import { directoryWithCa, ownCertificates } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,
@@ -128,7 +128,7 @@ type Read = (contents: Uint8Array | string) => X509Certificate[];
 function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
   const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
   if (isNamed && flags["data-dir"] === undefined) return null;
-  const directory = directoryWithAuthority(givenDirectory(flags), process.cwd());
+  const directory = directoryWithCa(givenDirectory(flags), process.cwd());
   const caFile = directory === null ? undefined : ownCertificates(directory)?.caFile;
   const [certificate] = caFile === undefined ? [] : trustedIn(caFile, read);
   return certificate === undefined ? null : { directory: directory!, certificate };

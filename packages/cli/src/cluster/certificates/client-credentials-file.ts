@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { identify, issuedAtMsOf } from "@quorate/server/local-ca";
+import { issueClientCertificate, issuedAtMsOf } from "@quorate/server/local-ca";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
 export const DAYS_MAX = 36_500;
@@ -26,7 +26,7 @@ export interface ClientFileRequest {
 
 /** The text of a client file with a new key. Throws an Error for people if this machine, or this user, cannot sign. */
 export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientFileRequest): string {
-  const { own, authority: ca } = identify(dataDirectory, name, days * DAY_MS);
+  const { own, authority: ca } = issueClientCertificate(dataDirectory, name, days * DAY_MS);
   const [key, certificate] = [createPrivateKey(own), new X509Certificate(own)];
   return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(ca)] });
 }

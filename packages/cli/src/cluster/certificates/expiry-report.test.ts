@@ -10,7 +10,7 @@ import {
   basicConstraints,
   buildCertificate,
 } from "../../../../certificates/src/testing/certificate-builder.ts";
-import { Authority } from "../../../../server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../../../server/src/pki/built-in-ca.ts";
 import { asLegacy } from "../../../../server/src/testing/legacy-certificates.ts";
 import {
   type CertificateFile,
@@ -134,7 +134,7 @@ test("a file of the operator's is said to be unverified unless it has the member
 
 /** A cluster with the built-in CA, as its member shows it, and a client file of it. `earlier`: an earlier release has issued both. */
 function cluster(t: TestContext, wallMs = NOW_MS) {
-  const ca = new Authority(mkdtempSync(join(tmpdir(), "quorate-report-")));
+  const ca = new BuiltInCa(mkdtempSync(join(tmpdir(), "quorate-report-")));
   t.after(() => rmSync(ca.directory, { recursive: true }));
   const clock = { wallMs: () => wallMs, monotonicMs: () => 0 };
   ca.create(clock);

@@ -1,7 +1,7 @@
 /** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
 import type { X509Certificate } from "node:crypto";
 import { endsSoon, remainingText, timeText } from "@quorate/health";
-import { isOwnAuthority } from "@quorate/server/local-ca";
+import { isBuiltInCa } from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 
@@ -88,7 +88,7 @@ export function isSignedBy(certificate: X509Certificate, ca: X509Certificate): b
 export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Renewer {
   const [own] = chain;
   if (own === undefined) return "nobody";
-  if (chain.some((each) => isOwnAuthority(each.toString()))) return "member";
+  if (chain.some((each) => isBuiltInCa(each.toString()))) return "member";
   return isSignedBy(own, own) ? "auto-tls" : "operator";
 }
 
@@ -188,7 +188,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
   };
   // A member and a client file are renewed together with their copy of the built-in CA's certificate.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
-    datesOf(own!, ...others.filter((each) => isOwnAuthority(each.toString()) && isSignedBy(own!, each)));
+    datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
     const [own] = chain;
     const row = { name: member, presentedTo, renewer: renewerOf({ chain }) };
@@ -199,8 +199,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
   const ofFiles = files.map(({ name, isClientFile, chain }): Row => {
     if (trust.foreign.includes(name))
       return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
-    if (isOwnAuthority(chain[0]!.toString()))
-      return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
+    if (isBuiltInCa(chain[0]!.toString())) return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
     const renewer = chain[0]!.ca
       ? "authority"
       : isClientFile && renewerOf({ chain }) === "member"
@@ -212,7 +211,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
   const issuingCas = issuingCasOf([...presentations, ...ours], trusted, nowMs);
   // The user's copy of the built-in CA's certificate may be older than the one that the members show.
   const copies = trusted.filter(
-    (each) => isOwnAuthority(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
+    (each) => isBuiltInCa(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
   );
   const caRows = [...issuingCas, ...copies].map((each): Row => {
     const name = `authority ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
@@ -220,7 +219,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
       name,
       presentedTo: "",
       ...datesOf(each),
-      renewer: isOwnAuthority(each.toString()) ? "nobody" : "authority",
+      renewer: isBuiltInCa(each.toString()) ? "nobody" : "authority",
     };
   });
   // A member with several URLs mostly shows the same at all.

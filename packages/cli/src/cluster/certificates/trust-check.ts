@@ -6,8 +6,8 @@
  * with the operator's certificates do not tell which CA they trust for clients. A file that cannot be verified for that reason gets a note.
  */
 import type { X509Certificate } from "node:crypto";
-import { refusalApartFromDates } from "@quorate/server/certificate-inspection";
-import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/local-ca";
+import { rejectionApartFromDates } from "@quorate/server/certificate-inspection";
+import { isBuiltInCa, isIssuedByBuiltInCa, isOfEarlierRelease } from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import {
   type CertificateFile,
@@ -26,7 +26,7 @@ export interface LocalCa {
 
 /** Whether the file is a client file or a certificate of a built-in CA, and that CA is not `local`. */
 export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: LocalCa | null): boolean {
-  return local !== null && isByOwnAuthority(own!) && !isSignedBy(own!, local.certificate);
+  return local !== null && isIssuedByBuiltInCa(own!) && !isSignedBy(own!, local.certificate);
 }
 
 /** `local`: the CA that the files named as arguments must belong to, whatever the members show. `program`: what the user types for `quorate`. */
@@ -42,7 +42,7 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
   for (const file of seen.files) {
     const { name, isClientFile, chain } = file;
     const own = chain[0]!;
-    const isBuiltIn = isByOwnAuthority(own) || (isClientFile && showsBuiltInCaToClients(seen));
+    const isBuiltIn = isIssuedByBuiltInCa(own) || (isClientFile && showsBuiltInCaToClients(seen));
     const instead = `On the machine of a voter, "${program} cluster client NAME" writes a client file for this cluster.`;
     if (file.isArgument === true && isOfAnotherCluster(file, local)) {
       foreign.add(name);
@@ -80,11 +80,11 @@ function clientFileProblem(
   { presentations }: Pick<CertificateInventory, "presentations">,
   cas: readonly X509Certificate[] | null,
 ): string | null {
-  const refusal = cas === null ? null : refusalApartFromDates([own!], cas, "client");
+  const refusal = cas === null ? null : rejectionApartFromDates([own!], cas, "client");
   if (refusal !== null) return `The members refuse the certificate in ${name}: ${refusal}.`;
   for (const { presentedTo, chain, url } of presentations) {
     const distrust =
-      presentedTo === "clients" && chain.length > 0 && refusalApartFromDates(chain, authorities, "server");
+      presentedTo === "clients" && chain.length > 0 && rejectionApartFromDates(chain, authorities, "server");
     if (distrust)
       return `A client with ${name} refuses ${url}, because of the CA certificate in that file: ${distrust}.`;
   }
@@ -92,7 +92,7 @@ function clientFileProblem(
 }
 
 function builtInCaOf(chain: readonly X509Certificate[]): X509Certificate | undefined {
-  return chain.find((each) => isOwnAuthority(each.toString()) && isSignedBy(chain[0]!, each));
+  return chain.find((each) => isBuiltInCa(each.toString()) && isSignedBy(chain[0]!, each));
 }
 
 function showsBuiltInCaToClients({ presentations }: Pick<CertificateInventory, "presentations">): boolean {

@@ -7,7 +7,7 @@ import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialler } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
-import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
+import { directoryWithCa, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
 import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
 import { endpointsOf, readClusterConfig } from "../local/cluster-config.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
@@ -97,7 +97,7 @@ export async function defaultConnectionFlags(dataDirectory?: string): Promise<st
 async function peerEndpointsIfDiverged(given: string | undefined): Promise<string | null> {
   const directory = divergedDirectory(given, process.cwd());
   if (directory === null) return null;
-  const cachedMembers = (await import("@quorate/server/recovery")).readRoster(directory);
+  const cachedMembers = (await import("@quorate/server/recovery")).readCachedMemberList(directory);
   return (
     cachedMembers?.members.flatMap(({ id, clientUrls }) => (id === cachedMembers.memberId ? [] : clientUrls)).join() ||
     null
@@ -192,7 +192,7 @@ function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFi
   const file = (name: string): string | null => setting(values, name) ?? null;
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
   if (given.caFile !== null || given.certFile !== null) return given;
-  const directory = directoryWithAuthority(givenDirectory(values), process.cwd());
+  const directory = directoryWithCa(givenDirectory(values), process.cwd());
   return (directory === null ? null : ownCertificates(directory)) ?? given;
 }
 

@@ -1,6 +1,6 @@
 /** What the commands that sign for a cluster need of the member on this machine: its data directory, and whom it knows. */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
-import { closedDirectory, directoryWithAuthority } from "@quorate/server/local-ca";
+import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
 import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
 import { Endpoint, parseAddress } from "./endpoint-client.ts";
@@ -20,9 +20,9 @@ const RPC_TIMEOUT_MS = 5_000;
 /** Throws an Error for people if there is no member that could sign. */
 export function signingDirectory(values: OptionValues): string {
   const given = givenDirectory(values);
-  const directory = directoryWithAuthority(given, process.cwd());
+  const directory = directoryWithCa(given, process.cwd());
   if (directory !== null) return directory;
-  const closed = closedDirectory(given, process.cwd());
+  const closed = unreadableDirectory(given, process.cwd());
   if (closed !== null)
     throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
   throw new Error(
@@ -66,7 +66,7 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
  */
 export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
-  const cachedMembers = (await import("@quorate/server/certificate-inspection")).readRoster(directory);
+  const cachedMembers = (await import("@quorate/server/certificate-inspection")).readCachedMemberList(directory);
   const listed = await listMembersViaHostMember(values).catch((error: Error) => {
     if (cachedMembers === null || error instanceof UsageError) throw error;
     return [];

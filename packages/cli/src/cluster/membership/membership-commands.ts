@@ -13,7 +13,7 @@ import {
   sentencesOf,
 } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
-import { invite, isOfAuthority } from "@quorate/server/local-ca";
+import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";
@@ -151,7 +151,7 @@ async function run(
     throw new CommandFailure(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
   const trustedCa = trustedCaOf(values);
   const usesJoinTokens =
-    (trustedCa === null ? hasOwnCa(report.members) : isOfAuthority(trustedCa)) &&
+    (trustedCa === null ? hasOwnCa(report.members) : isBuiltInCaFile(trustedCa)) &&
     report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
   const joinStrategy = usesJoinTokens ? joinByToken(change, report, values, waitMs) : joinByFlags(report);
   await executor.execute(change, report, joinStrategy, values, waitMs);

@@ -5,10 +5,10 @@ import {
   backupOf,
   isRecorded,
   listWithSeries,
-  notedPlace,
-  openPlace,
+  openDestination,
   readLedger,
   readSource,
+  savedDestination,
 } from "@quorate/server/backups";
 import { seriesWarnings } from "../../backup/clone-detection.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
@@ -46,7 +46,7 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   }
   if (/^\w+:\/\//.test(given)) {
     if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
-      const { text } = await openPlace(given, environment);
+      const { text } = await openDestination(given, environment);
       throw new CommandFailure(`${text} is no single backup: ${choiceIn(text)}`);
     }
     return fetched(given.slice(0, -name.length), name, search);
@@ -63,7 +63,8 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   } catch (error) {
     problems.push((error as Error).message);
   }
-  for (const destination of dataDirectories.map(notedPlace)) if (destination !== null) destinations.add(destination);
+  for (const destination of dataDirectories.map(savedDestination))
+    if (destination !== null) destinations.add(destination);
   for (const destination of destinations) {
     try {
       return await fetched(destination, name, search);
@@ -87,7 +88,7 @@ function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): 
 }
 
 async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
-  const destination = await openPlace(text, search.environment);
+  const destination = await openDestination(text, search.environment);
   const origin = `${destination.text}/${name}`;
   const timeMs = backupOf(name)?.timeMs ?? null;
   if (!origin.startsWith("s3://")) {
@@ -106,7 +107,7 @@ async function fetched(text: string, name: string, search: BackupSearch): Promis
 /** A folder of backups would otherwise be refused as a data directory that lacks its member. */
 async function rejectBackupDirectory(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;
-  const backups = await (await openPlace(resolve(path))).list().catch(() => []);
+  const backups = await (await openDestination(resolve(path))).list().catch(() => []);
   if (backups.length > 0)
     throw new CommandFailure(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
 }
@@ -121,7 +122,7 @@ export async function provenanceWarnings(
 ): Promise<string[]> {
   const named = backupOf(basename(origin).replace(/\.gz$/, ""));
   if (named === null) return [];
-  const listed = await openPlace(dirname(origin), environment)
+  const listed = await openDestination(dirname(origin), environment)
     .then(listWithSeries)
     .catch(() => []);
   const backup = listed.find(({ name }) => name === named.name) ?? named;

@@ -16,7 +16,7 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   const known = own ?? (context.isRunning ? null : await otherLocalCopy(context));
   const old = own?.roster ?? context.roster;
   await rejectSecondRecovery(site, old);
-  const running = old === null ? [] : await site.look(old);
+  const running = old === null ? [] : await site.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
   // Without data this machine cannot tell the others that they are replaced.
   const caller = old === null && context.local === null ? await site.callerAt(recreation.own.peerUrls[0]!) : null;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/health";
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
-import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
+import type { Copy, NewClusterPlan, RecoveryTarget, Roster, Sighting } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
@@ -17,8 +17,8 @@ const SERVING_WITHIN_MS = 10 * 60_000;
 const POLL_INTERVAL_MS = 200;
 
 /** Two successors of one cluster would know nothing of each other. Rejects with {@link CommandFailure} if one runs. */
-export async function rejectSecondRecovery(site: Site, old: Roster | null): Promise<void> {
-  const url = old === null ? null : await site.successorOf(old);
+export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | null): Promise<void> {
+  const url = old === null ? null : await site.replacementClusterOf(old);
   if (url === null) return;
   throw new CommandFailure(
     `the cluster goes on without this member already, at ${url}: "cluster resize" there lets this machine in, and ` +
@@ -29,10 +29,10 @@ export async function rejectSecondRecovery(site: Site, old: Roster | null): Prom
 /** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link CommandFailure}. */
 export function planRecreation(
   { site, local, isRunning, roster: cachedMembers }: RecoveryContext,
-  given: Pick<Founding, "by" | "copy" | "old">,
+  given: Pick<NewClusterPlan, "by" | "copy" | "old">,
   running: readonly Sighting[],
   read: readonly Copy[],
-): Founding {
+): NewClusterPlan {
   const { copy } = given;
   // A learner with --observer refuses a vote, for which the new cluster would wait for ever. It follows that cluster by itself.
   const isObserver = ({ id }: Member): boolean =>
@@ -71,7 +71,7 @@ export function planRecreation(
 /** Shows the plan and asks. `finalCheck` may call it off by rejecting, when everything is ready. */
 export async function recreateCluster(
   context: RecoveryContext,
-  recreation: Founding,
+  recreation: NewClusterPlan,
   finalCheck: () => Promise<void>,
 ): Promise<void> {
   const { site, values, isRunning, local } = context;
@@ -92,7 +92,7 @@ export async function recreateCluster(
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
-  if (site.makesAuthority(recreation))
+  if (site.createsCa(recreation))
     steps.push(
       'make a new authority: programs need new files from "cluster client", and this member is started without --join',
     );
@@ -165,7 +165,10 @@ function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext)
   );
 }
 
-function startCommand({ site, values, local, roster: cachedMembers }: RecoveryContext, { backups }: Founding): string {
+function startCommand(
+  { site, values, local, roster: cachedMembers }: RecoveryContext,
+  { backups }: NewClusterPlan,
+): string {
   if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
   if (site.hasMember || cachedMembers !== null) return "the command by which the member here is always started";
   const peerUrl = textOf(values, "peer-url");

@@ -1,8 +1,14 @@
 /** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of each other, of intact copies and of backups. */
 import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
-import { byTime, notedPlace, openPlace } from "@quorate/server/backups";
-import { type Copy, type CorruptDirectory, isRunningIn, readRoster, type SalvagedCopy } from "@quorate/server/recovery";
+import { byTime, openDestination, savedDestination } from "@quorate/server/backups";
+import {
+  type Copy,
+  type CorruptDirectory,
+  isRunningIn,
+  readCachedMemberList,
+  type SalvagedCopy,
+} from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { findBackup } from "./backup-lookup.ts";
 import { type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
@@ -136,15 +142,15 @@ async function salvageWithBackup(
   { path: directory, salvage }: Attempt,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
-  const from = notedPlace(directory) ?? (process.env.ETCD_BACKUP_TO || null);
+  const from = savedDestination(directory) ?? (process.env.ETCD_BACKUP_TO || null);
   if (from === null) return null;
-  const clusterId = readRoster(directory)?.clusterId.toString(16);
+  const clusterId = readCachedMemberList(directory)?.clusterId.toString(16);
   const warn = (error: Error): null => {
     throwUnlessAboutCopy(error);
     printLine(`A backup in ${from} cannot be used: ${error.message}`);
     return null;
   };
-  const all = await openPlace(from, process.env)
+  const all = await openDestination(from, process.env)
     .then((destination) => destination.list())
     .catch(warn);
   const own = (all ?? []).filter((backup) => clusterId === undefined || backup.clusterId === clusterId);

@@ -59,13 +59,13 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const canStart = (running: readonly Sighting[]): boolean =>
     own !== null &&
     context.local === null &&
-    !site.isForgetful &&
+    !site.isRolledBack &&
     !site.isDiverged &&
     (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasIntactDatabase)));
   if (old !== null && (await hasLeaderStill(context, old, canStart))) return;
   const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));
   if (old !== null && context.local !== null) rejectIfStartable(context.local, old, intact);
-  const running = old === null ? [] : await site.look(old);
+  const running = old === null ? [] : await site.findRunningMembers(old);
   rejectIfNewerMemberRuns(running, best);
   const chosen = salvaged.find((copy) => copy === best);
   const intactMember = chosen?.loss ? running.find(hasIntactDatabase) : undefined;
@@ -106,7 +106,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   if (newer !== null) printLine(newer);
   await recreateCluster(context, recreation, async () => {
     // The operator may have thought about it for long.
-    const now = old === null ? [] : await site.look(old);
+    const now = old === null ? [] : await site.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     rejectIfNewerMemberRuns(now, best);
@@ -167,7 +167,7 @@ async function hasLeaderStill(
   canStart: (running: readonly Sighting[]) => boolean = () => false,
 ): Promise<boolean> {
   for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
-    const running = await site.look(cachedMembers);
+    const running = await site.findRunningMembers(cachedMembers);
     const memberStates = seatsOf(cachedMembers, running);
     const isLed = running.some(({ report }) => report !== null && report.leader !== null);
     if (

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/local-ca";
-import type { Copy, Roster, Site } from "@quorate/server/recovery";
+import type { Copy, RecoveryTarget, Roster } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
@@ -13,7 +13,7 @@ import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 
 /** Where a command works. */
 export interface RecoveryContext {
-  readonly site: Site;
+  readonly site: RecoveryTarget;
   readonly values: OptionValues;
   readonly isRunning: boolean;
   /** What the member here last wrote down; null if there is none. */
@@ -35,7 +35,7 @@ interface LocalMember {
 /** Close its site after use. Rejects with an Error for people. */
 export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
   // Only here: it loads the database, and completing a command in a shell loads this file.
-  const { isRunningIn, readRoster, Site } = await import("@quorate/server/recovery");
+  const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
   const tls =
     caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
@@ -70,9 +70,9 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
     "initial-advertise-peer-urls": peerUrl,
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
-  const site = await Site.open({ settings: new Map(defined), tls });
+  const site = await RecoveryTarget.open({ settings: new Map(defined), tls });
   const isRunning = await isRunningIn(site.config.dataDirectory);
-  return { site, values, isRunning, roster: readRoster(site.config.dataDirectory), local };
+  return { site, values, isRunning, roster: readCachedMemberList(site.config.dataDirectory), local };
 }
 
 /** Throws PlanRefused. */
@@ -89,7 +89,7 @@ async function localCluster(given: string | undefined): Promise<RecoveryContext[
  * Null, and a line that says why, if it cannot be read.
  * Rejects with {@link CommandFailure} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
  */
-export function readCopyOrWarn(site: Site, path?: string): Promise<Copy | null> {
+export function readCopyOrWarn(site: RecoveryTarget, path?: string): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
     throwUnlessAboutCopy(error);
     const { dataDirectory, walDirectory } = site.config;

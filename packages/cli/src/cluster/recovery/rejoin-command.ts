@@ -1,7 +1,7 @@
 /** `quorate cluster rejoin`: ends a split on the machine that runs a cluster of its own. The member's process does the work. */
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import { directoryWithAuthority, directoryWithData } from "@quorate/server/local-ca";
+import { directoryWithCa, directoryWithData } from "@quorate/server/local-ca";
 import type { Roster } from "@quorate/server/recovery";
 import {
   CONFIRMATION_OPTIONS,
@@ -72,9 +72,9 @@ export async function rejoinCommand(args: readonly string[]): Promise<number> {
 async function rejoin(text: string | null, values: OptionValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
-  const { readRoster, switchOutcomeIn } = await import("@quorate/server/recovery");
+  const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/server/recovery");
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
-  const cachedMembers = directory === undefined ? null : readRoster(directory);
+  const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
   if (directory === undefined || cachedMembers === null) {
     const destination = directory === undefined ? "here" : `in ${directory}`;
     throw new CommandFailure(
@@ -87,7 +87,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
     );
   }
   // Only the member's process knows whether it has a join secret, and it checks the request again.
-  const problem = switchProblem(cachedMembers, request, directoryWithAuthority(directory, "") !== null, text !== null);
+  const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
     `End the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,

@@ -4,11 +4,11 @@
  */
 import { readFileSync } from "node:fs";
 import { type Finding, timeText } from "@quorate/health";
-import { isOfAuthority } from "@quorate/server/local-ca";
+import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
 /** `caFile`: a path, or PEM; null if the command trusts the machine's CAs. */
 export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
-  if (caFile === null || !isOfAuthority(caFile)) return [];
+  if (caFile === null || !isBuiltInCaFile(caFile)) return [];
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   const isPem = caFile.includes("-----BEGIN");
   const fromMs = Date.parse(new X509Certificate(isPem ? caFile : readFileSync(caFile)).validFrom);

@@ -39,10 +39,14 @@ export async function convertInThread(directories: readonly string[], options: C
   });
   if (problem === null) return reporter.end();
   if (problem.damage !== undefined) throw new StorageCorruptError(...problem.damage);
-  throw new ConversionError(refusalOf(directories, problem, reporter.last));
+  throw new ConversionError(failureMessageOf(directories, problem, reporter.last));
 }
 
-function refusalOf(directories: readonly string[], problem: SerializedError, last: ConversionProgress | null): string {
+function failureMessageOf(
+  directories: readonly string[],
+  problem: SerializedError,
+  last: ConversionProgress | null,
+): string {
   const head = `the database in ${directories.join(" and ")} was not converted to this release's format`;
   if (last === null || !["ENOSPC", "EDQUOT"].includes(problem.code)) {
     return `${head}: ${problem.detail}; no data was lost, and the next start tries again`;
@@ -60,7 +64,7 @@ class Reporter {
   readonly #paths: readonly string[];
   readonly #options: ConversionOptions;
   readonly #startMs = performance.now();
-  #toldMs = this.#startMs;
+  #reportedMs = this.#startMs;
 
   constructor(paths: readonly string[], options: ConversionOptions) {
     this.#paths = paths;
@@ -71,8 +75,8 @@ class Reporter {
     const isFirst = this.last === null;
     this.last = progress;
     const nowMs = performance.now();
-    if (!isFirst && nowMs - this.#toldMs < REPORT_MS) return;
-    this.#toldMs = nowMs;
+    if (!isFirst && nowMs - this.#reportedMs < REPORT_MS) return;
+    this.#reportedMs = nowMs;
     const { log, onProgress } = this.#options;
     const { step, totalBytes, doneBytes, freeBytes } = progress;
     const ofStep = doneBytes / Math.max(totalBytes, 1);

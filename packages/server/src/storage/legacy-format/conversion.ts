@@ -54,7 +54,7 @@ export type ConversionMessage =
 /** The tree of the records. */
 const RECORDS = "key";
 /** Bytes between two reports, and between two looks at the free space. */
-const STRETCH_BYTES = 8 * 1024 * 1024;
+const REPORT_INTERVAL_BYTES = 8 * 1024 * 1024;
 /** The copy gives up rather than take the last bytes of a disk that others may share. */
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
@@ -90,7 +90,7 @@ function copyAll(machine: StorageDisk, directories: string[], report: (progress:
     removeCopy(disk, directory);
     removeFiles(disk, directory, (name) => isOfFormat1(name) && name !== OLD_DATABASE);
   }
-  const meter = new Meter(machine, directories, totalBytes, report);
+  const meter = new ProgressMeter(machine, directories, totalBytes, report);
   try {
     const copies = directories.map((directory) => copy(disk, directory, meter));
     meter.beginComparing();
@@ -105,12 +105,12 @@ interface Copy {
   readonly directory: string;
   readonly usedBytes: number;
   /** The counts and the checksum of what was read from the old file. */
-  readonly tally: Tally;
+  readonly tally: ContentDigest;
 }
 
-function copy(disk: Disk, directory: string, meter: Meter): Copy {
+function copy(disk: Disk, directory: string, meter: ProgressMeter): Copy {
   return withOldFile(disk, directory, (file) => {
-    const tally = new Tally();
+    const tally = new ContentDigest();
     const startBytes = meter.doneBytes;
     const read = (target: SnapshotTarget): void => {
       const revision = { main: 0, sub: 0, isTombstone: false };
@@ -139,8 +139,8 @@ function copy(disk: Disk, directory: string, meter: Meter): Copy {
   });
 }
 
-function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Meter): void {
-  const found = new Tally();
+function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: ProgressMeter): void {
+  const found = new ContentDigest();
   const startBytes = meter.doneBytes;
   try {
     readDirectoryInto(disk, directory, {
@@ -159,7 +159,7 @@ function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Meter
 }
 
 /** The counts and a checksum of records and rows, in their order. */
-class Tally implements SnapshotTarget {
+class ContentDigest implements SnapshotTarget {
   sizeBytes = 0;
   #recordCount = 0;
   #rowCount = 0;
@@ -194,7 +194,7 @@ class Tally implements SnapshotTarget {
 }
 
 /** Reports how far the work is, and ends a copy for which the disk has no room. */
-class Meter {
+class ProgressMeter {
   doneBytes = 0;
   readonly #machine: StorageDisk;
   readonly #directories: readonly string[];
@@ -214,21 +214,21 @@ class Meter {
     this.#directories = directories;
     this.#totalBytes = totalBytes;
     this.#report = report;
-    this.#look();
+    this.#reportAndCheckSpace();
   }
 
   beginComparing(): void {
     this.#step = "compare";
     this.doneBytes = 0;
-    this.#look();
+    this.#reportAndCheckSpace();
   }
 
   reach(doneBytes: number): void {
     this.doneBytes = doneBytes;
-    if (doneBytes - this.#reportedBytes >= STRETCH_BYTES) this.#look();
+    if (doneBytes - this.#reportedBytes >= REPORT_INTERVAL_BYTES) this.#reportAndCheckSpace();
   }
 
-  #look(): void {
+  #reportAndCheckSpace(): void {
     const { doneBytes } = this;
     const totalBytes = this.#totalBytes;
     const freeBytes = this.#machine.freeBytes(this.#directories[0]!);
