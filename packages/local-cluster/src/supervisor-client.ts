@@ -80,7 +80,7 @@ export class SupervisorClient {
     this.#child = child;
     child.unref();
     child.channel?.unref();
-    child.on("message", (response: SupervisorMessage) => this.#onData(response));
+    child.on("message", (response: SupervisorMessage) => this.#onMessage(response));
     this.#ended = new Promise((resolve) => {
       child.once("error", (error) => {
         this.#onExit(`the test cluster cannot be started: ${error.message}`);
@@ -129,7 +129,7 @@ export class SupervisorClient {
     await this.#ended;
   }
 
-  #onData(response: SupervisorMessage): void {
+  #onMessage(response: SupervisorMessage): void {
     if ("leftovers" in response) {
       this.#leftovers = response.leftovers;
       return;

@@ -40,14 +40,12 @@ export function ownCommand(
   const launcher = join(dirname(installation), "bin/quorate");
   const isOwn = (file: string): boolean => [main, launcher].includes(realPath(file) ?? "");
   // npm puts these folders on the PATH of its scripts; the user's shell does not have them.
-  const pathDirectories = PATH.split(delimiter).filter(
-    (directoryPath) => directoryPath !== "" && !directoryPath.endsWith("node_modules/.bin"),
-  );
-  const first = pathDirectories.map((directoryPath) => join(directoryPath, "quorate")).find((file) => existsSync(file));
+  const pathDirectories = PATH.split(delimiter).filter((entry) => entry !== "" && !entry.endsWith("node_modules/.bin"));
+  const first = pathDirectories.map((entry) => join(entry, "quorate")).find((file) => existsSync(file));
   if (first !== undefined && isOwn(first)) return "quorate";
-  for (let directoryPath = directory; ; directoryPath = dirname(directoryPath)) {
-    if (isOwn(join(directoryPath, "node_modules/.bin/quorate"))) return "npx quorate";
-    if (directoryPath === dirname(directoryPath)) break;
+  for (let ancestor = directory; ; ancestor = dirname(ancestor)) {
+    if (isOwn(join(ancestor, "node_modules/.bin/quorate"))) return "npx quorate";
+    if (ancestor === dirname(ancestor)) break;
   }
   const hasLauncher = existsSync(launcher);
   const file = hasLauncher ? launcher : main;

@@ -172,12 +172,9 @@ async function slotsFor(
   const slots: MemberConfig[] = [];
   let planned = config;
   for (const name of names) {
-    const requireKnownName = slotsOf(config).find((each) => each.name === name);
-    if (
-      requireKnownName !== undefined &&
-      (config.members.includes(requireKnownName) || listedAt(memberStates, requireKnownName) !== undefined)
-    ) {
-      slots.push(requireKnownName);
+    const known = slotsOf(config).find((each) => each.name === name);
+    if (known !== undefined && (config.members.includes(known) || listedAt(memberStates, known) !== undefined)) {
+      slots.push(known);
       continue;
     }
     if (!/^[a-z][\w-]{0,31}$/i.test(name)) {

@@ -194,8 +194,8 @@ async function restart(command: string, probe: Endpoint | null, waitMs: number):
   const isSameProcess = async (): Promise<boolean> =>
     probe !== null && (await statusOf(probe).catch(() => null)) !== null && probe.connectionCount === 1;
   await isSameProcess();
-  const exitCode = await run("sh", ["-c", command], process.env);
-  if (token !== 0) return `the command ended with ${token} for`;
+  const code = await run("sh", ["-c", command], process.env);
+  if (code !== 0) return `the command ended with ${code} for`;
   for (let waitedMs = 0; await isSameProcess(); waitedMs += POLL_INTERVAL_MS) {
     if (waitedMs >= waitMs) return "the command has not restarted";
     if (waitedMs === 0) printLine("... wait until it goes down");
@@ -315,7 +315,7 @@ function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): 
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env });
     child.on("error", reject);
-    child.on("exit", (token, signal) => resolve(token ?? signal ?? 1));
+    child.on("exit", (code, signal) => resolve(code ?? signal ?? 1));
   });
 }
 

@@ -7,10 +7,10 @@ import "../../../../server/src/testing/no-aws.ts";
 import { type BackupSearch, type FoundBackup, findBackup } from "./backup-lookup.ts";
 
 const NAME = "quorate-20260101T000000Z-rev1-c1.db";
-const directoryPath = mkdtempSync(join(tmpdir(), "quorate-"));
-writeFileSync(join(directoryPath, NAME), "");
-writeFileSync(join(directoryPath, "backup-to"), `${directoryPath}\n`);
-after(() => rmSync(directoryPath, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "quorate-"));
+writeFileSync(join(directory, NAME), "");
+writeFileSync(join(directory, "backup-to"), `${directory}\n`);
+after(() => rmSync(directory, { recursive: true }));
 
 function find(given: string, search: Partial<BackupSearch> = {}): Promise<FoundBackup> {
   return findBackup(given, {
@@ -23,11 +23,11 @@ function find(given: string, search: Partial<BackupSearch> = {}): Promise<FoundB
 }
 
 test("a name is found by --from, by the variable of --backup-to, or by what a member here has noted", async () => {
-  const path = join(directoryPath, NAME);
+  const path = join(directory, NAME);
   const searches = [
-    { from: directoryPath },
-    { environment: { ETCD_BACKUP_TO: directoryPath } },
-    { dataDirectories: [join(directoryPath, "none"), directoryPath] },
+    { from: directory },
+    { environment: { ETCD_BACKUP_TO: directory } },
+    { dataDirectories: [join(directory, "none"), directory] },
   ];
   for (const search of searches)
     assert.deepEqual(await find(NAME, search), { path, origin: path, timeMs: Date.UTC(2026, 0, 1) });
@@ -36,24 +36,24 @@ test("a name is found by --from, by the variable of --backup-to, or by what a me
 test("a name that is nowhere is refused with where it was looked for", async () => {
   await assert.rejects(find(NAME), /no member here has --backup-to\. --from names another place/);
   await assert.rejects(
-    find(NAME.replace("rev1", "rev2"), { dataDirectories: [directoryPath] }),
+    find(NAME.replace("rev1", "rev2"), { dataDirectories: [directory] }),
     /quorate-\w+ has no quorate-/,
   );
 });
 
 test("a whole place is refused with the command that lists it", async () => {
-  await assert.rejects(find(directoryPath), /holds backups, of which one has to be named: "quorate backup list /);
+  await assert.rejects(find(directory), /holds backups, of which one has to be named: "quorate backup list /);
   const environment = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_ENDPOINT_URL: "http://127.0.0.1:1" };
   await assert.rejects(find("s3://vault/a/", { environment }), /"quorate backup list s3:\/\/vault\/a" shows them/);
 });
 
 test("the path, --from and the variable are expanded or rejected as --backup-to is", async () => {
-  const environment = { HOME: directoryPath };
+  const environment = { HOME: directory };
   const found = [
     await find(`~/${NAME}`, { environment }),
     await find(NAME, { from: " $HOME ", environment }),
     await find(NAME, { environment: { ...environment, ETCD_BACKUP_TO: '"~"' } }),
   ];
-  for (const { path } of found) assert.equal(path, join(directoryPath, NAME));
+  for (const { path } of found) assert.equal(path, join(directory, NAME));
   await assert.rejects(find(NAME, { from: "backup@nas:/srv" }), /--from: this names another machine/);
 });

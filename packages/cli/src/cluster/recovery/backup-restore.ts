@@ -49,8 +49,8 @@ async function readBackup({ site, values, local }: RecoveryContext, given: strin
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
   // A backup of an earlier release has no settings, but its name shows that members made it, most likely where it is now.
-  const directoryPath = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
-  const backups = copy.backups ?? (timeMs === null ? undefined : { to: directoryPath });
+  const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 

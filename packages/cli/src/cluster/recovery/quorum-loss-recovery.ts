@@ -218,12 +218,12 @@ function rejectIfStartable(
   });
   if (!hasMajority(memberStates)) return;
   const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
-  const intactMember = memberStates
+  const intactNames = memberStates
     .filter(({ answers }) => answers)
     .map(memberName)
     .sort();
   throw new CommandFailure(
-    `the data of ${intactMember.join(", ")} is whole, and with that ${arithmetic(memberStates)}. Start the cluster instead: ${start}`,
+    `the data of ${intactNames.join(", ")} is whole, and with that ${arithmetic(memberStates)}. Start the cluster instead: ${start}`,
   );
 }
 

@@ -76,9 +76,9 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
   const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
   if (directory === undefined || cachedMembers === null) {
-    const destination = directory === undefined ? "here" : `in ${directory}`;
+    const location = directory === undefined ? "here" : `in ${directory}`;
     throw new CommandFailure(
-      `no member was found ${destination}: run this as the member's user, and name its directory with --data-dir`,
+      `no member was found ${location}: run this as the member's user, and name its directory with --data-dir`,
     );
   }
   if (cachedMembers.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
