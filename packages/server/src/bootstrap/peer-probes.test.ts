@@ -81,7 +81,7 @@ test("a member whose peer port has no room is found, whether it rejects the prob
     const listener = new Listener([parseUrl("http://127.0.0.1:0")], null, silentLog, { limiter: door });
     await listener.listen();
     listener.open({ raw: () => {}, isMember: () => false });
-    const crowd = setInterval(() => door.enter({ destroy: () => {} }), 20);
+    const crowd = setInterval(() => door.admit({ destroy: () => {} }), 20);
     t.after(() => {
       clearInterval(crowd);
       listener.stop();

@@ -22,7 +22,7 @@ export async function findCluster(
   { gathering, ...options }: Options,
   { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
 ): Promise<string | null> {
-  const { secret, places: endpoints, count, pod, followsStatefulSet } = gathering;
+  const { secret, seeds: endpoints, count, pod, followsStatefulSet } = gathering;
   const network = await Handshakes.of(secret, timers);
   const set = followsStatefulSet ? new StatefulSet(pod!.set, { timers, log }) : null;
   const listeners = new PreJoinListeners(clock);

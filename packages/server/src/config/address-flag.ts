@@ -32,13 +32,13 @@ export interface BuiltInCaConfig {
   /** Those of `names` that --certificate-names gives. The others stand for the members, which an observer is none of. */
   readonly givenNames: readonly string[];
   /** The code of --join; null: not given. */
-  readonly invitation: string | null;
+  readonly joinToken: string | null;
   /** The flags that were not given and follow from the address, and "address" itself if it was detected. Errors do not blame them. */
   readonly impliedFlags: readonly string[];
   /** From --new-addresses: where members that have moved may be found. */
   readonly newPeerUrls: readonly string[];
   /** Null without --join-secret. */
-  readonly gathering: AutoBootstrapConfig | null;
+  readonly autoBootstrap: AutoBootstrapConfig | null;
 }
 
 /** The common name in members' certificates, which the peer port asks for. */
@@ -121,7 +121,7 @@ export function withAddress(
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);
-  const found = joinToken === null ? (autoBootstrap?.places ?? []).map((seed) => hostIn(seed.host)!) : [];
+  const found = joinToken === null ? (autoBootstrap?.seeds ?? []).map((seed) => hostIn(seed.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
   const impliedFlags = ["address", ...filled.keys()].filter((flag) => !settings.has(flag));
   return {
@@ -131,10 +131,10 @@ export function withAddress(
       host,
       names,
       givenNames: more,
-      invitation: joinToken,
+      joinToken,
       impliedFlags,
       newPeerUrls,
-      gathering: autoBootstrap,
+      autoBootstrap,
     },
   };
 }

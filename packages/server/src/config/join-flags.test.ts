@@ -27,7 +27,7 @@ test("a name as the address is advertised, and the member listens everywhere, in
     ["https://0.0.0.0:2380", "http://127.0.0.1:2379", "https://0.0.0.0:2379"],
   );
   assert.deepEqual(config.builtInCa!.names, ["db.shop.svc", "store", "10.9.0.1"]);
-  assert.deepEqual(config.builtInCa!.gathering!.pod, { set: "db", ordinal: 1 });
+  assert.deepEqual(config.builtInCa!.autoBootstrap!.pod, { set: "db", ordinal: 1 });
 });
 
 test("members with an address keep a day of history, unless a flag of the automatic compaction is given", () => {
@@ -45,8 +45,11 @@ test("members with an address keep a day of history, unless a flag of the automa
 });
 
 test("names, addresses and ports are read as people write them, and a secret without its line end", () => {
-  const { places, secret, pod } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).builtInCa!
-    .gathering!;
+  const {
+    seeds: places,
+    secret,
+    pod,
+  } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).builtInCa!.autoBootstrap!;
   assert.deepEqual(
     places.map(({ host, port }) => `${host} ${port}`),
     ["q1-members 2380", "b. 12380", "::1 2380", "::2 7"],
@@ -57,7 +60,7 @@ test("names, addresses and ports are read as people write them, and a secret wit
 test("an invitation stays one beside a secret, and has room for a long name", () => {
   const peer = `${"a.".repeat(100)}b:2380`;
   assert.deepEqual(decodeJoinToken(codeFor(peer)).peers, [peer]);
-  assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).builtInCa!.invitation, codeFor("a:1"));
+  assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).builtInCa!.joinToken, codeFor("a:1"));
 });
 
 test("what cannot be meant is refused in one sentence", () => {

@@ -7,7 +7,7 @@ import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
 export interface AutoBootstrapConfig {
   /** Where the members' peer ports are found. A name may stand for many of them. */
-  readonly places: readonly HostPort[];
+  readonly seeds: readonly HostPort[];
   readonly secret: string;
   /** So many machines without data have to find each other before a cluster begins. */
   readonly count: number;
@@ -73,7 +73,7 @@ export function autoBootstrapOf(
   // The address of such a pod is its own name before that of its service.
   const [, service] = own.host.split(".");
   const isPod = followsStatefulSet || seeds.some(({ host }) => isIP(host) === 0 && host.split(".")[0] === service);
-  return { places: seeds, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
+  return { seeds, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
 }
 
 /** The pod that --keep-quorum guards; null without the flag. Throws {@link ConfigError}. */

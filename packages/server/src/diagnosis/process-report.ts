@@ -21,7 +21,7 @@ export function processReportOf({ config, tls, clientLimiter, links }: ProcessSo
   return {
     certificates: expiriesOf(tls, config.builtInCa?.directory ?? null),
     links,
-    ...(config.builtInCa?.gathering ? { hasJoinSecret: true } : {}),
+    ...(config.builtInCa?.autoBootstrap ? { hasJoinSecret: true } : {}),
     ...(config.isPeerUrlGiven ? { peerUrls: config.advertisePeerUrls } : {}),
     // JSON has no room for NaN and infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),

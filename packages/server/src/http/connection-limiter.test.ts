@@ -35,8 +35,8 @@ function doorWith(slots: number, overflowSlots: number): Scene {
   });
   const enter = (seated = false): Connection => {
     const connection = new Connection();
-    assert.ok(limiter.enter(connection));
-    if (seated) assert.ok(limiter.seat(connection));
+    assert.ok(limiter.admit(connection));
+    if (seated) assert.ok(limiter.takeSlot(connection));
     return connection;
   };
   return { limiter, clock, lines, enter };
@@ -46,9 +46,9 @@ test("a client that wants to stay when all places are taken is turned away, unti
   const { limiter, enter } = doorWith(2, 1);
   const [first] = [enter(true), enter(true)];
   const third = enter();
-  assert.equal(limiter.seat(third), false);
-  limiter.leave(third);
-  limiter.leave(first!);
+  assert.equal(limiter.takeSlot(third), false);
+  limiter.release(third);
+  limiter.release(first!);
   enter(true);
   assert.deepEqual([limiter.count, limiter.rejectedCount], [2, 1]);
 });
@@ -57,11 +57,11 @@ test("the longest idle connection makes room for a new one; one whose request is
   const { limiter, enter } = doorWith(2, 2);
   const seated = enter(true);
   const asking = enter();
-  limiter.asks(asking);
+  limiter.requestStarted(asking);
   const answered = enter();
   const later = enter();
-  for (const each of [answered, later]) limiter.asks(each);
-  for (const each of [answered, later]) limiter.answered(each);
+  for (const each of [answered, later]) limiter.requestStarted(each);
+  for (const each of [answered, later]) limiter.requestFinished(each);
   const all = [seated, asking, answered, later];
   enter();
   assert.deepEqual(
@@ -74,7 +74,7 @@ test("the longest idle connection makes room for a new one; one whose request is
     [true, true, false, false],
   );
   // Their "close" comes later and must not count twice.
-  limiter.leave(later);
+  limiter.release(later);
   assert.equal(limiter.count, 4);
 });
 
@@ -82,13 +82,13 @@ test("a connection whose answer has no end keeps its place like one over HTTP/2,
   const { limiter, clock, enter } = doorWith(1, 1);
   const [watching, visiting] = [enter(), enter()];
   for (const each of [watching, visiting]) {
-    limiter.asks(each);
-    limiter.stays(each);
+    limiter.requestStarted(each);
+    limiter.responseStreaming(each);
   }
   clock.nowMs += 60_000;
   enter();
   assert.deepEqual([watching.isOpen, visiting.isOpen], [true, false]);
-  limiter.answered(watching);
+  limiter.requestFinished(watching);
   clock.nowMs += 1000;
   enter();
   assert.equal(watching.isOpen, false);
@@ -97,9 +97,9 @@ test("a connection whose answer has no end keeps its place like one over HTTP/2,
 test("a connection whose client may have gone gives its place back, and has its time to be answered", () => {
   const { limiter, clock, enter } = doorWith(1, 1);
   const watching = enter();
-  limiter.asks(watching);
-  limiter.stays(watching);
-  limiter.mayHaveGone(watching);
+  limiter.requestStarted(watching);
+  limiter.responseStreaming(watching);
+  limiter.halfClosed(watching);
   const next = enter(true);
   assert.ok(watching.isOpen);
   clock.nowMs += 2000;
@@ -110,17 +110,17 @@ test("a connection whose client may have gone gives its place back, and has its 
 test("a connection that has just come in, or just asked, is left its time; then it makes room, whatever it still sends", () => {
   const { limiter, clock, enter } = doorWith(2, 0);
   const asking = enter();
-  limiter.asks(asking);
+  limiter.requestStarted(asking);
   clock.nowMs += 500;
   const silent = enter();
   clock.nowMs += 1499;
-  assert.equal(limiter.enter(new Connection()), false);
+  assert.equal(limiter.admit(new Connection()), false);
   clock.nowMs += 501;
   enter();
   assert.deepEqual([asking.isOpen, silent.isOpen], [false, true]);
   enter();
   assert.ok(!silent.isOpen);
-  assert.equal(limiter.enter(new Connection()), false);
+  assert.equal(limiter.admit(new Connection()), false);
 });
 
 test("a client gets the place of one that has not asked for anything over HTTP/2, or for a minute; never of one that asks", () => {
@@ -129,33 +129,33 @@ test("a client gets the place of one that has not asked for anything over HTTP/2
   clock.nowMs = 0;
   const seated = [use(true, 1), use(true, 0), use(false, 0)].map((each) => {
     const connection = enter(true);
-    limiter.serves(connection, each);
+    limiter.trackUse(connection, each);
     return connection;
   });
   const open = (): boolean[] => seated.map(({ isOpen }) => isOpen);
   const early = enter();
   clock.nowMs = 1999;
-  assert.equal(limiter.seat(early), false);
+  assert.equal(limiter.takeSlot(early), false);
   clock.nowMs = 2000;
-  assert.equal(limiter.seat(early), true);
+  assert.equal(limiter.takeSlot(early), true);
   assert.deepEqual(open(), [true, true, false]);
   const late = enter();
   clock.nowMs = 59_999;
-  assert.equal(limiter.seat(late), false);
+  assert.equal(limiter.takeSlot(late), false);
   clock.nowMs = 60_000;
-  assert.equal(limiter.seat(late), true);
-  assert.deepEqual([open(), limiter.seat(enter())], [[true, false, false], false]);
+  assert.equal(limiter.takeSlot(late), true);
+  assert.deepEqual([open(), limiter.takeSlot(enter())], [[true, false, false], false]);
 });
 
 test("a connection that waits for its handshake is not closed for a new one, and then has its time", () => {
   const { limiter, clock, enter } = doorWith(1, 0);
   const waiting = enter();
-  limiter.waits(waiting);
+  limiter.waitingForServer(waiting);
   clock.nowMs += 60_000;
-  assert.equal(limiter.enter(new Connection()), false);
-  limiter.arrives(waiting);
+  assert.equal(limiter.admit(new Connection()), false);
+  limiter.waitingForClient(waiting);
   clock.nowMs += 1999;
-  assert.equal(limiter.enter(new Connection()), false);
+  assert.equal(limiter.admit(new Connection()), false);
   clock.nowMs += 1;
   enter();
   assert.ok(!waiting.isOpen);
@@ -164,17 +164,17 @@ test("a connection that waits for its handshake is not closed for a new one, and
 test("other members' requests keep their connections while strangers' fill the port, until they are answered", () => {
   const { limiter, clock, enter } = doorWith(3, 0);
   const member = enter();
-  limiter.asks(member, true);
+  limiter.requestStarted(member, true);
   for (let i = 0; i < 10; i++) {
-    limiter.asks(enter());
-    limiter.asks(enter());
+    limiter.requestStarted(enter());
+    limiter.requestStarted(enter());
     clock.nowMs += 2000;
   }
   assert.ok(member.isOpen);
   const another = enter();
-  limiter.asks(another, true);
+  limiter.requestStarted(another, true);
   assert.ok(another.isOpen);
-  limiter.answered(member);
+  limiter.requestFinished(member);
   enter();
   assert.ok(!member.isOpen);
 });
@@ -182,11 +182,11 @@ test("other members' requests keep their connections while strangers' fill the p
 test("a connection is idle when all the requests that came on it have their answers", () => {
   const { limiter, enter } = doorWith(1, 0);
   const pipelining = enter();
-  limiter.asks(pipelining);
-  limiter.asks(pipelining);
-  limiter.answered(pipelining);
-  assert.equal(limiter.enter(new Connection()), false);
-  limiter.answered(pipelining);
+  limiter.requestStarted(pipelining);
+  limiter.requestStarted(pipelining);
+  limiter.requestFinished(pipelining);
+  assert.equal(limiter.admit(new Connection()), false);
+  limiter.requestFinished(pipelining);
   enter();
   assert.ok(!pipelining.isOpen);
 });
@@ -195,33 +195,33 @@ test("for want of descriptors the idle are closed first, and of those that stay 
   const { limiter, enter } = doorWith(3, 4);
   const [first, second, third] = [enter(true), enter(true), enter(true)];
   const [asking, waiting, arriving, idle] = [enter(), enter(), enter(), enter()];
-  limiter.asks(asking);
-  limiter.waits(waiting);
-  limiter.asks(idle);
-  limiter.answered(idle);
+  limiter.requestStarted(asking);
+  limiter.waitingForServer(waiting);
+  limiter.requestStarted(idle);
+  limiter.requestFinished(idle);
   for (const next of [idle, arriving, waiting, asking, third, second, first]) {
     assert.ok(next.isOpen);
-    assert.ok(limiter.giveUpOne());
+    assert.ok(limiter.evictOne());
     assert.ok(!next.isOpen);
   }
-  assert.ok(!limiter.giveUpOne());
+  assert.ok(!limiter.evictOne());
   assert.deepEqual([limiter.count, limiter.rejectedCount], [0, 7]);
 });
 
 test("nobody comes in when all others are at work", () => {
   const { limiter, enter } = doorWith(1, 1);
   enter(true);
-  limiter.asks(enter());
-  assert.equal(limiter.enter(new Connection()), false);
+  limiter.requestStarted(enter());
+  assert.equal(limiter.admit(new Connection()), false);
   assert.equal(limiter.rejectedCount, 1);
 });
 
 test("a flood of connections leaves one log line every ten seconds, which counts them", () => {
   const { limiter, clock, lines, enter } = doorWith(1, 0);
   enter(true);
-  for (let i = 0; i < 50; i++) limiter.enter(new Connection());
+  for (let i = 0; i < 50; i++) limiter.admit(new Connection());
   clock.nowMs += 10_000;
-  limiter.enter(new Connection());
+  limiter.admit(new Connection());
   const message = "too many connections; turning new ones away";
   assert.deepEqual(lines, [
     [message, { endpoint: "client", connections: 1, limit: 1, "turned-away": 1, advice: "fewer" }],
@@ -232,10 +232,10 @@ test("a flood of connections leaves one log line every ten seconds, which counts
 test("the log tells connections closed for new ones from new ones turned away", () => {
   const { limiter, lines, enter } = doorWith(1, 0);
   const answered = enter();
-  limiter.asks(answered);
-  limiter.answered(answered);
+  limiter.requestStarted(answered);
+  limiter.requestFinished(answered);
   enter();
-  limiter.enter(new Connection());
+  limiter.admit(new Connection());
   assert.deepEqual(
     lines.map(([message, fields]) => [message, fields.closed, fields["turned-away"]]),
     [

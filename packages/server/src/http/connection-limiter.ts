@@ -197,8 +197,8 @@ export class ConnectionLimiter {
     );
   }
 
-  /** A new connection. False if there is no room: close it. Otherwise call {@link leave} when it has closed. */
-  enter(connection: Connection): boolean {
+  /** A new connection. False if there is no room: close it. Otherwise call {@link release} when it has closed. */
+  admit(connection: Connection): boolean {
     if (this.count >= this.slots + this.#options.overflowSlots) {
       const candidate = this.#evictionCandidate();
       if (candidate === undefined) {
@@ -212,13 +212,13 @@ export class ConnectionLimiter {
     return true;
   }
 
-  /** The connection waits for us. Until {@link arrives} is called, it is not closed for a new one. */
-  waits(connection: Connection): void {
+  /** The connection waits for us. Until {@link waitingForClient} is called, it is not closed for a new one. */
+  waitingForServer(connection: Connection): void {
     if (this.#connecting.delete(connection)) this.#waiting.add(connection);
   }
 
   /** The connection waits for its client, whose time begins anew. */
-  arrives(connection: Connection): void {
+  waitingForClient(connection: Connection): void {
     if (!this.#waiting.delete(connection) && !this.#connecting.delete(connection)) return;
     this.#connecting.set(connection, this.#options.clock.monotonicMs());
   }
@@ -228,7 +228,7 @@ export class ConnectionLimiter {
    * False if all places are taken: turn it away. With `mayOverflow` it may then be served without a place, until a
    * new connection needs the room.
    */
-  seat(connection: Connection, mayOverflow = false): boolean {
+  takeSlot(connection: Connection, mayOverflow = false): boolean {
     if (this.#slotHolders.has(connection)) return true;
     if (!this.#hasSlot()) {
       if (mayOverflow) return true;
@@ -240,12 +240,12 @@ export class ConnectionLimiter {
   }
 
   /** The connection is served over HTTP/2. */
-  serves(connection: Connection, use: ConnectionUse): void {
+  trackUse(connection: Connection, use: ConnectionUse): void {
     if (this.#slotHolders.has(connection)) this.#uses.set(connection, use);
   }
 
   /** A request has arrived over HTTP/1.1. With `isMember`, another member's, it may take as long as it likes. */
-  asks(connection: Connection, isMember = false): void {
+  requestStarted(connection: Connection, isMember = false): void {
     const requests = this.#requests.get(connection) ?? 0;
     if (requests === 0) {
       if (!this.#connecting.delete(connection) && !this.#idle.delete(connection)) return;
@@ -259,31 +259,31 @@ export class ConnectionLimiter {
    * The answer under way may last for ever, as that to a watch does: the connection keeps its place meanwhile, if there is one for
    * it, like a client over HTTP/2.
    */
-  stays(connection: Connection): void {
+  responseStreaming(connection: Connection): void {
     if (this.#requesting.has(connection) && this.#hasSlot() && this.#requesting.delete(connection)) {
       this.#slotHolders.add(connection);
     }
   }
 
   /** The client has closed its side and may have gone, so it keeps no place that others want. */
-  mayHaveGone(connection: Connection): void {
+  halfClosed(connection: Connection): void {
     if (this.#slotHolders.delete(connection)) this.#requesting.set(connection, this.#options.clock.monotonicMs());
   }
 
   /** One of the connection's requests has been answered. */
-  answered(connection: Connection): void {
+  requestFinished(connection: Connection): void {
     const requests = this.#requests.get(connection);
     if (requests === undefined) return;
     if (requests > 1) {
       this.#requests.set(connection, requests - 1);
       return;
     }
-    this.leave(connection);
+    this.release(connection);
     this.#idle.add(connection);
   }
 
   /** The connection has closed. Has no effect if it was not let in. */
-  leave(connection: Connection): void {
+  release(connection: Connection): void {
     this.#requests.delete(connection);
     this.#connecting.delete(connection);
     this.#waiting.delete(connection);
@@ -294,7 +294,7 @@ export class ConnectionLimiter {
   }
 
   /** Closes a connection because the member itself needs its file descriptor. False if there is none to close. */
-  giveUpOne(): boolean {
+  evictOne(): boolean {
     const connection = this.#leastImportant();
     if (connection === undefined) return false;
     this.#close(connection);
@@ -353,7 +353,7 @@ export class ConnectionLimiter {
 
   #close(connection: Connection): void {
     this.#countRejected(this.#closures);
-    this.leave(connection);
+    this.release(connection);
     this.#signalAlive(connection);
     connection.destroy();
   }

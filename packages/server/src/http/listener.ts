@@ -148,7 +148,7 @@ export class Listener {
     this.#waiting = [];
     for (const socket of waiting) {
       if (socket.destroyed) continue;
-      this.#limiter?.arrives(socket);
+      this.#limiter?.waitingForClient(socket);
       this.#serve(socket);
     }
   }
@@ -165,14 +165,14 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on("error", ignoreReset);
-    if (this.#limiter?.enter(socket) === false) {
+    if (this.#limiter?.admit(socket) === false) {
       socket.destroy();
       return;
     }
     this.#sockets.add(socket);
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      this.#limiter?.leave(socket);
+      this.#limiter?.release(socket);
     });
     keepAlive(socket);
     if (this.#handlers !== null) {
@@ -180,7 +180,7 @@ export class Listener {
       return;
     }
     this.#waiting.push(socket);
-    this.#limiter?.waits(socket);
+    this.#limiter?.waitingForServer(socket);
   }
 
   #serve(socket: Socket): void {
@@ -210,14 +210,14 @@ export class Listener {
       socket.setTimeout(0, onSilence);
       if (protocol === "tls") {
         // Turn it away now: a handshake would cost us a signature, and delay the client's next attempt.
-        if (tls === null || (wantsSlot && this.#limiter?.seat(connection) === false)) {
+        if (tls === null || (wantsSlot && this.#limiter?.takeSlot(connection) === false)) {
           socket.destroy();
           return;
         }
         socket.pause();
         socket.unshift(received);
-        this.#limiter?.waits(connection);
-        const begins = (): void => this.#limiter?.arrives(connection);
+        this.#limiter?.waitingForServer(connection);
+        const begins = (): void => this.#limiter?.waitingForClient(connection);
         const accepted = (secure: TLSSocket): void => {
           begins();
           this.#decide(connection, secure, null, true);
@@ -229,9 +229,9 @@ export class Listener {
         // gRPC clients got their places before the TLS handshake. What else speaks HTTP/2
         // over TLS is a browser, or curl.
         const mayOverflow = socket !== connection;
-        if (this.#limiter?.seat(connection, mayOverflow) !== false) {
+        if (this.#limiter?.takeSlot(connection, mayOverflow) !== false) {
           const use = grpc(socket, received);
-          this.#limiter?.serves(connection, use);
+          this.#limiter?.trackUse(connection, use);
         } else {
           socket.write(TOO_MANY_CONNECTIONS);
           socket.destroySoon();
@@ -245,10 +245,10 @@ export class Listener {
   #http1OptionsOf(connection: Socket): Http1Options {
     const limiter = this.#limiter;
     const hooks = {
-      asked: () => limiter?.asks(connection),
-      streams: () => limiter?.stays(connection),
-      mayHaveGone: () => limiter?.mayHaveGone(connection),
-      answered: () => limiter?.answered(connection),
+      asked: () => limiter?.requestStarted(connection),
+      streams: () => limiter?.responseStreaming(connection),
+      mayHaveGone: () => limiter?.halfClosed(connection),
+      answered: () => limiter?.requestFinished(connection),
     };
     return { carrier: connection, headMs: this.#decideMs, hooks };
   }

@@ -74,8 +74,8 @@ export class PeerHttpServer {
     const connection = this.#connections.get(request.socket)!;
     const other = this.handlers.otherLimiter?.(request) ?? null;
     if (other !== null) return this.#serveAt(other, connection, request, response);
-    this.#limiter?.asks(connection, this.handlers.isMember?.(request) === true);
-    response.once("close", () => this.#limiter?.answered(connection));
+    this.#limiter?.requestStarted(connection, this.handlers.isMember?.(request) === true);
+    response.once("close", () => this.#limiter?.requestFinished(connection));
     this.handlers.raw(request, response);
   }
 
@@ -83,15 +83,15 @@ export class PeerHttpServer {
     // The place is for this one request.
     response.setHeader("connection", "close");
     if (connection.destroyed) return;
-    if (!limiter.enter(connection) || !limiter.seat(connection)) {
-      limiter.leave(connection);
+    if (!limiter.admit(connection) || !limiter.takeSlot(connection)) {
+      limiter.release(connection);
       request.on("error", () => {}).resume();
       const advice = "raise its --max-client-connections, or its limit of open files";
       response.writeHead(503).end(`clients and observers have all ${limiter.slots} places of this member: ${advice}\n`);
       return;
     }
-    this.#limiter?.leave(connection);
-    connection.once("close", () => limiter.leave(connection));
+    this.#limiter?.release(connection);
+    connection.once("close", () => limiter.release(connection));
     this.handlers.raw(request, response);
   }
 }

@@ -177,12 +177,12 @@ export class JoinController {
   /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
     this.#ca.markAsRun();
-    if (this.#config.gathering !== null) void this.#pollForRemoval(member, this.#config.gathering, removed);
+    if (this.#config.autoBootstrap !== null) void this.#pollForRemoval(member, this.#config.autoBootstrap, removed);
     this.#scaleDown = this.#makeScaleDown?.(member, client) ?? null;
     this.#scaleDown?.start(intervals);
   }
 
-  async #pollForRemoval(member: Member, { places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
+  async #pollForRemoval(member: Member, { seeds: places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
     const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
     const isLeaderless = (): boolean => isStarting() && member.consensus.leader === 0n;
@@ -241,7 +241,7 @@ export class JoinController {
   }
 
   #joiningMember(token: string): JoiningMember {
-    return new JoiningMember(token, this.#peerUrl, { ...this.#deps, isPatient: this.#config.gathering !== null });
+    return new JoiningMember(token, this.#peerUrl, { ...this.#deps, isPatient: this.#config.autoBootstrap !== null });
   }
 
   /** Returns whether there is a new certificate. */

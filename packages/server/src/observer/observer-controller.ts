@@ -91,7 +91,7 @@ export class ObserverController {
   }
 
   async #certify(
-    { directory, invitation: joinToken, gathering }: BuiltInCaConfig,
+    { directory, joinToken, autoBootstrap: gathering }: BuiltInCaConfig,
     certificate: ObserverCertificate,
   ): Promise<void> {
     const { dataDirectory, walDirectory } = this.#config;
@@ -109,7 +109,7 @@ export class ObserverController {
         import("../bootstrap/discovery-handshake.ts"),
       ]);
       const handshakes = await Handshakes.of(gathering.secret, this.#platform.timers);
-      this.#askForJoinToken = () => askForJoinToken(gathering.places, handshakes);
+      this.#askForJoinToken = () => askForJoinToken(gathering.seeds, handshakes);
     }
     const obtain = (token: string): Promise<() => void> => {
       makePrivate(directory, this.#platform);
@@ -244,7 +244,7 @@ export class ObserverController {
       },
       isOtherCaFound: async () => {
         // With --join CODE it would come back with the certificate that it has.
-        if (this.#config.builtInCa?.invitation !== null) return false;
+        if (this.#config.builtInCa?.joinToken !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },

@@ -21,8 +21,8 @@ export function givenSeeds({ builtInCa: authority, initialCluster, name, adverti
     );
     return others.flatMap(({ peerUrls }) => peerUrls);
   }
-  const invited = authority.invitation === null ? [] : decodeJoinToken(authority.invitation).peers;
-  const places = authority.gathering?.places ?? [];
+  const invited = authority.joinToken === null ? [] : decodeJoinToken(authority.joinToken).peers;
+  const places = authority.autoBootstrap?.seeds ?? [];
   const named = places.map(({ host, port }) => `${isIPv6(host) ? `[${host}]` : host}:${port}`);
   return [...invited, ...named].map((peer) => `https://${peer}`);
 }

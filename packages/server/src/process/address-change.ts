@@ -7,7 +7,7 @@ import { BuiltInCa, isValidForHost } from "../pki/built-in-ca.ts";
 
 /** Call after the member's certificate was renewed for its address, if it has the CA key. */
 export function moveOf(
-  { directory, gathering: autoBootstrap, host, invitation: joinToken, newPeerUrls }: BuiltInCaConfig,
+  { directory, autoBootstrap, host, joinToken, newPeerUrls }: BuiltInCaConfig,
   options: Omit<MoveOptions, "hasCertificate" | "joinsAs" | "newUrls" | "seeds">,
 ): Move {
   const tokenId = joinToken === null ? FOR_OBSERVERS : decodeJoinToken(joinToken).memberId;
@@ -17,6 +17,6 @@ export function moveOf(
     hasCertificate: certificate !== null && isValidForHost(certificate, host),
     joinsAs: tokenId === FOR_OBSERVERS ? null : tokenId,
     newUrls: newPeerUrls,
-    seeds: autoBootstrap?.places.map(peerUrlOf) ?? [],
+    seeds: autoBootstrap?.seeds.map(peerUrlOf) ?? [],
   });
 }

@@ -38,7 +38,7 @@ const MESSAGE_EXTRA_BYTES = 512 * 1024;
 export interface ServiceDeps {
   readonly config: Config;
   readonly log: ZapLog;
-  readonly world: Platform;
+  readonly platform: Platform;
   readonly member: Member;
   readonly client: PeerClient;
   readonly metrics: ServerMetrics;
@@ -58,7 +58,7 @@ export interface Services {
 }
 
 export function servicesOf(deps: ServiceDeps): Services {
-  const { config, log, world: platform, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = deps;
+  const { config, log, platform, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = deps;
   const { clock } = platform;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
@@ -111,7 +111,7 @@ export function servicesOf(deps: ServiceDeps): Services {
             hooks: callHooks,
             maxMessageBytes,
             reports,
-            world: platform,
+            platform,
           });
         }
       : null,

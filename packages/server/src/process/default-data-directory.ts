@@ -28,7 +28,7 @@ export async function withChosenDirectory(config: Config, found: FoundSettings):
       .map((path) => siblingAt(path, builtInCa.host)),
   );
   if (siblings.length === 0) return config;
-  const { invitation: joinToken, gathering: autoBootstrap, host } = builtInCa;
+  const { joinToken, autoBootstrap, host } = builtInCa;
   const admission = joinToken !== null ? "token" : autoBootstrap !== null ? "secret" : "flags";
   const choice = chooseDirectory(siblings, admission, joinToken === null ? null : memberIdIn(joinToken));
   switch (choice.kind) {

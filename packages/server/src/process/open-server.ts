@@ -98,9 +98,9 @@ export interface OpenedServer {
   /** Null without --keep-quorum. */
   readonly guard: QuorumGuard | null;
   /** Null unless this is a member of a cluster with an authority of its own. */
-  readonly duties: JoinController | null;
-  /** Null unless this is an observer. It has no `duties` then. */
-  readonly observing: ObserverController | null;
+  readonly joinController: JoinController | null;
+  /** Null unless this is an observer. It has no `joinController` then. */
+  readonly observerController: ObserverController | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
@@ -114,7 +114,7 @@ export interface OpenedServerListener {
   ready(): void;
   failed(error: Error): void;
   /** An observer's database is damaged. */
-  damaged(text: string): void;
+  corrupted(text: string): void;
   removed(): void;
   /** As IdentityMonitorOptions.interrupt. */
   fenced(interruption: Interruption): void;
@@ -138,8 +138,10 @@ export async function openServer(
 
   // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
   // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
-  const observing = observes ? await observerControllerOf(wanted, platform, log.for("observing"), hooks) : null;
-  const caController = observes ? null : await caControllerOf(wanted, platform, log.for("authority"));
+  const observerController = observes
+    ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
+    : null;
+  const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"));
   const tls = openTls(wanted, platform, log.for("tls"));
   const listeners = new Listeners(wanted, tls, limiters, platform, log.for("http/listener"));
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
@@ -163,9 +165,9 @@ export async function openServer(
 
     const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
       listeners.openToEarlyPeers();
-      if (caController !== null || observes) listeners.openToEarlyProbes();
-      if (observing !== null) return observing.enter(stored, client, () => bind(true));
-      const entered = (await caController?.enter(stored, config.name)) ?? null;
+      if (joinController !== null || observes) listeners.openToEarlyProbes();
+      if (observerController !== null) return observerController.enter(stored, client, () => bind(true));
+      const entered = (await joinController?.enter(stored, config.name)) ?? null;
       if (entered !== null) return entered;
       const { discover } = await import("../bootstrap/cluster-discovery.ts");
       return discover(stored, config, platform, client);
@@ -184,7 +186,7 @@ export async function openServer(
       hooks.converting?.(text);
     });
     locks = directory.locks;
-    observing?.adopt(directory.parts);
+    observerController?.adopt(directory.parts);
     if (!directory.parts.isObserver) config = await bind(true);
     const tracing = await tracingOf(config, platform, log);
 
@@ -212,7 +214,7 @@ export async function openServer(
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
         : { backups: backups.report() }),
     });
-    const canMove = caController !== null;
+    const canMove = joinController !== null;
     const listedMembers = canMove ? membersAtLogEnd(directory.parts, config.maxLearners) : [];
     const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
     const identityPlatform = { ...platform, log: log.for("identity") };
@@ -236,7 +238,7 @@ export async function openServer(
     };
     const snapshotDirectory = snapshotDirectoryOf(config);
     const checkpointPath = directory.parts.indexCheckpoint.path;
-    const seeds = (): readonly string[] => observing?.seeds ?? [];
+    const seeds = (): readonly string[] => observerController?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
@@ -272,7 +274,7 @@ export async function openServer(
         failed: (error) => listener.failed(error),
         corruptionFound: (error) =>
           isObserver
-            ? listener.damaged(corruptionMessage(error))
+            ? listener.corrupted(corruptionMessage(error))
             : recordCorruption(corruptionMessage(error), config, log.for("recovery")),
         corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
         removed: () => listener.removed(),
@@ -314,7 +316,7 @@ export async function openServer(
         ...port,
         handlers: {
           ...port.handlers,
-          ...caController?.handlers(),
+          ...joinController?.handlers(),
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),
@@ -324,7 +326,7 @@ export async function openServer(
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
         fence: (call) => supersededResponse(member, unmerged, call),
-        ...(caController && { roleOf: (request) => caController.roleOf(member, request) }),
+        ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
       });
     let router: RequestListener | null = null;
     const peers: RequestListener = (request, response) => {
@@ -357,8 +359,8 @@ export async function openServer(
       findingLog,
       backups,
       guard,
-      duties: caController,
-      observing,
+      joinController,
+      observerController,
       client,
       splits,
       identity,
@@ -389,7 +391,7 @@ function splitDetectorOf(
 }
 
 /** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
-async function caControllerOf(config: Config, platform: Platform, log: Log): Promise<JoinController | null> {
+async function joinControllerOf(config: Config, platform: Platform, log: Log): Promise<JoinController | null> {
   const { builtInCa } = config;
   if (builtInCa === null) return null;
   const { JoinController } = await import("../join/join-controller.ts");

@@ -31,7 +31,7 @@ export function processResourcesOf(
   const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
   const platform: Platform = {
     disk: new NodeDisk({
-      openFile: openingWith(() => limiters.client.giveUpOne()),
+      openFile: openingWith(() => limiters.client.evictOne()),
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),

@@ -65,7 +65,7 @@ export class RunningServer {
     const opened = await openServer(wanted, log, hooks, {
       ready: () => server.#becameReady(),
       failed: (error) => server.#failed(error),
-      damaged: (why) => server.#obsolete("damaged", why),
+      corrupted: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
       fenced: (interruption) => server.#fenced(interruption),
       streamRejected: (by, supersession) => server.#recovery.streamRejected(by, supersession),
@@ -143,8 +143,8 @@ export class RunningServer {
       corruption,
       listeners,
       handlers,
-      duties: caController,
-      observing,
+      joinController,
+      observerController,
       client,
     } = this.#opened;
     const isMember = member.upstream === null;
@@ -160,13 +160,13 @@ export class RunningServer {
     if (this.#isStopping) return false;
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
-    caController?.start(member, client, this.#intervals, () => void this.#removed());
-    if (config.builtInCa?.gathering) this.#openToJoiners();
+    joinController?.start(member, client, this.#intervals, () => void this.#removed());
+    if (config.builtInCa?.autoBootstrap) this.#openToJoiners();
     corruption.start();
     this.#intervals.every(IDENTITY_TICK_MS, () => identityMonitor.tick());
     if (isMember) this.#recovery.start(this.#intervals);
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
-    observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
+    observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartupProgress(member, platform.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
@@ -174,8 +174,8 @@ export class RunningServer {
     if (this.#isStopping) return false;
     if (isMember) this.#recovery.saveMemberList();
     listeners.openToClients(handlers);
-    if (!config.builtInCa?.gathering) this.#openToJoiners();
-    caController?.serve(member, client, this.#intervals);
+    if (!config.builtInCa?.autoBootstrap) this.#openToJoiners();
+    joinController?.serve(member, client, this.#intervals);
     this.#opened.backups?.start();
     this.#opened.findingLog.start(isMember && !this.#opened.isInitialized && this.otherMembers.length > 0);
     logReady(config, log);
@@ -185,20 +185,11 @@ export class RunningServer {
 
   /** Resolves when the member may take part in Raft at the address that it has now, or is ending. Null: it cannot move. */
   async #fenceOldAddress(): Promise<Move | null> {
-    const {
-      config,
-      duties: caController,
-      member,
-      identity,
-      identityMonitor,
-      listedMembers,
-      listeners,
-      handlers,
-      log,
-    } = this.#opened;
+    const { config, joinController, member, identity, identityMonitor, listedMembers, listeners, handlers, log } =
+      this.#opened;
     const { incarnation } = identity.record;
     const isAtListedAddress = incarnation?.peerUrl === identity.peerUrl && incarnation.stage === "listed";
-    if (caController === null || isAtListedAddress) return null;
+    if (joinController === null || isAtListedAddress) return null;
     const { moveOf } = await import("./address-change.ts");
     let lastLogged: string | null = null;
     const move = moveOf(config.builtInCa!, {
@@ -227,16 +218,16 @@ export class RunningServer {
   }
 
   #openToJoiners(): void {
-    const { member, listeners, duties: caController, client, splits } = this.#opened;
-    const joinService = caController?.createJoinListener(member, client, splits);
+    const { member, listeners, joinController, client, splits } = this.#opened;
+    const joinService = joinController?.createJoinListener(member, client, splits);
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
   /** Resolves when a member that has come by an invitation has its vote, and so takes writes, or is ending. */
   async untilVoter(): Promise<void> {
-    const { member, duties: caController, platform } = this.#opened;
+    const { member, joinController, platform } = this.#opened;
     const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
-    while (caController !== null && !this.#isStopping && !isVoter()) {
+    while (joinController !== null && !this.#isStopping && !isVoter()) {
       await sleep(platform.timers, VOTER_POLL_MS);
     }
   }
@@ -253,10 +244,10 @@ export class RunningServer {
   }
 
   async #leave(): Promise<void> {
-    const { duties: caController, log } = this.#opened;
-    if (this.#isStopping || caController === null || !(await caController.leave())) return;
+    const { joinController, log } = this.#opened;
+    if (this.#isStopping || joinController === null || !(await joinController.leave())) return;
     log.info("this member has left the cluster");
-    caController.removed();
+    joinController.removed();
     this.#interrupt({ kind: "removed" });
   }
 
@@ -322,7 +313,7 @@ export class RunningServer {
   async #removed(): Promise<void> {
     // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
-    if (!this.#isStopping && this.isRemoved) this.#opened.duties?.removed();
+    if (!this.#isStopping && this.isRemoved) this.#opened.joinController?.removed();
     this.#interrupt({ kind: "removed" });
   }
 

@@ -193,7 +193,7 @@ export class SupervisedServer implements Host {
     if (this.#server !== null) {
       this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
       // The new cluster may have another CA than the join token by which this machine once came.
-      this.#config = { ...config, builtInCa: config.builtInCa && { ...config.builtInCa, invitation: null } };
+      this.#config = { ...config, builtInCa: config.builtInCa && { ...config.builtInCa, joinToken: null } };
     }
     if (staged === "rescued")
       await (await import("../recovery/obsolete-rescue-check.ts")).cancelRescueIfObsolete(config, this.#platform);
@@ -233,12 +233,12 @@ export class SupervisedServer implements Host {
     const { log } = this.#platform;
     const { rejoin } = await import("../recovery/member-rejoin.ts");
     // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
-    if (error !== null && this.#config.builtInCa?.gathering) {
+    if (error !== null && this.#config.builtInCa?.autoBootstrap) {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
     // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
-    await (error === null || this.#config.builtInCa?.gathering ? this.#wait.end() : this.#wait.begin());
+    await (error === null || this.#config.builtInCa?.autoBootstrap ? this.#wait.end() : this.#wait.begin());
     const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#close());
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };
@@ -265,6 +265,6 @@ export class SupervisedServer implements Host {
 }
 
 function admissionOf({ builtInCa }: Config): Admission {
-  if (builtInCa?.gathering) return "secret";
-  return builtInCa?.invitation ? "token" : "flags";
+  if (builtInCa?.autoBootstrap) return "secret";
+  return builtInCa?.joinToken ? "token" : "flags";
 }

@@ -112,7 +112,7 @@ export async function switchAsRequested(config: Config, platform: Platform): Pro
 
 /** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
 export async function switchAtStart(config: Config, failure: Error, platform: Platform): Promise<Config> {
-  const leave = await admission(config, { token: config.builtInCa!.invitation! }, false, platform).catch(
+  const leave = await admission(config, { token: config.builtInCa!.joinToken! }, false, platform).catch(
     (error: Error) => {
       if (!(error instanceof BootstrapError)) throw error;
       const text = `${failure.message}. This member does not move to that cluster, because ${error.message}`;
@@ -130,7 +130,7 @@ async function admission(
   platform: Platform,
 ): Promise<Leave> {
   const cached = readCachedMemberList(config.dataDirectory);
-  const secret = config.builtInCa?.gathering?.secret;
+  const secret = config.builtInCa?.autoBootstrap?.secret;
   const problem =
     switchProblem(cached, request, config.builtInCa !== null, secret !== undefined) ?? layoutProblem(config, platform);
   if (problem !== null) throw new BootstrapError(problem);
@@ -168,7 +168,7 @@ async function admissionByToken(
     cpSync(ca.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
     await quarantine(config, "split", platform);
     ca.accept(answer.certificate, answer.authority, codeIn(token));
-    return { ...config, builtInCa: { ...config.builtInCa!, invitation: token } };
+    return { ...config, builtInCa: { ...config.builtInCa!, joinToken: token } };
   };
 }
 

@@ -26,7 +26,7 @@ export async function repairDatabase(
   if (others.length === 0) return false;
   try {
     return await withLog(config, platform, async (log) => {
-      const hasSecret = Boolean(config.builtInCa?.gathering);
+      const hasSecret = Boolean(config.builtInCa?.autoBootstrap);
       const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
       const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
       const repair = repairOf(config, platform, log);

@@ -32,7 +32,7 @@ export async function rejoin(
 ): Promise<Config | "leaderless" | null> {
   const cached = readCachedMemberList(config.dataDirectory);
   const outcome = await readmit(cause, {
-    mode: config.builtInCa === null ? "flags" : config.builtInCa.gathering === null ? "ca" : "secret",
+    mode: config.builtInCa === null ? "flags" : config.builtInCa.autoBootstrap === null ? "ca" : "secret",
     isAwaited: () => isAwaited(config, cached, platform),
     issueToken: () => issueOwnJoinToken(config, cached, platform),
     hasUnusedToken: () => hasUnusedToken(config, cached),
@@ -43,7 +43,7 @@ export async function rejoin(
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   // Without any, a machine with a secret would look for the others once more.
-  const joinToken = config.builtInCa?.gathering ? new BuiltInCa(config.builtInCa.directory).invitation : null;
+  const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
   const ca = config.builtInCa === null ? null : { ...config.builtInCa, invitation: joinToken };
   return {
     ...config,
@@ -101,7 +101,7 @@ async function isAwaited(config: Config, cached: Roster | null, platform: Platfo
 
 /** False for the token by which this member came, which a unit file keeps. */
 function hasUnusedToken({ builtInCa: ca }: Config, cached: Roster | null): boolean {
-  const code = ca?.invitation ?? null;
+  const code = ca?.joinToken ?? null;
   return code !== null && decodeJoinToken(code).memberId !== cached?.memberId;
 }
 
@@ -134,7 +134,7 @@ async function issueOwnJoinToken(
 }
 
 async function redeemJoinToken(config: Config, platform: Platform): Promise<boolean> {
-  const { directory, invitation: joinToken, gathering } = config.builtInCa!;
+  const { directory, joinToken, autoBootstrap: gathering } = config.builtInCa!;
   const obtainCertificate = (code: string): Promise<void> =>
     new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory));
   if (gathering !== null) {

@@ -102,7 +102,7 @@ test("at a learner users log in to the console, and to read keys as it has them;
         selfReport: () => selfReportOf(member),
         askReport: async () => ({ kind: "unreachable", message: "" }),
       },
-      world: { clock: platform, timers: platform, random: { below: () => 7 } },
+      platform: { clock: platform, timers: platform, random: { below: () => 7 } },
     },
   );
   const ask = async (

@@ -15,7 +15,7 @@ export interface FrontEndDeps {
   readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
   readonly reports: ClusterReportSources;
-  readonly world: Pick<Platform, "clock" | "timers" | "random">;
+  readonly platform: Pick<Platform, "clock" | "timers" | "random">;
 }
 
 export async function loadFrontEnds(
@@ -24,7 +24,7 @@ export async function loadFrontEnds(
     servesConsole,
     maxRequestBytes,
   }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
-  { methods, innerMethods, hooks, maxMessageBytes, reports, world: platform }: FrontEndDeps,
+  { methods, innerMethods, hooks, maxMessageBytes, reports, platform }: FrontEndDeps,
 ): Promise<FrontEnds> {
   const { JsonApi, KeyUrls } = await import("@quorate/gateway");
   const { clock, timers, random } = platform;
