@@ -80,7 +80,7 @@ const execCommand: CtlCommand = {
       onWait: waitNotifier.onWait,
       standsAgain: true,
     };
-    const job = { store: connection.store(), name: values.text("lock"), program, waiting: waitNotifier, tell: report };
+    const job = { store: connection.store(), name: values.text("lock"), program, waitNotifier, report };
     const run = period === null ? runLocked(job, options) : runOncePer(job, period, options, isVerbose);
     await run.catch((error: unknown) => notHeld(error, program.stopped, connection)).finally(() => waitNotifier.end());
   },

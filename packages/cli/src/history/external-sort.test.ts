@@ -12,7 +12,7 @@ const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
   modRevision: 2 ** 40 + ((i * 101) % 700),
   createRevision: i,
   lease: BigInt(i - 5) << 50n,
-  note: i % 2 === 0 ? "even" : "odd",
+  tag: i % 2 === 0 ? "even" : "odd",
   source: i % 256,
 }));
 

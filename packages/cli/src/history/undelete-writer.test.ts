@@ -13,7 +13,7 @@ const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 function rowsOf(count: number, createRevisionOf = (i: number): number => i + 1): Row[] {
   return Array.from({ length: count }, (_, i) => {
     const [key, value] = [Buffer.from(`k${9999 - i}`), Buffer.from(`old ${i}`)];
-    return { key, value, createRevision: createRevisionOf(i), modRevision: 0, lease: 0n, note: "", source: 0 };
+    return { key, value, createRevision: createRevisionOf(i), modRevision: 0, lease: 0n, tag: "", source: 0 };
   });
 }
 

@@ -63,7 +63,7 @@ export async function votersOf(session: Session): Promise<Voter[]> {
   return voters.map(({ ID: id, name }) => ({
     id,
     name: name || `member ${id.toString(16)}`,
-    told: answers.find((state) => state?.status.header?.memberId === id) ?? null,
+    state: answers.find((state) => state?.status.header?.memberId === id) ?? null,
   }));
 }
 
