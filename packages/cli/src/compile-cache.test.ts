@@ -38,32 +38,32 @@ describe("kept code", () => {
 
   it("is written once, and again if it was damaged or V8 refuses it", () => {
     const installation = join(directory, "new");
-    const folder = keptIn(installation);
+    const cacheDirectory = keptIn(installation);
     run("one.cjs", installation);
-    const [name, ...others] = readdirSync(folder);
+    const [name, ...others] = readdirSync(cacheDirectory);
     assert.deepEqual(others, []);
-    const { ino, size } = statSync(join(folder, name!));
+    const { ino, size } = statSync(join(cacheDirectory, name!));
     run("one.cjs", installation);
-    assert.equal(statSync(join(folder, name!)).ino, ino);
+    assert.equal(statSync(join(cacheDirectory, name!)).ino, ino);
 
-    const corrupt = join(folder, name!.replace("one", "two"));
+    const corrupt = join(cacheDirectory, name!.replace("one", "two"));
     // V8 would end this process over such code.
-    writeFileSync(corrupt, readFileSync(join(folder, name!)).fill(0xff, size / 2));
+    writeFileSync(corrupt, readFileSync(join(cacheDirectory, name!)).fill(0xff, size / 2));
     run("two.cjs", installation);
     assert.notEqual(readFileSync(corrupt).at(-5), 0xff);
     const mended = statSync(corrupt).ino;
     run("two.cjs", installation);
     assert.equal(statSync(corrupt).ino, mended);
 
-    const refused = join(folder, name!.replace("one", "of-a-longer-text"));
-    copyFileSync(join(folder, name!), refused);
+    const refused = join(cacheDirectory, name!.replace("one", "of-a-longer-text"));
+    copyFileSync(join(cacheDirectory, name!), refused);
     run("of-a-longer-text.cjs", installation);
-    assert.notDeepEqual(readFileSync(refused), readFileSync(join(folder, name!)));
+    assert.notDeepEqual(readFileSync(refused), readFileSync(join(cacheDirectory, name!)));
   });
 
   it("is made anew when the text has changed, even to one of the same length, and old code gives way", () => {
-    const folder = join(directory, "given");
-    process.env.NODE_COMPILE_CACHE = folder;
+    const cacheDirectory = join(directory, "given");
+    process.env.NODE_COMPILE_CACHE = cacheDirectory;
     try {
       const program = join(directory, "program-A.cjs");
       const answer = (value: number): number => {
@@ -74,13 +74,13 @@ describe("kept code", () => {
         return answered;
       };
       assert.deepEqual([answer(1), answer(2), answer(1)], [1, 2, 1]);
-      assert.equal(readdirSync(folder).length, 1);
+      assert.equal(readdirSync(cacheDirectory).length, 1);
       for (let i = 0; i < 10; i++) {
         const other = join(directory, `program-${i}.cjs`);
         writeFileSync(other, `(function (require, module, here) { module.exports = ${i}; })`);
         runCompiled<number>(other, directory).saveCache();
       }
-      assert.equal(readdirSync(folder).length, 8);
+      assert.equal(readdirSync(cacheDirectory).length, 8);
     } finally {
       delete process.env.NODE_COMPILE_CACHE;
     }

@@ -70,7 +70,7 @@ export class BodyMemoryLimiter {
   }
 
   /** More of `body` has arrived, and now it takes `bytes`. Others may be given up for it; the last to go is `body` itself. */
-  moved(body: IncomingBody, bytes: number): void {
+  grew(body: IncomingBody, bytes: number): void {
     this.release(body);
     this.#held.set(body, bytes);
     this.#heldBytes += bytes;

@@ -72,10 +72,10 @@ export interface HelpFormatter {
   /** The part of a page that is shown to who has asked for a page that there is not. */
   usage(page: string): string;
   /** Arguments are refused; `help` is the page of the command. */
-  refused(message: string, help: string): string;
+  usageError(message: string, help: string): string;
   unknownCommand(word: string, root: CommandGroup, path: string): string;
   /** What to print behind an error of the command at `path`, which takes `flags`; "" for nothing. */
-  advice?(error: unknown, path: string, flags: readonly Flag[]): string;
+  hint?(error: unknown, path: string, flags: readonly Flag[]): string;
 }
 
 export interface Program {
@@ -172,7 +172,7 @@ function showGroup(
     readFlags([...flags, HELP], args);
   } catch (error) {
     if (!(error instanceof FlagError)) throw error;
-    output.stderr(formatter.refused(error.message, page));
+    output.stderr(formatter.usageError(error.message, page));
     return EXIT.error;
   }
   return help(output, page);
@@ -215,14 +215,14 @@ async function runOne(
     return EXIT.ok;
   } catch (error) {
     if (error instanceof FlagError) {
-      output.stderr(formatter.refused(error.message, page()) + (formatter.advice?.(error, path, flags) ?? ""));
+      output.stderr(formatter.usageError(error.message, page()) + (formatter.hint?.(error, path, flags) ?? ""));
       return EXIT.error;
     }
     // An error without a kind is a bug of ours, which must not look like the operator's mistake.
     if (typeof (error as { kind?: unknown } | null)?.kind !== "string" && !isPlainError(error)) throw error;
     // A command that has told already why it fails gives no message.
     if ((error as Error).message !== "") output.stderr(`Error: ${(error as Error).message}\n`);
-    output.stderr(formatter.advice?.(error, path, flags) ?? "");
+    output.stderr(formatter.hint?.(error, path, flags) ?? "");
     return error instanceof CommandError ? error.code : EXIT.error;
   }
 }

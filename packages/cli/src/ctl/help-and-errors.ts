@@ -82,9 +82,9 @@ export function ctlFormatter(
 
     usage,
 
-    refused: (message, help) => `Error: ${message}\n${usage(help)}\n`,
+    usageError: (message, help) => `Error: ${message}\n${usage(help)}\n`,
 
-    advice: (error, path, flags) => (showsHints ? hintFor(error, path, flags) : causeOf(error as Error)),
+    hint: (error, path, flags) => (showsHints ? hintFor(error, path, flags) : causeOf(error as Error)),
 
     unknownCommand(word, root, path) {
       const meant = root.commands.map(({ name }) => name).filter((name) => isSimilar(word, name));

@@ -71,7 +71,7 @@ export class ChildProgram {
   }
 
   /** Tells the program to end, and kills it if it does not. */
-  end(): void {
+  terminate(): void {
     this.#send("SIGTERM");
     setTimeout(() => this.#send("SIGKILL"), this.#killAfterMs);
   }

@@ -122,7 +122,7 @@ async function runWith(held: Lock, { program, waitNotifier, report }: Job): Prom
   waitNotifier.end();
   const lost = (): void => {
     report(`the lock is lost, so the command has to stop: ${(held.signal.reason as Error).message}\n`);
-    program.end();
+    program.terminate();
   };
   held.signal.addEventListener("abort", lost);
   try {

@@ -95,7 +95,7 @@ const FORMATTER: HelpFormatter = {
     `${summary}\n\nUsage:\n  ${path} [command]\n\nAvailable Commands:\n${commandList(commands)}\n` +
     `Use "${path} [command] --help" for more information about a command.\n`,
   usage: (page) => page,
-  refused: (message, help) => `Error: ${message}\n${help}`,
+  usageError: (message, help) => `Error: ${message}\n${help}`,
   unknownCommand: (word, _root, path) =>
     `Error: unknown command ${JSON.stringify(word)}; did you mean "${path} start"?\n`,
 };

@@ -60,7 +60,7 @@ export const topCommand: CtlCommand = {
       if (isLive && printer.format === "simple") return await follow(session, collector, options);
       const lastMs = sinceMs === null ? NOW_MS : nowMs - sinceMs;
       const requestedMs = Date.now();
-      const reports = await collector.ask(lastMs, cluster.timeoutMs);
+      const reports = await collector.collect(lastMs, cluster.timeoutMs);
       const columns = io.isInteractive ? process.stdout.columns || Infinity : Infinity;
       const view = { ...options, limit: options.limit || ROWS_DEFAULT, nowMs: requestedMs, lastMs, columns };
       printer.print({ simple: () => [textOf(reports, view)], json: () => jsonOf(reports, view) });
@@ -95,7 +95,7 @@ async function follow(
   const { out, progress } = session.io;
   for (;;) {
     const nowMs = Date.now();
-    const reports = await collector.ask(NOW_MS, REFRESH_MS);
+    const reports = await collector.collect(NOW_MS, REFRESH_MS);
     const freeLines = (process.stdout.rows || 24) - FRAME_LINES - reports.missing.length - 1;
     const limit = options.limit || Math.max(2, Math.floor(freeLines / TABLE_COUNT));
     const text = textOf(reports, {

@@ -53,7 +53,7 @@ export class TrafficCollector {
   }
 
   /** Rejects with StoreError if no member has ever told who the members are, and with CommandError if the user is not root. */
-  async ask(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
+  async collect(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
     let reachedId: bigint | undefined;
     try {

@@ -90,7 +90,7 @@ export const UTL_FORMATTER: HelpFormatter = {
   usage: (page) => page,
 
   // Twice, before and after the page.
-  refused: (message, help) => `Error: ${message}\n${help}\nError: ${message}\n`,
+  usageError: (message, help) => `Error: ${message}\n${help}\nError: ${message}\n`,
 
   unknownCommand(word, _root, path) {
     const text = `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n`;

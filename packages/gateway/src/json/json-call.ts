@@ -129,7 +129,7 @@ export class JsonCall
     const { maxMessageBytes, hooks } = this.#shared.context;
     if (bytes > maxMessageBytes) {
       const reason = `grpc: received message larger than max (${bytes} vs. ${maxMessageBytes})`;
-      return this.refuse(StatusCode.ResourceExhausted, reason);
+      return this.reject(StatusCode.ResourceExhausted, reason);
     }
     const method = this.#method;
     if (method.kind !== "stream" && !this.#open()) return;
@@ -156,7 +156,7 @@ export class JsonCall
 
   inboxGrows(bytes: number): boolean {
     this.#exchange.pauseBody();
-    this.#shared.bodyMemory.moved(this, bytes);
+    this.#shared.bodyMemory.grew(this, bytes);
     return this.isOpen;
   }
 
@@ -167,10 +167,10 @@ export class JsonCall
 
   /** Other requests need the memory of the paused messages. */
   giveUp(): void {
-    this.refuse(StatusCode.Unavailable, "too many messages are waiting to be handled");
+    this.reject(StatusCode.Unavailable, "too many messages are waiting to be handled");
   }
 
-  refuse(code: number, message: string): void {
+  reject(code: number, message: string): void {
     if (!this.isOpen) return;
     if (this.#method.kind === "stream") {
       this.fail(code, message);
@@ -206,7 +206,7 @@ export class JsonCall
     } catch (error) {
       if (!(error instanceof MalformedJson)) throw error;
       if (this.#method.kind === "stream" && this.#hasMessage) this.requestEnded();
-      else this.refuse(StatusCode.InvalidArgument, error.message);
+      else this.reject(StatusCode.InvalidArgument, error.message);
       return null;
     }
   }
@@ -218,7 +218,7 @@ export class JsonCall
     if (this.deadlineMs !== Number.POSITIVE_INFINITY) {
       const leftMs = this.deadlineMs - this.openedMs;
       if (leftMs <= 0) {
-        this.refuse(StatusCode.DeadlineExceeded, DEADLINE_EXCEEDED);
+        this.reject(StatusCode.DeadlineExceeded, DEADLINE_EXCEEDED);
         return false;
       }
       this.#timer = timers.after(leftMs, () => this.#deadlinePassed());

@@ -14,7 +14,7 @@ export interface RequestListener {
   /** The client will send no more messages of a stream. */
   requestEnded(): void;
   /** The request cannot be read, and is to be answered with this error. */
-  refuse(code: number, message: string): void;
+  reject(code: number, message: string): void;
 }
 
 /** The body of a call while it arrives, which shares its room with all others. */
@@ -28,14 +28,14 @@ abstract class IncomingMessages implements IncomingBody {
   }
 
   giveUp(): void {
-    this.call.refuse(StatusCode.Unavailable, "too many requests are waiting for their end");
+    this.call.reject(StatusCode.Unavailable, "too many requests are waiting for their end");
   }
 
   /** Refuses the request if a message of `bytes` is too long. */
   protected isTooLong(bytes: number): boolean {
     const { maxTextBytes } = this.shared;
     if (bytes <= maxTextBytes) return false;
-    this.call.refuse(StatusCode.ResourceExhausted, `a message is larger than ${maxTextBytes} bytes of JSON`);
+    this.call.reject(StatusCode.ResourceExhausted, `a message is larger than ${maxTextBytes} bytes of JSON`);
     return true;
   }
 }
@@ -47,7 +47,7 @@ export class SingleMessage extends IncomingMessages implements BodyReader {
   received(bytes: Buffer): void {
     if (!this.call.isOpen || this.isTooLong(this.#text.length + bytes.length)) return;
     this.#text.add(bytes);
-    this.shared.bodyMemory.moved(this, this.#text.memoryBytes);
+    this.shared.bodyMemory.grew(this, this.#text.memoryBytes);
   }
 
   ended(): void {
@@ -78,7 +78,7 @@ export class MessageStream extends IncomingMessages implements BodyReader {
     const { bodyMemory: bodyRoom } = this.shared;
     if (!this.call.isReading) this.release();
     else if (messages.heldBytes === 0) bodyRoom.release(this);
-    else if (!this.isTooLong(messages.heldBytes)) bodyRoom.moved(this, messages.memoryBytes);
+    else if (!this.isTooLong(messages.heldBytes)) bodyRoom.grew(this, messages.memoryBytes);
   }
 
   ended(): void {

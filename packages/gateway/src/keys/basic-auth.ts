@@ -66,7 +66,7 @@ export class BasicAuthServices implements Services {
     if (credentials === null) return this.#services.unary(origin, method, request, done);
     const call = new SteppedCall();
     this.#withToken(origin, credentials, call, done, (named, retriesLogin) => {
-      call.resume(
+      call.continueWith(
         this.#services.unary(named, method, request, (failure, response) => {
           if (failure === null || !retriesLogin(failure)) done(failure, response);
         }),
@@ -88,11 +88,11 @@ export class BasicAuthServices implements Services {
     const fail = (failure: CallFailure | null): void => reader.ended(failure);
     // A stream may tell of an invalid token in the middle of its answer, so the token is tried before.
     this.#withToken(origin, credentials, call, fail, (named, retriesLogin) => {
-      call.resume(
+      call.continueWith(
         this.#services.unary(named, TRY_TOKEN, {}, (failure) => {
           // A learner tries no tokens. It opens only lists, which begin with a Range that has tried this one.
           const isTried = failure === null || failure.message === ERRORS.NotSupportedForLearner.message;
-          if (isTried) call.resume(this.#services.open(named, path, type, requests, reader));
+          if (isTried) call.continueWith(this.#services.open(named, path, type, requests, reader));
           else if (!retriesLogin(failure)) fail(failure);
         }),
       );
@@ -117,7 +117,7 @@ export class BasicAuthServices implements Services {
         if (failure !== null) fail(failure, null);
         else run(withToken(origin, token), () => false);
       });
-      call.resume(running);
+      call.continueWith(running);
     };
     const token = this.#tokens.get(digest);
     if (token === undefined) return logIn();
@@ -178,7 +178,7 @@ class SteppedCall implements RunningCall {
   #isAbandoned = false;
   #isPaused = false;
 
-  resume(next: RunningCall): void {
+  continueWith(next: RunningCall): void {
     this.#current = next;
     if (this.#isAbandoned) next.abandon();
     else if (this.#isPaused) next.pause();

@@ -29,7 +29,7 @@ export interface Change {
 
 export interface ChangeListener {
   /** The watch has begun, and the client may read all of these keys. */
-  begun(): void;
+  started(): void;
   /** Returns false if no more can be taken until `resume` is called. */
   changed(changes: readonly Change[]): boolean;
   /** Everything up to this revision has been passed on. */
@@ -83,7 +83,7 @@ export class ChangeStream implements StreamReader {
       this.abandon();
       if (response.compactRevision > 0) this.#reader.compacted(response.compactRevision);
       else this.#reader.ended(failureOf(response.cancelReason));
-    } else if (response.created) this.#reader.begun();
+    } else if (response.created) this.#reader.started();
     else if (elements.length === 0) this.#reader.progressed(response.header!.revision);
     else {
       this.#isFragment = response.fragment;

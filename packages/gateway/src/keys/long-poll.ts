@@ -82,7 +82,7 @@ class Wait implements ExchangeOwner, ChangeListener {
     this.#changes.resume();
   }
 
-  begun(): void {}
+  started(): void {}
 
   changed(changes: readonly Change[]): boolean {
     const last = changes.findIndex(({ isLastOfRevision }) => isLastOfRevision);

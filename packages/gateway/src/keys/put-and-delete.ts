@@ -266,7 +266,7 @@ class Upload implements BodyReader, ExchangeOwner, IncomingBody {
     if (!this.#exchange.isOpen) return;
     if (this.#bytes.length + piece.length > this.#maxBytes) return this.#reject(tooLarge(this.#maxBytes));
     this.#bytes.add(piece);
-    this.#memory.moved(this, this.#bytes.memoryBytes);
+    this.#memory.grew(this, this.#bytes.memoryBytes);
   }
 
   ended(): void {

@@ -104,7 +104,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
     this.#changes?.resume();
   }
 
-  begun(): void {
+  started(): void {
     if (this.#heartbeat !== null) return;
     if (this.#exchange.request.method === "HEAD") {
       this.#changes?.abandon();

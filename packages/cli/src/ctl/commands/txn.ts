@@ -149,7 +149,7 @@ const FORMATTER: typeof PLAIN = {
   ...PLAIN,
   // Without the last line, which names a command that there is not in a transaction.
   commandHelp: (...command) => PLAIN.commandHelp(...command).replace(/Use " options".*\n$/, ""),
-  refused: (_, help) => PLAIN.refused("", help).replace("Error: \n", ""),
+  usageError: (_, help) => PLAIN.usageError("", help).replace("Error: \n", ""),
   unknownCommand: () => "",
 };
 

@@ -29,7 +29,7 @@ const ALL = -1n;
 
 export interface WatchListener {
   /** Events, progress, or why nothing more will come. */
-  heard(response: WatchResponse): void;
+  received(response: WatchResponse): void;
   /** The member has ended the watch. */
   ended(): void;
   /** The stream cannot be had, now or later. */
@@ -122,24 +122,24 @@ export class WatchStream {
     }
     const revision = header?.revision ?? 0;
     if (watchId === ALL) {
-      for (const { listener } of this.#created.values()) listener.heard(response);
+      for (const { listener } of this.#created.values()) listener.received(response);
       return;
     }
     const watch = this.#created.get(watchId);
     if (watch === undefined) return;
     if (!canceled) {
       watch.next = (events.at(-1)?.kv?.modRevision ?? revision) + 1;
-      watch.listener.heard(response);
+      watch.listener.received(response);
       return;
     }
     this.#created.delete(watchId);
-    if (compactRevision !== 0) watch.listener.heard(response);
+    if (compactRevision !== 0) watch.listener.received(response);
     watch.listener.ended();
   }
 
   #createResponded(watch: Watch, response: WatchResponse): void {
     if (response.canceled) {
-      watch.listener.heard({ ...response, created: false, header: undefined });
+      watch.listener.received({ ...response, created: false, header: undefined });
       watch.listener.ended();
       return;
     }

@@ -158,7 +158,7 @@ class EventPrinter implements WatchListener {
     this.#fail = fail;
   }
 
-  heard(response: WatchResponse): void {
+  received(response: WatchResponse): void {
     if (++this.#waitingCount === WAITING_MAX) this.#stream.pause();
     this.#then(async () => {
       if (this.#waitingCount-- === WAITING_MAX) this.#stream.resume();
