@@ -240,7 +240,7 @@ export class ObserverController {
       connected,
       supersession: async (url) => {
         const answer = await client.supersession([url], clusterId, id, RESPONSE_TIMEOUT_MS);
-        return answer.kind === "answered" ? answer.events : null;
+        return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
         // With --join CODE it would come back with the certificate that it has.

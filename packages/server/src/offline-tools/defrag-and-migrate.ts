@@ -35,10 +35,10 @@ export function withStoppedMember<Result>(
   options: StoppedMemberOptions,
   work: (storage: Storage) => Result | Promise<Result>,
 ): Promise<Result> {
-  return withSalvageAdvice(positionOf(options), () => withDatabase(options, work));
+  return withSalvageAdvice(pathsOf(options), () => withDatabase(options, work));
 }
 
-function positionOf({ directory }: StoppedMemberOptions): MemberPaths {
+function pathsOf({ directory }: StoppedMemberOptions): MemberPaths {
   return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
 }
 
@@ -123,7 +123,7 @@ export async function isRunningIn(dataDirectory: string): Promise<boolean> {
 export async function defragmentDirectory(options: StoppedMemberOptions): Promise<void> {
   const { log } = options;
   await withStoppedMember(options, async (storage) => {
-    await requireNotCorrupt(positionOf(options));
+    await requireNotCorrupt(pathsOf(options));
     const path = `${options.directory}/member/db`;
     const beforeBytes = storage.sizeBytes();
     log.info("defragmenting", {

@@ -181,8 +181,8 @@ function chooseDatabase(
 ): { path: string; appliedIndex: number; appliedTerm: number } {
   for (const path of [etcd.databasePath, receivedDatabasePath(etcd, startIndex)]) {
     if (!existsSync(path)) continue;
-    const paths = positionOf(path, disk);
-    if (paths.appliedIndex >= startIndex) return { path, ...paths };
+    const position = positionOf(path, disk);
+    if (position.appliedIndex >= startIndex) return { path, ...position };
   }
   throw new RefusedError(
     `the log in ${etcd.walDirectory} begins behind entry ${startIndex}, and no database in ${etcd.snapDirectory} has come so far`,

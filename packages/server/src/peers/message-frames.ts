@@ -99,7 +99,7 @@ export class MessageDecoder implements FrameDecoder {
     if (received.length < 8) return null;
     const length = received.peekUint64(0);
     if (length > this.#limitBytes) throw new FrameTooLarge();
-    if (received.length < 8 + length) return received.gather(8 + length);
+    if (received.length < 8 + length) return received.assemble(8 + length);
     received.skip(8);
     return decodeMessage(received.take(length));
   }
@@ -301,7 +301,7 @@ export class AppendDecoder implements FrameDecoder {
     if (received.length < 9) return null;
     const length = received.peekUint64(1);
     if (length > MESSAGE_BYTES) throw new FrameTooLarge();
-    if (received.length < 9 + length) return received.gather(9 + length);
+    if (received.length < 9 + length) return received.assemble(9 + length);
     received.skip(9);
     const message = decodeMessage(received.take(length));
     const { entries } = message;
@@ -316,7 +316,7 @@ export class AppendDecoder implements FrameDecoder {
       if (received.length < 8) return null;
       const length = received.peekUint64(0);
       if (this.#frameBytes + length > MESSAGE_BYTES) throw new FrameTooLarge();
-      if (received.length < 8 + length) return received.gather(8 + length);
+      if (received.length < 8 + length) return received.assemble(8 + length);
       received.skip(8);
       this.#entries.push(decodeEntry(received.take(length)));
       this.#frameBytes += 8 + length;

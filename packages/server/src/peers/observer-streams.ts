@@ -182,7 +182,7 @@ class HttpReplicationStream implements ReplicationStream {
       this.end("a frame is too large");
       return null;
     }
-    if (received.length < LENGTH_BYTES + length) return received.gather(LENGTH_BYTES + length);
+    if (received.length < LENGTH_BYTES + length) return received.assemble(LENGTH_BYTES + length);
     return received.take(LENGTH_BYTES + length).subarray(LENGTH_BYTES);
   }
 }

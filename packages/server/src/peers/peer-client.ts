@@ -176,7 +176,7 @@ export class PeerClient {
     memberId: bigint,
     timeoutMs: number,
     caller?: { readonly peerUrls: readonly string[]; readonly position: string },
-  ): Promise<{ readonly kind: "answered"; readonly events: Supersession } | Unreachable> {
+  ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
     const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
     const spec: RequestSpec = {

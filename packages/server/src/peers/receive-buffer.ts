@@ -26,7 +26,7 @@ export class ReceiveBuffer {
   #at = 0;
   #length = 0;
   /** The buffer of a large piece that is still arriving, which is also the first chunk, and how much of it is filled. */
-  #buffered: Buffer | null = null;
+  #assembled: Buffer | null = null;
   #filled = 0;
 
   /** Bytes not taken yet. */
@@ -39,8 +39,8 @@ export class ReceiveBuffer {
     if (chunk.length === 0) return;
     this.#length += chunk.length;
     let rest = chunk;
-    if (this.#buffered !== null && this.#filled < this.#buffered.length) {
-      const taken = chunk.copy(this.#buffered, this.#filled);
+    if (this.#assembled !== null && this.#filled < this.#assembled.length) {
+      const taken = chunk.copy(this.#assembled, this.#filled);
       this.#filled += taken;
       if (taken === chunk.length) return;
       rest = chunk.subarray(taken);
@@ -53,14 +53,14 @@ export class ReceiveBuffer {
    * bytes are copied together as they arrive from now on, and not all at once when the last ones are there. Always
    * returns null, so that a decoder can return the call's result as its own "nothing yet".
    */
-  gather(count: number): null {
-    if (count < LARGE_BYTES || this.#buffered !== null || this.#length < count / LARGE_SHARE) return null;
+  assemble(count: number): null {
+    if (count < LARGE_BYTES || this.#assembled !== null || this.#length < count / LARGE_SHARE) return null;
     const filled = this.#length;
     const whole = Buffer.allocUnsafeSlow(count);
     this.#copyTo(whole, filled);
     this.#chunks = [whole];
     this.#at = 0;
-    this.#buffered = whole;
+    this.#assembled = whole;
     this.#filled = filled;
     return null;
   }
@@ -101,7 +101,7 @@ export class ReceiveBuffer {
     while (this.#chunks.length > 0 && this.#at >= this.#chunks[0]!.length) {
       const taken = this.#chunks.shift()!;
       this.#at -= taken.length;
-      if (taken === this.#buffered) this.#buffered = null;
+      if (taken === this.#assembled) this.#assembled = null;
     }
   }
 
@@ -134,8 +134,8 @@ export class ReceiveBuffer {
   /** Takes all bytes that have arrived, in the pieces they came in. */
   takeRest(): Buffer[] {
     const rest = this.#chunks;
-    if (rest.length > 0) rest[0] = rest[0]!.subarray(this.#at, this.#buffered === null ? undefined : this.#filled);
-    this.#buffered = null;
+    if (rest.length > 0) rest[0] = rest[0]!.subarray(this.#at, this.#assembled === null ? undefined : this.#filled);
+    this.#assembled = null;
     this.#chunks = [];
     this.#at = 0;
     this.#length = 0;

@@ -55,23 +55,23 @@ export class RequestTracker {
   incoming(request: IncomingMessage, response: ServerResponse): void {
     if (!this.isTracking) return;
     const { socket, method = "", url = "" } = request;
-    const followed = this.#begin("incoming", method, url, remoteOf({ socket }));
+    const tracked = this.#begin("incoming", method, url, remoteOf({ socket }));
     // The head has been read already.
-    followed.over(socket);
+    tracked.over(socket);
     response.once("close", () => {
-      followed.status = response.headersSent ? response.statusCode : 0;
-      this.#end(followed);
+      tracked.status = response.headersSent ? response.statusCode : 0;
+      this.#end(tracked);
     });
   }
 
   outgoing(request: ClientRequest, remote: string): void {
     if (!this.isTracking) return;
-    const followed = this.#begin("outgoing", request.method, request.path, remote);
-    request.once("socket", (socket) => followed.over(socket));
+    const tracked = this.#begin("outgoing", request.method, request.path, remote);
+    request.once("socket", (socket) => tracked.over(socket));
     request.once("response", (response) => {
-      followed.status = response.statusCode ?? 0;
+      tracked.status = response.statusCode ?? 0;
     });
-    request.once("close", () => this.#end(followed));
+    request.once("close", () => this.#end(tracked));
   }
 
   #begin(direction: PeerRequest["direction"], method: string, target: string, remote: string): TrackedRequest {
