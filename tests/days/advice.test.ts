@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { suggestedCtlCommand } from "../../packages/cli/src/cluster/suggested-commands.ts";
-import { judge, member } from "../../packages/health/src/testing/reports.ts";
+import { diagnoseMembers, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
 import { ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";
@@ -49,7 +49,7 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       const writes = { log, database: { ...log, lastMs: [1] } };
       return member(i + 1, { id, leader: leader!.id, writes }, { id, name, clientUrls: [`https://${name}:2379`] });
     });
-    const [moveLeader] = judge(reported).findings.flatMap(({ commands = [] }) => commands);
+    const [moveLeader] = diagnoseMembers(reported).findings.flatMap(({ commands = [] }) => commands);
     const run = (words: string): Promise<string> => b.run(suggestedCtlCommand(words, {}, null, "", {}).trim());
     const outputs = await Promise.all(
       ["endpoint health --cluster", "endpoint hashkv --cluster", "defrag --cluster"].map(run),

@@ -48,7 +48,7 @@ function read(
 ): unknown {
   const buffer = Buffer.from(key + rangeEnd);
   const caller = user === null ? null : { user, revision };
-  return store.authorise(caller, Access.Read, buffer, 0, key.length, key.length, buffer.length);
+  return store.authorize(caller, Access.Read, buffer, 0, key.length, key.length, buffer.length);
 }
 
 test("rows are etcd's, byte for byte", () => {
@@ -207,19 +207,19 @@ test("while auth is off everything is allowed; while it is on, in this order: a 
   assert.equal(read(store, "root", "a", "\0", revision), null);
   store.disable();
   assert.equal(read(store, null, "a"), null);
-  assert.equal(store.authoriseAdmin(null), null);
+  assert.equal(store.authorizeAdmin(null), null);
 });
 
 test("the role root makes an administrator, and need not exist to be held", () => {
   const { store } = enabled();
   store.addUser("u", passwordHash, undefined);
-  assert.equal(store.authoriseAdmin(null), "UserEmpty");
-  assert.equal(store.authoriseAdmin({ user: "", revision: 1 }), "UserEmpty");
-  assert.equal(store.authoriseAdmin({ user: "nobody", revision: null }), "UserNotFound");
-  assert.equal(store.authoriseAdmin({ user: "u", revision: null }), "PermissionDenied");
-  assert.equal(store.authoriseAdmin({ user: "root", revision: 1 }), null, "of whatever revision");
+  assert.equal(store.authorizeAdmin(null), "UserEmpty");
+  assert.equal(store.authorizeAdmin({ user: "", revision: 1 }), "UserEmpty");
+  assert.equal(store.authorizeAdmin({ user: "nobody", revision: null }), "UserNotFound");
+  assert.equal(store.authorizeAdmin({ user: "u", revision: null }), "PermissionDenied");
+  assert.equal(store.authorizeAdmin({ user: "root", revision: 1 }), null, "of whatever revision");
   store.grantRole("u", "root");
-  assert.equal(store.authoriseAdmin({ user: "u", revision: null }), null);
+  assert.equal(store.authorizeAdmin({ user: "u", revision: null }), null);
   assert.deepEqual([...store.roles()], []);
 });
 
@@ -230,13 +230,13 @@ test("a user may see itself, and the roles it holds", () => {
   store.addRole("s");
   store.grantRole("u", "r");
   const u = { user: "u", revision: null };
-  assert.equal(store.authoriseUserGet(u, "u"), null);
-  assert.equal(store.authoriseUserGet(u, "root"), "PermissionDenied");
-  assert.equal(store.authoriseUserGet(null, "root"), "UserEmpty");
-  assert.equal(store.authoriseRoleGet(u, "r"), null);
-  assert.equal(store.authoriseRoleGet(u, "s"), "PermissionDenied");
-  assert.equal(store.authoriseRoleGet(null, "r"), "UserEmpty");
-  assert.equal(store.authoriseRoleGet({ user: "root", revision: null }, "s"), null);
+  assert.equal(store.authorizeUserGet(u, "u"), null);
+  assert.equal(store.authorizeUserGet(u, "root"), "PermissionDenied");
+  assert.equal(store.authorizeUserGet(null, "root"), "UserEmpty");
+  assert.equal(store.authorizeRoleGet(u, "r"), null);
+  assert.equal(store.authorizeRoleGet(u, "s"), "PermissionDenied");
+  assert.equal(store.authorizeRoleGet(null, "r"), "UserEmpty");
+  assert.equal(store.authorizeRoleGet({ user: "root", revision: null }, "s"), null);
 });
 
 test("a role that is deleted is taken from everybody; one that comes back under its name is another", () => {
@@ -353,8 +353,8 @@ test("whether a caller is an administrator is known without merging what its rol
   }
   for (let i = 0; i < 1000; i++) store.grantPermission("r", permission(`k${i}`));
   store.takeSteps();
-  assert.equal(store.authoriseAdmin({ user: "root", revision: null }), null);
-  assert.equal(store.authoriseAdmin({ user: "u", revision: null }), "PermissionDenied");
+  assert.equal(store.authorizeAdmin({ user: "root", revision: null }), null);
+  assert.equal(store.authorizeAdmin({ user: "u", revision: null }), "PermissionDenied");
   assert.equal(read(store, "root", "x"), null);
   assert.equal(store.takeSteps(), 0);
   assert.equal(read(store, "u", "k1"), null);

@@ -12,7 +12,7 @@
  *  - checks are made in etcd's order, so that a client is told the same one of two reasons;
  *  - every request is checked against the present permissions: merged ones know the generation they were merged at, and are
  *    merged again when that has passed;
- *  - {@link AuthStore.authorise} and {@link AuthStore.authoriseKeys} alone decide whether a key may be read or written.
+ *  - {@link AuthStore.authorize} and {@link AuthStore.authorizeKeys} alone decide whether a key may be read or written.
  */
 import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
@@ -30,7 +30,7 @@ import {
 } from "./auth-tables.ts";
 import { isGrantable } from "./key-intervals.ts";
 import { type Allowed, allowedBy, type Permission, Role } from "./role.ts";
-import { ByName, compareNames, isSameBytes, type Listing } from "./sorted-name-map.ts";
+import { compareNames, isSameBytes, type Listing, SortedNameMap } from "./sorted-name-map.ts";
 import type { Identity } from "./tokens.ts";
 
 /** The user without whom auth can't be enabled, and the role that makes a user an administrator. */
@@ -83,8 +83,8 @@ const ALL_KEYS: Permission = {
 
 export class AuthStore {
   readonly #tables: AuthTables;
-  readonly #users = new ByName<UserEntry>();
-  readonly #roles = new ByName<Role>();
+  readonly #users = new SortedNameMap<UserEntry>();
+  readonly #roles = new SortedNameMap<Role>();
   /** How many users have a password whose hash begins so. */
   readonly #hashKinds = new Map<string, number>();
   #isEnabled = false;
@@ -140,7 +140,7 @@ export class AuthStore {
    * buffer[rangeEndStart, rangeEndEnd) is empty, every key from there on if that is one zero byte, else all keys before it.
    * Returns null if so. A null `caller` is anonymous. Hot: allocates only to merge permissions after a change.
    */
-  authorise(
+  authorize(
     caller: Identity | null,
     access: Access,
     buffer: Uint8Array,
@@ -162,7 +162,7 @@ export class AuthStore {
    * or if there are none. The time depends on the caller's permissions between the first and last key, not on the number of
    * keys.
    */
-  authoriseKeys(caller: Identity | null, access: Access, keys: Ascending): ErrorKind | null {
+  authorizeKeys(caller: Identity | null, access: Access, keys: Ascending): ErrorKind | null {
     if (!this.#isEnabled || keys.atOrAfter("") === undefined) return null;
     const permissions = this.#permissionsFor(caller);
     if (typeof permissions === "string") return permissions;
@@ -171,14 +171,14 @@ export class AuthStore {
   }
 
   /** Whether a check of this caller is fast. If not, thousands of permissions may have to be merged for it first. */
-  isKnown(caller: Identity | null): boolean {
+  hasCachedPermissions(caller: Identity | null): boolean {
     if (!this.#isEnabled || caller === null) return true;
     const user = this.#users.get(caller.user);
     return user === undefined || user.merged?.generation === this.#generation;
   }
 
   /** Checks whether the caller is an administrator. Like etcd, it does not look at the revision. */
-  authoriseAdmin(caller: Identity | null): ErrorKind | null {
+  authorizeAdmin(caller: Identity | null): ErrorKind | null {
     if (!this.#isEnabled) return null;
     if (caller === null || caller.user === "") return "UserEmpty";
     const user = this.#users.get(caller.user);
@@ -187,17 +187,17 @@ export class AuthStore {
   }
 
   /** Checks whether the caller may see a user. Administrators may see all users, others only themselves. */
-  authoriseUserGet(caller: Identity | null, name: string): ErrorKind | null {
-    const refused = this.authoriseAdmin(caller);
-    return refused !== null && name === (caller?.user ?? "") ? null : refused;
+  authorizeUserGet(caller: Identity | null, name: string): ErrorKind | null {
+    const rejected = this.authorizeAdmin(caller);
+    return rejected !== null && name === (caller?.user ?? "") ? null : rejected;
   }
 
   /** Checks whether the caller may see a role. Administrators may see all roles, others only those they have. */
-  authoriseRoleGet(caller: Identity | null, role: string): ErrorKind | null {
-    const refused = this.authoriseAdmin(caller);
-    if (refused === null) return null;
+  authorizeRoleGet(caller: Identity | null, role: string): ErrorKind | null {
+    const rejected = this.authorizeAdmin(caller);
+    if (rejected === null) return null;
     const holds = this.#users.get(caller?.user ?? "")?.roles.includes(role) === true;
-    return holds ? null : refused;
+    return holds ? null : rejected;
   }
 
   /** A user's name in UTF-8. Must not be changed, as the store uses it too. */
@@ -328,7 +328,7 @@ export class AuthStore {
     if (user === undefined) return "UserNotFound";
     if (role !== ROOT && !this.#roles.has(role)) return "RoleNotFound";
     if (user.roles.includes(role)) return null;
-    this.#setRoles(user, user.roles.toSpliced(placeOf(role, user.roles), 0, role));
+    this.#setRoles(user, user.roles.toSpliced(insertionIndexOf(role, user.roles), 0, role));
     this.#changed();
     return null;
   }
@@ -481,7 +481,7 @@ function stepsOf({ roles }: UserEntry): number {
 }
 
 /** The place of a name among these, which are in order. */
-function placeOf(name: string, names: readonly string[]): number {
+function insertionIndexOf(name: string, names: readonly string[]): number {
   let low = 0;
   let high = names.length;
   while (low < high) {

@@ -99,7 +99,7 @@ test("a request is allowed exactly if every key it names is granted, whatever ov
         const keys = new SortedStringSet();
         for (const { key } of requests) keys.add(key.toString("latin1"));
         const areAllowed = requests.every(({ key }) => isAllowed(ranges, { key, rangeEnd: noBytes }));
-        const decision = store.authoriseKeys({ user: "u", revision: null }, access, keys);
+        const decision = store.authorizeKeys({ user: "u", revision: null }, access, keys);
         assert.equal(decision, areAllowed ? null : "PermissionDenied", "the same of all keys together");
       }
     },
@@ -112,7 +112,7 @@ function decisionOf(store: AuthStore, access: Access, { key, rangeEnd }: Range):
   const around = Buffer.from([7, 7]);
   const buffer = Buffer.concat([around, key, around, rangeEnd, around]);
   const endStart = 2 + key.length + 2;
-  return store.authorise(
+  return store.authorize(
     { user: "u", revision: null },
     access,
     buffer,

@@ -31,10 +31,10 @@ function covers(intervals: Intervals, { key, rangeEnd }: KeyRange): boolean {
 }
 
 test("ranges that contain no key are allowed and refused as in etcd", () => {
-  for (const [grants, allowed, refused] of etcdAnswers) {
+  for (const [grants, allowed, rejected] of etcdAnswers) {
     const intervals = new Intervals(grants.split(" ").map(rangeOf));
     for (const asked of allowed.split(" ")) assert.ok(covers(intervals, rangeOf(asked)), `${asked} with ${grants}`);
-    for (const asked of refused.split(" ")) assert.ok(!covers(intervals, rangeOf(asked)), `${asked} with ${grants}`);
+    for (const asked of rejected.split(" ")) assert.ok(!covers(intervals, rangeOf(asked)), `${asked} with ${grants}`);
   }
 });
 

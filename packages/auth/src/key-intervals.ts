@@ -37,7 +37,7 @@ export class Intervals {
    */
   constructor(ranges: readonly KeyRange[]) {
     this.#ranges = ranges;
-    const intervals = ranges.map(intervalOf).filter(isSomething).sort(byBegin);
+    const intervals = ranges.map(intervalOf).filter(isNonEmpty).sort(byBegin);
     const merged: Interval[] = [];
     for (const interval of intervals) {
       const last = merged.at(-1);
@@ -55,9 +55,9 @@ export class Intervals {
     const isOneKey = rangeEndStart === rangeEndEnd;
     const isOpen = isOpenEnd(buffer, rangeEndStart, rangeEndEnd);
     if (!isOneKey && !isOpen && compareBytes(buffer, keyStart, keyEnd, buffer, rangeEndStart, rangeEndEnd) >= 0) {
-      return this.#coversNothing(buffer.subarray(keyStart, keyEnd), buffer.subarray(rangeEndStart, rangeEndEnd));
+      return this.#coversEmptyRange(buffer.subarray(keyStart, keyEnd), buffer.subarray(rangeEndStart, rangeEndEnd));
     }
-    const interval = this.#holding(buffer, keyStart, keyEnd);
+    const interval = this.#intervalContaining(buffer, keyStart, keyEnd);
     if (interval === null) return false;
     const { end } = interval;
     if (end === null || isOneKey) return true;
@@ -72,7 +72,7 @@ export class Intervals {
   coverAll(keys: Ascending): boolean {
     for (let text = keys.atOrAfter(""); text !== undefined; ) {
       const key = Buffer.from(text, "latin1");
-      const interval = this.#holding(key, 0, key.length);
+      const interval = this.#intervalContaining(key, 0, key.length);
       if (interval === null) return false;
       if (interval.end === null) return true;
       text = keys.atOrAfter(Buffer.from(interval.end).toString("latin1"));
@@ -81,7 +81,7 @@ export class Intervals {
   }
 
   /** Answers for a range that ends where it begins or before. */
-  #coversNothing(begin: Uint8Array, end: Uint8Array): boolean {
+  #coversEmptyRange(begin: Uint8Array, end: Uint8Array): boolean {
     this.#tree ??= new GrantTree(
       this.#ranges.map((range) => {
         const interval = intervalOf(range);
@@ -92,7 +92,7 @@ export class Intervals {
   }
 
   /** The interval that contains this key; null if none does. */
-  #holding(buffer: Uint8Array, start: number, end: number): Interval | null {
+  #intervalContaining(buffer: Uint8Array, start: number, end: number): Interval | null {
     const merged = this.#merged;
     let low = 0;
     let high = merged.length;
@@ -131,7 +131,7 @@ function intervalOf({ key, rangeEnd }: KeyRange): Interval {
   return { begin: key, end: next };
 }
 
-function isSomething({ begin, end }: Interval): boolean {
+function isNonEmpty({ begin, end }: Interval): boolean {
   return begin.length > 0 && (end === null || compareBytes(begin, 0, begin.length, end, 0, end.length) < 0);
 }
 
@@ -257,18 +257,18 @@ function balanced(node: Node): Node {
   node.isRed = true;
   let top: Node;
   if (isLeftWrong) {
-    if (isRed(left.right)) node.left = turnedLeft(left);
-    top = turnedRight(node);
+    if (isRed(left.right)) node.left = rotatedLeft(left);
+    top = rotatedRight(node);
   } else {
-    if (isRed(right!.left)) node.right = turnedRight(right!);
-    top = turnedLeft(node);
+    if (isRed(right!.left)) node.right = rotatedRight(right!);
+    top = rotatedLeft(node);
   }
   top.isRed = false;
   return top;
 }
 
 /** Rotates a node left: its right child takes its place. */
-function turnedLeft(node: Node): Node {
+function rotatedLeft(node: Node): Node {
   const top = node.right!;
   node.right = top.left;
   top.left = measured(node);
@@ -276,7 +276,7 @@ function turnedLeft(node: Node): Node {
 }
 
 /** Rotates a node right: its left child takes its place. */
-function turnedRight(node: Node): Node {
+function rotatedRight(node: Node): Node {
   const top = node.left!;
   node.left = top.right;
   top.right = measured(node);

@@ -24,13 +24,13 @@ const SHIFTING_COUNT_MIN = 50;
  * Whether, in a list of this length, the last permission goes behind those with smaller and equal keys and nothing else
  * moves.
  */
-export function takesItsPlace(count: number): boolean {
+export function isStableSort(count: number): boolean {
   return count <= INSERTION_COUNT_MAX || count >= SHIFTING_COUNT_MIN;
 }
 
 /** Sorts a list as etcd does. All but its last element must be in order. */
 export function sortAfterGrant(permissions: Keyed[]): void {
-  if (!takesItsPlace(permissions.length)) new Quicksort(permissions).run();
+  if (!isStableSort(permissions.length)) new Quicksort(permissions).run();
   else permissions.sort((a, b) => compareBytes(a.key, 0, a.key.length, b.key, 0, b.key.length));
 }
 
@@ -51,19 +51,19 @@ class Quicksort {
     this.#sort(0, count, bitLength(count));
   }
 
-  /** Sorts [from, to). `mostLuck` is how many uneven splits are allowed before it changes to a heap sort. */
-  #sort(from: number, to: number, mostLuck: number): void {
-    let [start, end, luck] = [from, to, mostLuck];
+  /** Sorts [from, to). `badSplitsMax` is how many uneven splits are allowed before it changes to a heap sort. */
+  #sort(from: number, to: number, badSplitsMax: number): void {
+    let [start, end, badSplitsLeft] = [from, to, badSplitsMax];
     let wasEven = true;
     let wasSplit = true;
     while (end - start > INSERTION_COUNT_MAX) {
-      if (luck === 0) {
-        this.#heap(start, end);
+      if (badSplitsLeft === 0) {
+        this.#heapSort(start, end);
         return;
       }
       if (!wasEven) {
-        this.#stir(start, end);
-        luck--;
+        this.#breakPatterns(start, end);
+        badSplitsLeft--;
       }
       const { pivot, isAscending } = this.#choosePivot(start, end);
       if (wasEven && wasSplit && isAscending && this.#isSorted(start, end)) return;
@@ -77,18 +77,18 @@ class Quicksort {
       const { middle } = split;
       if (middle - start < end - middle) {
         wasEven = middle - start >= leastEven;
-        this.#sort(start, middle, luck);
+        this.#sort(start, middle, badSplitsLeft);
         start = middle + 1;
       } else {
         wasEven = end - middle >= leastEven;
-        this.#sort(middle + 1, end, luck);
+        this.#sort(middle + 1, end, badSplitsLeft);
         end = middle;
       }
     }
-    this.#insert(start, end);
+    this.#insertionSort(start, end);
   }
 
-  #insert(start: number, end: number): void {
+  #insertionSort(start: number, end: number): void {
     for (let i = start + 1; i < end; i++)
       for (let j = i; j > start && this.#isLess(j, j - 1); j--) this.#swap(j, j - 1);
   }
@@ -143,7 +143,7 @@ class Quicksort {
   }
 
   /** Swaps three elements around the middle with three that a xorshift generator chooses. */
-  #stir(start: number, end: number): void {
+  #breakPatterns(start: number, end: number): void {
     const count = end - start;
     const mask = (1n << BigInt(bitLength(count))) - 1n;
     const middle = start + Math.floor(count / 4) * 2;
@@ -157,16 +157,16 @@ class Quicksort {
     }
   }
 
-  #heap(start: number, end: number): void {
+  #heapSort(start: number, end: number): void {
     const count = end - start;
-    for (let i = Math.floor((count - 1) / 2); i >= 0; i--) this.#sink(start, i, count);
+    for (let i = Math.floor((count - 1) / 2); i >= 0; i--) this.#siftDown(start, i, count);
     for (let i = count - 1; i >= 0; i--) {
       this.#swap(start, start + i);
-      this.#sink(start, 0, i);
+      this.#siftDown(start, 0, i);
     }
   }
 
-  #sink(start: number, top: number, count: number): void {
+  #siftDown(start: number, top: number, count: number): void {
     let at = top;
     for (let child = 2 * at + 1; child < count; child = 2 * at + 1) {
       if (child + 1 < count && this.#isLess(start + child, start + child + 1)) child++;

@@ -10,7 +10,7 @@ import { Role as RoleMessage } from "@quorate/api/messages";
 import { compareBytes } from "@quorate/platform";
 import { Reader } from "@quorate/protobuf";
 import { Intervals } from "./key-intervals.ts";
-import { sortAfterGrant, takesItsPlace } from "./permission-order.ts";
+import { isStableSort, sortAfterGrant } from "./permission-order.ts";
 import { isSameBytes } from "./sorted-name-map.ts";
 
 /** One permission of a role, on a range of keys. */
@@ -68,9 +68,9 @@ export class Role {
     ) {
       return this.#with(at, at + 1, [permission]);
     }
-    if (takesItsPlace(this.permissions.length + 1)) {
-      const behind = this.#endOf(at, permission.key);
-      return this.#with(behind, behind, [permission]);
+    if (isStableSort(this.permissions.length + 1)) {
+      const after = this.#endOf(at, permission.key);
+      return this.#with(after, after, [permission]);
     }
     const permissions = [...this.permissions, permission];
     sortAfterGrant(permissions);
@@ -88,8 +88,8 @@ export class Role {
   /** The role with `others` instead of the permissions [start, end). */
   #with(start: number, end: number, others: readonly Permission[]): Role {
     const { name, permissions, row } = this;
-    const rowStart = behindFields(row, 0, (name === "" ? 0 : 1) + start);
-    const rowEnd = behindFields(row, rowStart, end - start);
+    const rowStart = skipFields(row, 0, (name === "" ? 0 : 1) + start);
+    const rowEnd = skipFields(row, rowStart, end - start);
     return new Role(
       name,
       permissions.toSpliced(start, end - start, ...others),
@@ -132,7 +132,7 @@ function rowOf(name: string, keyPermission: readonly Permission[]): Uint8Array {
 }
 
 /** The end of the `count` fields that begin at `at`. */
-function behindFields(row: Uint8Array, at: number, count: number): number {
+function skipFields(row: Uint8Array, at: number, count: number): number {
   const reader = new Reader();
   reader.reset(row, at, row.length);
   for (let i = 0; i < count; i++) reader.skip(reader.tag());

@@ -25,7 +25,7 @@ const NONCE_LENGTH = 16;
 const TOKENS_MAX = 65_536;
 const TOKENS_PER_USER_MAX = 4096;
 /** When there is no room left, one in so many tokens is dropped at once, since finding the oldest takes a pass over all. */
-const ROOM_SHARE = 16;
+const EVICTED_ONE_IN = 16;
 
 export interface SimpleTokensOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -40,7 +40,7 @@ export interface SimpleTokensOptions {
   readonly tokensPerUserMax?: number;
 }
 
-interface Held {
+interface StoredToken {
   readonly identity: Identity;
   /** Whether the token was used since {@link SimpleTokens.expire} was last called. */
   isInUse: boolean;
@@ -54,13 +54,13 @@ export class SimpleTokens implements Tokens {
   readonly #ttlMs: number;
   readonly #tokensMax: number;
   readonly #tokensPerUserMax: number;
-  readonly #held = new Map<string, Held>();
+  readonly #tokens = new Map<string, StoredToken>();
   /** How many are held of a user, if any. */
   readonly #countOf = new Map<string, number>();
   readonly #waiting: WaitingTokens;
   /** The last token that {@link known} has looked up, because a client's calls often come in a row. */
   #lastToken = "";
-  #lastHeld: Held | undefined = undefined;
+  #lastStored: StoredToken | undefined = undefined;
 
   constructor({
     clock,
@@ -80,7 +80,7 @@ export class SimpleTokens implements Tokens {
 
   /** How many tokens are remembered, expired ones included until {@link expire}. */
   get count(): number {
-    return this.#held.size;
+    return this.#tokens.size;
   }
 
   nonce(): string {
@@ -93,20 +93,20 @@ export class SimpleTokens implements Tokens {
     // A member that is configured to sign tokens sends no letters, and anybody could guess the rest of the token.
     if (login.nonce === "") return;
     const { user } = login;
-    if (this.#heldOf(user) >= this.#tokensPerUserMax) this.#makeRoom(this.#tokensPerUserMax, user);
-    if (this.#held.size >= this.#tokensMax) this.#makeRoom(this.#tokensMax, null);
+    if (this.#tokenCountOf(user) >= this.#tokensPerUserMax) this.#evict(this.#tokensPerUserMax, user);
+    if (this.#tokens.size >= this.#tokensMax) this.#evict(this.#tokensMax, null);
     this.#forgetLast();
-    this.#held.set(textOf(login), {
+    this.#tokens.set(textOf(login), {
       identity: { user, revision: null },
       isInUse: false,
       usedAtMs: this.#clock.monotonicMs(),
     });
-    this.#countOf.set(user, this.#heldOf(user) + 1);
+    this.#countOf.set(user, this.#tokenCountOf(user) + 1);
   }
 
   issue(login: Login, done: (token: string | null) => void): void {
     const token = textOf(login);
-    done(this.#held.has(token) ? token : null);
+    done(this.#tokens.has(token) ? token : null);
   }
 
   /**
@@ -115,23 +115,23 @@ export class SimpleTokens implements Tokens {
    */
   known(token: string): Identity | undefined {
     if (token !== this.#lastToken) {
-      this.#lastHeld = this.#held.get(token);
+      this.#lastStored = this.#tokens.get(token);
       this.#lastToken = token;
     }
-    const held = this.#lastHeld;
-    if (held === undefined) return undefined;
-    if (held.isInUse) return held.identity;
+    const stored = this.#lastStored;
+    if (stored === undefined) return undefined;
+    if (stored.isInUse) return stored.identity;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - held.usedAtMs > this.#ttlMs) return undefined;
-    held.isInUse = true;
-    held.usedAtMs = nowMs;
-    return held.identity;
+    if (nowMs - stored.usedAtMs > this.#ttlMs) return undefined;
+    stored.isInUse = true;
+    stored.usedAtMs = nowMs;
+    return stored.identity;
   }
 
   resolve(token: string, done: (identity: Resolved) => void, source?: unknown): void {
     const identity = this.known(token);
     if (identity !== undefined) done(identity);
-    else if (this.#held.has(token)) done(null);
+    else if (this.#tokens.has(token)) done(null);
     else {
       // The log-in is the entry after the one the token names.
       const ready = (): void => done(this.known(token) ?? null);
@@ -145,55 +145,55 @@ export class SimpleTokens implements Tokens {
 
   dropUser(user: string): void {
     this.#forgetLast();
-    for (const [token, { identity }] of this.#held) if (identity.user === user) this.#held.delete(token);
+    for (const [token, { identity }] of this.#tokens) if (identity.user === user) this.#tokens.delete(token);
     this.#countOf.delete(user);
   }
 
   dropAll(): void {
     this.#forgetLast();
-    this.#held.clear();
+    this.#tokens.clear();
     this.#countOf.clear();
   }
 
   expire(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [token, held] of this.#held) {
-      if (held.isInUse) {
-        held.isInUse = false;
-        held.usedAtMs = nowMs;
-      } else if (nowMs - held.usedAtMs > this.#ttlMs) this.#forget(token, held);
+    for (const [token, stored] of this.#tokens) {
+      if (stored.isInUse) {
+        stored.isInUse = false;
+        stored.usedAtMs = nowMs;
+      } else if (nowMs - stored.usedAtMs > this.#ttlMs) this.#forget(token, stored);
     }
     this.#waiting.expire();
   }
 
   /** Drops the tokens that were not used for the longest time: those of `user`, or of all users if that is null. */
-  #makeRoom(places: number, user: string | null): void {
-    const candidates: [string, Held][] = [];
-    for (const each of this.#held) if (user === null || each[1].identity.user === user) candidates.push(each);
-    const lastUse = (held: Held): number => (held.isInUse ? Number.POSITIVE_INFINITY : held.usedAtMs);
-    const usedAtMs = Float64Array.from(candidates, ([, held]) => lastUse(held)).sort();
-    let left = Math.ceil(places / ROOM_SHARE);
+  #evict(capacity: number, user: string | null): void {
+    const candidates: [string, StoredToken][] = [];
+    for (const each of this.#tokens) if (user === null || each[1].identity.user === user) candidates.push(each);
+    const lastUse = (stored: StoredToken): number => (stored.isInUse ? Number.POSITIVE_INFINITY : stored.usedAtMs);
+    const usedAtMs = Float64Array.from(candidates, ([, stored]) => lastUse(stored)).sort();
+    let left = Math.ceil(capacity / EVICTED_ONE_IN);
     const latestMs = usedAtMs[left - 1]!;
-    for (const [token, held] of candidates) {
-      if (lastUse(held) > latestMs) continue;
-      this.#forget(token, held);
+    for (const [token, stored] of candidates) {
+      if (lastUse(stored) > latestMs) continue;
+      this.#forget(token, stored);
       if (--left === 0) return;
     }
   }
 
-  #heldOf(user: string): number {
+  #tokenCountOf(user: string): number {
     return this.#countOf.get(user) ?? 0;
   }
 
   #forgetLast(): void {
     this.#lastToken = "";
-    this.#lastHeld = undefined;
+    this.#lastStored = undefined;
   }
 
-  #forget(token: string, { identity: { user } }: Held): void {
+  #forget(token: string, { identity: { user } }: StoredToken): void {
     this.#forgetLast();
-    this.#held.delete(token);
-    const left = this.#heldOf(user) - 1;
+    this.#tokens.delete(token);
+    const left = this.#tokenCountOf(user) - 1;
     if (left === 0) this.#countOf.delete(user);
     else this.#countOf.set(user, left);
   }
@@ -221,7 +221,7 @@ interface Waiting {
   /** The connection that the call came by. */
   readonly source: unknown;
   readonly ready: () => void;
-  readonly refused: () => void;
+  readonly rejected: () => void;
 }
 
 /**
@@ -246,23 +246,23 @@ class WaitingTokens {
 
   /**
    * Calls `ready` once: when the entry of this index has been applied, when the time is over, or at once if the entry is
-   * applied or too far ahead. Calls `refused` instead if the call has to make room for others.
+   * applied or too far ahead. Calls `rejected` instead if the call has to make room for others.
    */
-  add(index: number, source: unknown, ready: () => void, refused: () => void): void {
+  add(index: number, source: unknown, ready: () => void, rejected: () => void): void {
     const isAhead = index > this.#appliedIndex && index <= this.#appliedIndex + AHEAD_MAX;
     if (!isAhead) return ready();
-    this.#waiting.push({ index, untilMs: this.#clock.monotonicMs() + WAIT_MS, source, ready, refused });
+    this.#waiting.push({ index, untilMs: this.#clock.monotonicMs() + WAIT_MS, source, ready, rejected });
     this.#sources.change(source, 1);
     this.#leastIndex = Math.min(this.#leastIndex, index);
-    if (this.#waiting.length > WAITING_MAX) this.#makeRoom();
+    if (this.#waiting.length > WAITING_MAX) this.#evict();
   }
 
-  #makeRoom(): void {
-    const greediest = this.#sources.most();
-    const place = this.#waiting.findIndex(({ source }) => source === greediest);
-    const [longest] = this.#waiting.splice(place, 1);
-    this.#sources.change(greediest, -1);
-    longest!.refused();
+  #evict(): void {
+    const heaviest = this.#sources.most();
+    const index = this.#waiting.findIndex(({ source }) => source === heaviest);
+    const [longest] = this.#waiting.splice(index, 1);
+    this.#sources.change(heaviest, -1);
+    longest!.rejected();
   }
 
   /** Hot: called for every entry. */

@@ -12,11 +12,11 @@ export function compareNames(a: string, b: string): number {
 }
 
 /** A list whose length is known and that can be iterated, such as an array, without being copied. */
-export interface Listing<Thing> extends Iterable<Thing> {
+export interface Listing<Item> extends Iterable<Item> {
   readonly length: number;
 }
 
-export class ByName<Entry> {
+export class SortedNameMap<Entry> {
   readonly #entries = new ShardedMap<string, Entry>();
   /** The names in order, as UTF-8 with one character per byte. Sorting a hundred thousand for each list would take too long. */
   readonly #order = new SortedStringSet();

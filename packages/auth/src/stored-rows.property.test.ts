@@ -177,7 +177,7 @@ const someStep: fc.Arbitrary<Step> = fc.oneof(
 
 test("after any changes the rows are as if everything was encoded anew, even if the store was opened again in between", () => {
   const steps = fc.array(someStep, { minLength: 1, maxLength: 160, size: "max" });
-  const property = fc.property(steps, steps, (before, behind) => {
+  const property = fc.property(steps, steps, (before, after) => {
     const tables = new FakeTables();
     const model = new Model();
     let store = new AuthStore(tables);
@@ -192,7 +192,7 @@ test("after any changes the rows are as if everything was encoded anew, even if 
     for (const step of before) step(store, model);
     assert.deepEqual(tables.hex, model.rows);
     store = new AuthStore(tables);
-    for (const step of behind) step(store, model);
+    for (const step of after) step(store, model);
     assert.deepEqual(tables.hex, model.rows);
   });
   fc.assert(property, { numRuns: 100 });

@@ -4,73 +4,73 @@ import { test } from "node:test";
 import { type Diagnosis, diagnose } from "./diagnosis.ts";
 import { withClosedClientPorts } from "./findings/quorum.ts";
 import type { Link } from "./report.ts";
-import { damageIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
-import { cluster, DAY_MS, judge, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
+import { corruptionIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
+import { cluster, DAY_MS, diagnoseMembers, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
 
 test("nothing is found in three members that follow one of them", () => {
-  assert.deepEqual(judge([member(1), member(2), member(3)]), {
+  assert.deepEqual(diagnoseMembers([member(1), member(2), member(3)]), {
     health: "healthy",
     findings: [],
     quorum: { voters: 3, needed: 2, reachable: 3, survives: 1 },
     leadership: "m1 leads 3 voting members; the cluster survives 1 failure.",
   });
-  assert.equal(judge([member(1)]).leadership, "m1 leads alone; the cluster survives no failure.");
+  assert.equal(diagnoseMembers([member(1)]).leadership, "m1 leads alone; the cluster survives no failure.");
 });
 
 test("a silent member degrades the cluster, and the finding says how many more it survives", () => {
-  const three = judge([member(1), member(2), silent(3)]);
+  const three = diagnoseMembers([member(1), member(2), silent(3)]);
   assert.equal(three.health, "degraded");
   assert.deepEqual(titles(three), ["m3 at m3:2379 does not answer: connection refused."]);
   assert.match(three.findings[0]!.advice!, /no further failure/);
-  const five = judge([member(1), member(2), member(3), member(4), silent(5)]);
+  const five = diagnoseMembers([member(1), member(2), member(3), member(4), silent(5)]);
   assert.match(five.findings[0]!.advice!, /survives 1 more failure\./);
 });
 
 test("a silent leader is one that the others may be about to replace", () => {
-  const gone = judge([silent(1), member(2), member(3)]);
+  const gone = diagnoseMembers([silent(1), member(2), member(3)]);
   assert.deepEqual([gone.health, gone.leadership], ["degraded", ""]);
   assert.match(gone.findings[0]!.advice!, /writes wait until they have elected another/);
-  const elected = judge([silent(1), member(2), member(3, { leader: "a3", term: 3 })]);
+  const elected = diagnoseMembers([silent(1), member(2), member(3, { leader: "a3", term: 3 })]);
   assert.match(elected.leadership, /^m3 leads 3/);
 });
 
 test("without a quorum the cluster is down, even if members name a leader", () => {
-  const leaderless = judge([member(1, { leader: null }), silent(2), silent(3)]);
+  const leaderless = diagnoseMembers([member(1, { leader: null }), silent(2), silent(3)]);
   assert.equal(leaderless.health, "down");
   assert.deepEqual(kinds(leaderless), ["no-quorum", "unreachable", "unreachable"]);
   assert.equal(titles(leaderless)[0], "Only 1 of 3 voting members answer; 2 are needed.");
   assert.match(leaderless.findings[0]!.advice!, /until 1 more is back\. Start the others again/);
-  const led = judge([member(1), silent(2), silent(3)]);
+  const led = diagnoseMembers([member(1), silent(2), silent(3)]);
   assert.equal(led.health, "down");
   assert.match(led.findings[0]!.advice!, /cannot be reached from here/);
 });
 
 test("findings name the command of quorate cluster that mends them, if it can work", () => {
   const named = ({ findings }: Diagnosis) => findings.map(({ clusterCommand }) => clusterCommand);
-  assert.deepEqual(named(judge([member(1), member(2), silent(3)])), ["replace m3"]);
+  assert.deepEqual(named(diagnoseMembers([member(1), member(2), silent(3)])), ["replace m3"]);
   for (const name of ["m2", "-y", "it's; rm"]) {
-    assert.deepEqual(named(judge([member(1), member(2), silent(3, { name })])), ["replace a3"]);
+    assert.deepEqual(named(diagnoseMembers([member(1), member(2), silent(3, { name })])), ["replace a3"]);
   }
-  assert.deepEqual(named(judge([member(1), silent(2), silent(3)])), ["rescue", undefined, undefined]);
+  assert.deepEqual(named(diagnoseMembers([member(1), silent(2), silent(3)])), ["rescue", undefined, undefined]);
   const alarms = [{ memberId: "a3", type: "CORRUPT" }];
-  assert.deepEqual(named(judge([member(1), member(2), member(3)], { alarms })), ["replace m3"]);
+  assert.deepEqual(named(diagnoseMembers([member(1), member(2), member(3)], { alarms })), ["replace m3"]);
 });
 
 test("a quorum without a leader is down", () => {
-  const seen = judge([1, 2, 3].map((n) => member(n, { leader: null })));
+  const seen = diagnoseMembers([1, 2, 3].map((n) => member(n, { leader: null })));
   assert.deepEqual([seen.health, kinds(seen)], ["down", ["no-leader"]]);
 });
 
 test("members that name different leaders or terms disagree", () => {
-  const leaders = judge([member(1), member(2), member(3, { leader: "a3" })]);
+  const leaders = diagnoseMembers([member(1), member(2), member(3, { leader: "a3" })]);
   assert.deepEqual(titles(leaders), ["Members disagree on who leads: m1 says m1, m2 says m1, m3 says m3."]);
-  const terms = judge([member(1), member(2), member(3, { term: 3, leader: null })]);
+  const terms = diagnoseMembers([member(1), member(2), member(3, { term: 3, leader: null })]);
   assert.deepEqual(kinds(terms), ["disagreement", "disagreement"]);
   assert.match(terms.leadership, /^m1 leads/);
 });
 
 test("a leader that is not in the list of members is a finding", () => {
-  const seen = judge([member(2), member(3)]);
+  const seen = diagnoseMembers([member(2), member(3)]);
   assert.deepEqual([kinds(seen), seen.leadership], [["membership-differs", "even-voters"], ""]);
 });
 
@@ -80,7 +80,7 @@ test("an alarm is a finding, with its member and the commands that help", () => 
     { memberId: "a3", type: "CORRUPT" },
     { memberId: "0", type: "CORRUPT" },
   ];
-  const seen = judge([member(1), member(2), member(3)], { alarms });
+  const seen = diagnoseMembers([member(1), member(2), member(3)], { alarms });
   assert.equal(seen.health, "down");
   assert.deepEqual(titles(seen), [
     "Alarm NOSPACE at m2.",
@@ -94,25 +94,25 @@ test("an alarm is a finding, with its member and the commands that help", () => 
     "member add m3 --learner --peer-urls=http://m3:2380",
   ]);
   assert.deepEqual(unnamed!.commands!.slice(1, 3), ["member remove ID", "member add NAME --learner --peer-urls=URL"]);
-  const odd = judge([member(1, {}, { name: "it's; rm" })], { alarms: [{ memberId: "a1", type: "CORRUPT" }] });
+  const odd = diagnoseMembers([member(1, {}, { name: "it's; rm" })], { alarms: [{ memberId: "a1", type: "CORRUPT" }] });
   assert.match(odd.findings[0]!.commands![2]!, /^member add NAME /, "a shell would not take the name as one word");
 });
 
 test("a learner has no vote and makes nothing worse", () => {
-  const seen = judge([member(1), member(2), member(3), member(4, {}, { isLearner: true })]);
+  const seen = diagnoseMembers([member(1), member(2), member(3), member(4, {}, { isLearner: true })]);
   assert.deepEqual([seen.health, kinds(seen), seen.quorum.voters], ["healthy", ["learner"], 3]);
   assert.deepEqual(seen.findings[0]!.commands, ["member promote a4"]);
 });
 
 test("a member that was added and never started counts against the quorum", () => {
-  const seen = judge([member(1), silent(2, { name: "", clientUrls: [] })]);
+  const seen = diagnoseMembers([member(1), silent(2, { name: "", clientUrls: [] })]);
   assert.equal(seen.health, "down");
   assert.match(titles(seen)[1]!, /^member a2 was added and has never started/);
 });
 
 test("even voters and different versions are notes", () => {
   const etcd = member(2, {}, { kind: "foreign", report: null, etcdVersion: "3.6.0" });
-  const seen = judge([member(1), etcd]);
+  const seen = diagnoseMembers([member(1), etcd]);
   assert.equal(seen.health, "healthy");
   assert.deepEqual(titles(seen), [
     "2 voting members survive no failure, the same as 1: use an odd number.",
@@ -122,31 +122,37 @@ test("even voters and different versions are notes", () => {
 
 test("a nearly full database says whether defragmenting would help", () => {
   const full = { databaseBytes: 80, databaseBytesInUse: 80 };
-  const [finding] = judge([member(1, full)]).findings;
+  const [finding] = diagnoseMembers([member(1, full)]).findings;
   assert.deepEqual([finding!.severity, finding!.commands], ["degraded", ["compact --physical 42", "defrag --cluster"]]);
-  const [free] = judge([member(1, { databaseBytes: 80, databaseBytesInUse: 20 })]).findings;
+  const [free] = diagnoseMembers([member(1, { databaseBytes: 80, databaseBytesInUse: 20 })]).findings;
   assert.equal(free!.title, "The database of m1 has 80 % of its quota, 20 % in use.");
   assert.deepEqual([free!.severity, free!.commands], ["note", ["defrag --cluster"]]);
-  assert.deepEqual(kinds(judge([member(1, full)], { alarms: [{ memberId: "a1", type: "NOSPACE" }] })), ["alarm"]);
-  assert.deepEqual(kinds(judge([member(1, { databaseBytes: 79, databaseBytesInUse: 79 })])), []);
+  assert.deepEqual(kinds(diagnoseMembers([member(1, full)], { alarms: [{ memberId: "a1", type: "NOSPACE" }] })), [
+    "alarm",
+  ]);
+  assert.deepEqual(kinds(diagnoseMembers([member(1, { databaseBytes: 79, databaseBytesInUse: 79 })])), []);
 });
 
 test("members that refuse to tell us anything do not make the cluster down", () => {
   const refusing = (n: number): ReportedMember => silent(n, { kind: "refusing", problem: "certificate required" });
-  const unsure = judge([member(1), refusing(2), refusing(3)]);
+  const unsure = diagnoseMembers([member(1), refusing(2), refusing(3)]);
   assert.deepEqual([unsure.health, kinds(unsure)], ["unknown", ["not-admitted", "not-admitted", "not-admitted"]]);
   assert.equal(titles(unsure)[1], "m2 at m2:2379 answers, but tells us nothing: certificate required.");
-  assert.equal(judge([member(1), member(2), refusing(3)]).health, "degraded");
-  assert.equal(judge([silent(1), silent(2), refusing(3)]).health, "down");
+  assert.equal(diagnoseMembers([member(1), member(2), refusing(3)]).health, "degraded");
+  assert.equal(diagnoseMembers([silent(1), silent(2), refusing(3)]).health, "down");
 });
 
 test("members that have applied the same and are at different revisions have gone apart", () => {
   const at = (n: number, revision: number, appliedIndex = 10): ReportedMember => member(n, { revision, appliedIndex });
-  const seen = judge([at(1, 7), at(2, 7), at(3, 6)]);
+  const seen = diagnoseMembers([at(1, 7), at(2, 7), at(3, 6)]);
   assert.deepEqual([seen.health, kinds(seen)], ["down", ["different-data"]]);
   assert.match(titles(seen)[0]!, /m1 7, m2 7, m3 6/);
-  assert.deepEqual(kinds(judge([at(1, 7), at(2, 6, 9), at(3, 6)])), [], "they are at work");
-  assert.deepEqual(kinds(judge([at(1, 7, 100), at(2, 7, 100), member(3)])), [], "an earlier version tells no revision");
+  assert.deepEqual(kinds(diagnoseMembers([at(1, 7), at(2, 6, 9), at(3, 6)])), [], "they are at work");
+  assert.deepEqual(
+    kinds(diagnoseMembers([at(1, 7, 100), at(2, 7, 100), member(3)])),
+    [],
+    "an earlier version tells no revision",
+  );
 });
 
 test("certificates near their end are pointed out, those that end together in one finding", () => {
@@ -154,12 +160,12 @@ test("certificates near their end are pointed out, those that end together in on
     { shownTo: "clients", untilMs: NOW_MS + 5.5 * DAY_MS },
     { shownTo: "members", untilMs: NOW_MS - 1 },
   ] as const;
-  assert.deepEqual(titles(judge([member(1, { certificates })])), [
+  assert.deepEqual(titles(diagnoseMembers([member(1, { certificates })])), [
     "The certificate that m1 shows to other members has expired.",
     "The certificate that m1 shows to clients expires in 5 days.",
   ]);
   const together = certificates.map((each) => ({ ...each, untilMs: NOW_MS + 2.5 * DAY_MS }));
-  const [finding, ...others] = judge([1, 2, 3].map((n) => member(n, { certificates: together }))).findings;
+  const [finding, ...others] = diagnoseMembers([1, 2, 3].map((n) => member(n, { certificates: together }))).findings;
   assert.deepEqual(others, []);
   assert.equal(finding!.title, "6 certificates expire soon, the first in 2 days.");
   assert.match(finding!.advice!, /^Shown to clients: m1, m2, m3\. Shown to other members: m1, m2, m3\. Put the new/);
@@ -178,7 +184,7 @@ test("a member is behind by what it lacks of the earlier report, and an etcd mem
 test("a member that stays slow, or far behind, is pointed out", () => {
   const slow = (n: number): ReportedMember => member(n, {}, { roundTripMs: 700 });
   const earlier = cluster([member(1), slow(2), slow(3)]);
-  assert.deepEqual(titles(judge([member(1), slow(2), member(3)], {}, { earlier })), ["m2 answers slowly."]);
+  assert.deepEqual(titles(diagnoseMembers([member(1), slow(2), member(3)], {}, { earlier })), ["m2 answers slowly."]);
   const leader = (index: number): ReportedMember => member(1, { committedIndex: index, appliedIndex: index });
   const busy = cluster([leader(9000), member(2), member(3)]);
   const later = cluster([leader(9999), member(2, { appliedIndex: 200 }), member(3, { appliedIndex: 9000 })]);
@@ -189,42 +195,45 @@ test("a member that stays slow, or far behind, is pointed out", () => {
 
 test("what else is known counts as well, and the gravest comes first", () => {
   const other = { kind: "silent-endpoint", severity: "degraded", title: "x" } as const;
-  const seen = judge([member(1), member(2)], {}, { others: [other] });
+  const seen = diagnoseMembers([member(1), member(2)], {}, { others: [other] });
   assert.deepEqual([seen.health, kinds(seen)], ["degraded", ["silent-endpoint", "even-voters"]]);
 });
 
 test("a member that tells of damage in its database degrades the cluster", () => {
-  const told = (text: string): Partial<SelfReport> => ({ damage: damageIn(`etcdserver: this member's ${text}`)! });
-  const seen = judge([
+  const reported = (text: string): Partial<SelfReport> => ({
+    damage: corruptionIn(`etcdserver: this member's ${text}`)!,
+  });
+  const seen = diagnoseMembers([
     member(1),
-    member(2, told("database is damaged at revisions 2 to 9")),
-    member(3, told("database is damaged")),
+    member(2, reported("database is damaged at revisions 2 to 9")),
+    member(3, reported("database is damaged")),
   ]);
   assert.equal(seen.health, "degraded");
   assert.deepEqual(titles(seen), [
     "The database of m2 is damaged at revisions 2 to 9.",
     "The database of m3 is damaged.",
   ]);
-  assert.equal(damageIn("etcdserver: no leader"), undefined);
+  assert.equal(corruptionIn("etcdserver: no leader"), undefined);
 });
 
 test("a certificate counts from 30 days before its end, and the advice fits who renews it", () => {
-  const ending = (days: number, renewer: "member" | "auto-tls" | "operator" | "authority") =>
-    judge([member(1, { certificates: [{ shownTo: "clients", untilMs: NOW_MS + days * DAY_MS, renewer }] })]).findings;
-  assert.deepEqual(ending(30, "operator"), []);
-  assert.match(ending(29.9, "operator")[0]!.advice!, /^Put the new files/);
-  assert.deepEqual(ending(182, "member"), [], "a member renews its own at half a year");
-  assert.equal(ending(3, "member")[0]!.clusterCommand, "certificates --renew");
-  assert.match(ending(3, "auto-tls")[0]!.advice!, /delete fixtures/);
+  const expiring = (days: number, renewer: "member" | "auto-tls" | "operator" | "authority") =>
+    diagnoseMembers([member(1, { certificates: [{ shownTo: "clients", untilMs: NOW_MS + days * DAY_MS, renewer }] })])
+      .findings;
+  assert.deepEqual(expiring(30, "operator"), []);
+  assert.match(expiring(29.9, "operator")[0]!.advice!, /^Put the new files/);
+  assert.deepEqual(expiring(182, "member"), [], "a member renews its own at half a year");
+  assert.equal(expiring(3, "member")[0]!.clusterCommand, "certificates --renew");
+  assert.match(expiring(3, "auto-tls")[0]!.advice!, /delete fixtures/);
   assert.equal(
-    ending(3, "authority")[0]!.title,
+    expiring(3, "authority")[0]!.title,
     "The certificate of an authority that vouches for m1 expires in 3 days.",
   );
 });
 
 test("a certificate that is not yet valid is a finding", () => {
   const from = (fromMs: number) =>
-    judge([member(1, { certificates: [{ shownTo: "clients", fromMs, untilMs: NOW_MS + 99 * DAY_MS }] })]);
+    diagnoseMembers([member(1, { certificates: [{ shownTo: "clients", fromMs, untilMs: NOW_MS + 99 * DAY_MS }] })]);
   assert.deepEqual(from(NOW_MS).findings, []);
   const { health, findings } = from(NOW_MS + 2 * DAY_MS);
   assert.equal(health, "degraded");
@@ -238,16 +247,16 @@ test("memory, descriptors and connections count from four fifths of their limits
     descriptors: { used, limit: 100 },
     connections: { used, limit: 100 },
   });
-  assert.deepEqual(kinds(judge([member(1, using(79))])), []);
-  assert.deepEqual(titles(judge([member(1, using(80))])), [
+  assert.deepEqual(kinds(diagnoseMembers([member(1, using(79))])), []);
+  assert.deepEqual(titles(diagnoseMembers([member(1, using(80))])), [
     "m1 uses 800 MB of the 1,000 MB of memory that its container has.",
     "m1 uses 80 of 100 file descriptors.",
   ]);
-  assert.deepEqual(kinds(judge([member(1, { connections: { used: 9, limit: 10 } })])), ["connections"]);
+  assert.deepEqual(kinds(diagnoseMembers([member(1, { connections: { used: 9, limit: 10 } })])), ["connections"]);
 });
 
 test("a member that does not sync is a note", () => {
-  const seen = judge([member(1, { isUnsynced: true })]);
+  const seen = diagnoseMembers([member(1, { isUnsynced: true })]);
   assert.deepEqual([seen.health, titles(seen)], ["healthy", ["m1 runs with --unsafe-no-fsync."]]);
 });
 
@@ -270,19 +279,19 @@ test("a timeout or a rejected certificate is named, and is no reason to replace 
   for (const problem of problems) {
     const doubted = silent(2, { problem });
     for (const third of [member(3), silent(3), silent(3, { problem })]) {
-      const { findings } = judge([member(1), doubted, third]);
+      const { findings } = diagnoseMembers([member(1), doubted, third]);
       assert.ok(findings.some(({ title }) => title.includes(problem)));
       assert.doesNotMatch(JSON.stringify(findings), /rescue|restore|replace/);
     }
   }
-  assert.equal(judge([member(1), member(2), silent(3)]).findings[0]!.clusterCommand, "replace m3");
-  assert.equal(judge([member(1), silent(2), silent(3)]).findings[0]!.clusterCommand, "rescue");
+  assert.equal(diagnoseMembers([member(1), member(2), silent(3)]).findings[0]!.clusterCommand, "replace m3");
+  assert.equal(diagnoseMembers([member(1), silent(2), silent(3)]).findings[0]!.clusterCommand, "rescue");
 });
 
 test("a refused connection is no evidence that a member is down while another member is connected to it", () => {
   const seenBy = (links: readonly Link[]) => withClosedClientPorts([member(1, { links }), silent(2), silent(3)]);
   const cut = [2, 3].map((n) => ({ id: `a${n}`, isCut: false }));
-  assert.equal(judge(seenBy(cut)).findings[0]!.clusterCommand, "rescue");
-  const { health, findings } = judge(seenBy(cut.map((link) => ({ ...link, isConnected: true }))));
+  assert.equal(diagnoseMembers(seenBy(cut)).findings[0]!.clusterCommand, "rescue");
+  const { health, findings } = diagnoseMembers(seenBy(cut.map((link) => ({ ...link, isConnected: true }))));
   assert.deepEqual([health, findings.flatMap(({ clusterCommand }) => clusterCommand ?? [])], ["unknown", []]);
 });

@@ -3,35 +3,35 @@
  * page at /ui/ and the members' logs show these same findings. Asks nobody; the result depends on the arguments alone.
  */
 
-import { aboutBackups } from "./findings/backups.ts";
-import { aboutCertificates } from "./findings/certificates.ts";
-import { aboutShape } from "./findings/cluster-setup.ts";
-import { aboutAlarm, aboutDamage, aboutData } from "./findings/data-integrity.ts";
-import { aboutSpace } from "./findings/database-quota.ts";
-import { aboutVolumes } from "./findings/disk-space.ts";
+import { backupFindings } from "./findings/backups.ts";
+import { certificateFindings } from "./findings/certificates.ts";
+import { clusterSetupFindings } from "./findings/cluster-setup.ts";
+import { alarmFinding, corruptionFindings, revisionMismatchFindings } from "./findings/data-integrity.ts";
+import { quotaFindings } from "./findings/database-quota.ts";
+import { diskSpaceFindings } from "./findings/disk-space.ts";
 import { withDivergence } from "./findings/divergence.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
-import { aboutClients } from "./findings/heavy-hitters.ts";
-import { aboutRevision } from "./findings/large-revision.ts";
-import { aboutObservers } from "./findings/observers.ts";
-import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/peer-network.ts";
-import { aboutAddresses } from "./findings/peer-urls.ts";
+import { heavyHitterFindings } from "./findings/heavy-hitters.ts";
+import { largeRevisionFindings } from "./findings/large-revision.ts";
+import { observerFindings } from "./findings/observers.ts";
+import { clockSkewFindings, partitionFindings, roundTripFindings } from "./findings/peer-network.ts";
+import { peerUrlFindings } from "./findings/peer-urls.ts";
 import {
-  aboutLeader,
-  aboutMargin,
-  aboutQuorum,
-  aboutSilent,
-  aboutVouched,
+  faultToleranceFindings,
+  leaderFindings,
+  observerPartitionFindings,
   type Quorum,
+  quorumFindings,
   quorumOf,
-  vouchedFor,
+  reachedOnlyByPeers,
+  unreachableFindings,
 } from "./findings/quorum.ts";
-import { aboutPace } from "./findings/replication-lag.ts";
-import { aboutResources } from "./findings/resource-limits.ts";
-import { aboutDisks } from "./findings/slow-disks.ts";
+import { lagFindings } from "./findings/replication-lag.ts";
+import { resourceFindings } from "./findings/resource-limits.ts";
+import { slowDiskFindings } from "./findings/slow-disks.ts";
 import { withDisplaced, withSplits } from "./findings/split-brain.ts";
-import { aboutUnmerged } from "./findings/unmerged-writes.ts";
-import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
+import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
+import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /** "unknown": so many members answer but refuse to tell anything that nobody can say whether writes work. */
 export type Health = "healthy" | "degraded" | "unknown" | "down";
@@ -56,48 +56,48 @@ const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
   // An observer's network is no trouble of the cluster's. Such members count as those that answer and tell nothing.
-  const vouched = vouchedFor(given);
+  const reachedByPeers = reachedOnlyByPeers(given);
   const members = withDisplaced(
-    given.members.map((each): ReportedMember => (vouched.includes(each) ? { ...each, kind: "foreign" } : each)),
+    given.members.map((each): ReportedMember => (reachedByPeers.includes(each) ? { ...each, kind: "foreign" } : each)),
   );
   const report = members.every((each, i) => each === given.members[i]) ? given : { ...given, members };
   const { earlier = report, others = [] } = options;
   const quorum = quorumOf(members);
-  const observing: readonly (string | undefined)[] = members.filter(isObserving).map(({ id }) => id);
+  const observing: readonly (string | undefined)[] = members.filter(isObserverMember).map(({ id }) => id);
   const found = [
-    ...aboutQuorum(report, quorum),
-    ...aboutSilent(report, quorum),
-    ...aboutLeader(members, quorum),
-    ...aboutData(members),
-    ...report.alarms.map((alarm) => aboutAlarm(alarm, report)),
-    ...aboutDamage(members),
-    ...aboutUnmerged(members),
+    ...quorumFindings(report, quorum),
+    ...unreachableFindings(report, quorum),
+    ...leaderFindings(members, quorum),
+    ...revisionMismatchFindings(members),
+    ...report.alarms.map((alarm) => alarmFinding(alarm, report)),
+    ...corruptionFindings(members),
+    ...unmergedWritesFindings(members),
     ...others,
-    ...aboutDisks(report),
-    ...aboutAddresses(members),
-    ...aboutCuts(report),
-    ...aboutPace(report, earlier),
-    ...aboutRoundTrips(members),
-    ...aboutClocks(members),
-    ...aboutSpace(report),
-    ...aboutVolumes(report),
-    ...aboutResources(members),
-    ...aboutClients(members),
-    ...aboutCertificates(members, nowMs),
-    ...aboutBackups(members),
-    ...aboutRevision(report),
-    ...aboutShape(members, quorum.voters),
-    ...aboutVouched(vouched),
-    ...aboutObservers(report, nowMs),
+    ...slowDiskFindings(report),
+    ...peerUrlFindings(members),
+    ...partitionFindings(report),
+    ...lagFindings(report, earlier),
+    ...roundTripFindings(members),
+    ...clockSkewFindings(members),
+    ...quotaFindings(report),
+    ...diskSpaceFindings(report),
+    ...resourceFindings(members),
+    ...heavyHitterFindings(members),
+    ...certificateFindings(members, nowMs),
+    ...backupFindings(members),
+    ...largeRevisionFindings(report),
+    ...clusterSetupFindings(members, quorum.voters),
+    ...observerPartitionFindings(reachedByPeers),
+    ...observerFindings(report, nowMs),
   ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
   const explained = withDivergence(report, withSplits(report, quorum.reachable >= quorum.needed, found));
-  const findings = [...explained, ...aboutMargin(members, quorum, found)].sort(
+  const findings = [...explained, ...faultToleranceFindings(members, quorum, found)].sort(
     (a, b) => RANK[a.severity] - RANK[b.severity],
   );
-  const gravest = findings[0]?.severity ?? "note";
+  const worstSeverity = findings[0]?.severity ?? "note";
   const leader = leaderOf(report);
   const leadership = leader === undefined || !isReachable(leader) ? "" : leadershipOf(leader, quorum);
-  return { health: gravest === "note" ? "healthy" : gravest, findings, quorum, leadership };
+  return { health: worstSeverity === "note" ? "healthy" : worstSeverity, findings, quorum, leadership };
 }
 
 function leadershipOf(leader: ReportedMember, { voters, survives }: Quorum): string {

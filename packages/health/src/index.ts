@@ -9,28 +9,28 @@ export {
 } from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
-export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
+export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/large-revision.ts";
-export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
-export { aboutAddresses } from "./findings/peer-urls.ts";
-export { CLIENT_PORT_CLOSED, doubtAbout, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
+export { conditionText, observersText, ownObserverFindings, shortened } from "./findings/observers.ts";
+export { peerUrlFindings } from "./findings/peer-urls.ts";
+export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
 export {
-  arithmetic,
   type Change,
   hasMajority,
+  type MemberState,
+  memberStatesOf,
   type NextStep,
   nextStep,
   type Plan,
   placeOf,
   planOf,
+  quorumText,
   removesLastKnownVoter,
-  type Seat,
   type Step,
-  seatsOf,
   stepText,
 } from "./membership-plan.ts";
 export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
@@ -40,14 +40,14 @@ export {
   backupSettingsOf,
   type Certificate,
   type ClusterReport,
-  compareEnds,
-  damageIn,
+  compareLogEnds,
+  corruptionIn,
   entriesBehind,
   type FollowerProgress,
   type ForeignCluster,
-  type GreedyClient,
+  type HeavyHitter,
   hasOwnCa,
-  isObserving,
+  isObserverMember,
   type Link,
   type LogEnd,
   leaderOf,

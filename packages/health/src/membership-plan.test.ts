@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Change, planOf, removesLastKnownVoter, type Seat } from "./membership-plan.ts";
+import { type Change, type MemberState, planOf, removesLastKnownVoter } from "./membership-plan.ts";
 
 /** A letter for each of a, b, c …: L leads, v votes, d votes and is down, l learns and has caught up, s learns and has not started. */
-function seats(word: string): Seat[] {
+function seats(word: string): MemberState[] {
   return [...word].map((letter, i) => {
     const name = "abcdefg"[i]!;
     const answers = "Lvl".includes(letter);
@@ -14,13 +14,13 @@ function seats(word: string): Seat[] {
 
 const url = (host: string) => `http://${host}:2380`;
 
-function told(word: string, comes: string, goes: string, more: Partial<Change> = {}): string[] {
-  const { steps, refusal } = planOf(seats(word), { comes: [...comes].map(url), goes: [...goes], ...more });
+function reported(word: string, comes: string, goes: string, more: Partial<Change> = {}): string[] {
+  const { steps, refusal } = planOf(seats(word), { toAdd: [...comes].map(url), toRemove: [...goes], ...more });
   return [...steps.map(({ text }) => text), ...(refusal === null ? [] : [refusal])];
 }
 
 test("a voter that is down goes when its successor has caught up, and before that one votes", () => {
-  assert.deepEqual(told("Ldv", "x", "b"), [
+  assert.deepEqual(reported("Ldv", "x", "b"), [
     "add x as a learner, which has no vote",
     "wait until x has caught up",
     "remove b: after this step 2 of 2 voters answer, and 2 are needed",
@@ -29,7 +29,7 @@ test("a voter that is down goes when its successor has caught up, and before tha
 });
 
 test("a leader that goes keeps its vote until the successor has one, and hands over first", () => {
-  assert.deepEqual(told("Lvv", "x", "a").slice(2), [
+  assert.deepEqual(reported("Lvv", "x", "a").slice(2), [
     "give x its vote: after this step 4 of 4 voters answer, and 3 are needed",
     "hand leadership from a to b",
     "remove a: after this step 3 of 3 voters answer, and 2 are needed",
@@ -37,23 +37,23 @@ test("a leader that goes keeps its vote until the successor has one, and hands o
 });
 
 test("a member goes first if its successor needs its address, or if the cluster takes no learner beside it", () => {
-  assert.match(told("Ldv", "b", "b")[0]!, /^remove b/);
-  assert.match(told("Ldv", "x", "b", { removesFirst: true })[0]!, /^remove b/);
-  assert.match(told("Lvv", "x", "b", { removesFirst: true })[0]!, /^add x/);
+  assert.match(reported("Ldv", "b", "b")[0]!, /^remove b/);
+  assert.match(reported("Ldv", "x", "b", { removesFirst: true })[0]!, /^remove b/);
+  assert.match(reported("Lvv", "x", "b", { removesFirst: true })[0]!, /^add x/);
 });
 
 test("a step that leaves no majority is refused, with its arithmetic", () => {
-  assert.deepEqual(told("Lvvdd", "", "b"), [
+  assert.deepEqual(reported("Lvvdd", "", "b"), [
     "remove b: after this step 2 of 4 voters answer, and 3 are needed: refused",
   ]);
-  assert.deepEqual(told("L", "", "a"), ["remove a: after this step no voter is left: refused"]);
-  assert.deepEqual(told("vdd", "x", "b"), ["now 1 of 3 voters answers, and 2 are needed: nothing can be changed"]);
+  assert.deepEqual(reported("L", "", "a"), ["remove a: after this step no voter is left: refused"]);
+  assert.deepEqual(reported("vdd", "x", "b"), ["now 1 of 3 voters answers, and 2 are needed: nothing can be changed"]);
 });
 
 test("a change goes on from where it was interrupted, and one that is made has no steps", () => {
-  assert.equal(told("Ldvs", "d", "b")[0], "wait until d has caught up");
-  assert.match(told("Lvl", "c", "z")[0]!, /^give c its vote/);
-  assert.deepEqual(told("Lvv", "c", "z"), []);
+  assert.equal(reported("Ldvs", "d", "b")[0], "wait until d has caught up");
+  assert.match(reported("Lvl", "c", "z")[0]!, /^give c its vote/);
+  assert.deepEqual(reported("Lvv", "c", "z"), []);
 });
 
 test("for every cluster of up to five and every change: a majority answers after each step, and in the end it is as wished", () => {
@@ -65,15 +65,17 @@ test("for every cluster of up to five and every change: a majority answers after
         for (const comes of ["", "x", "xy", "xyz"]) {
           const goes = [..."abcde"].filter((_, i) => chosen & (1 << i));
           const voters = new Map(
-            seats(word).flatMap(({ id, isLearner, answers }) => (isLearner ? [] : [[id, answers] as const])),
+            seats(word).flatMap(({ id, isLearner, isReachable: answers }) =>
+              isLearner ? [] : [[id, answers] as const],
+            ),
           );
           const wished = voters.size - goes.filter((id) => voters.has(id)).length + comes.length;
           const most = Math.max(voters.size, wished) + 1;
-          const { steps, refusal } = planOf(seats(word), { comes: [...comes].map(url), goes });
+          const { steps, refusal } = planOf(seats(word), { toAdd: [...comes].map(url), toRemove: goes });
           const scene = `${word} +${comes} -${goes}`;
           for (const { step } of steps) {
-            if (step.kind === "promote") voters.set(step.seat.id, true);
-            if (step.kind === "remove") voters.delete(step.seat.id);
+            if (step.kind === "promote") voters.set(step.member.id, true);
+            if (step.kind === "remove") voters.delete(step.member.id);
             assert.ok(2 * [...voters.values()].filter(Boolean).length > voters.size, scene);
             assert.ok(voters.size <= most, scene);
           }
@@ -90,7 +92,7 @@ test("for every cluster of up to five and every change: a majority answers after
 
 test("clients need time only before the last running voter that they know goes", () => {
   const isLast = (now: string, before: string): boolean =>
-    removesLastKnownVoter({ kind: "remove", seat: seats(now)[0]! }, seats(now), seats(before));
+    removesLastKnownVoter({ kind: "remove", member: seats(now)[0]! }, seats(now), seats(before));
   assert.ok(isLast("vL", "L"));
   assert.ok(isLast("vL", "Ll"));
   assert.ok(isLast("vdLv", "Lv"));

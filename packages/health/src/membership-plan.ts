@@ -12,10 +12,10 @@
  *  - a voter that is down goes before another gets a vote, because it would raise the majority without ever being part of one.
  */
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
-import { type ClusterReport, entriesBehind, isObserving, leaderOf, nameOf } from "./report.ts";
+import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
 
 /** A member, as far as a plan cares. */
-export interface Seat {
+export interface MemberState {
   /** Hexadecimal. */
   readonly id: string;
   /** "" until it has started. */
@@ -23,7 +23,7 @@ export interface Seat {
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
   readonly isLeader: boolean;
-  readonly answers: boolean;
+  readonly isReachable: boolean;
   /** It has started, and has nearly all of the leader's log. */
   readonly isCaughtUp: boolean;
   /** It is a learner that was started as an observer. Default false. */
@@ -32,17 +32,17 @@ export interface Seat {
 
 export interface Change {
   /** The peer URL of each member that should vote in the end and may not yet. */
-  readonly comes: readonly string[];
+  readonly toAdd: readonly string[];
   /** The ids of those that should be no members in the end. */
-  readonly goes: readonly string[];
+  readonly toRemove: readonly string[];
   /** The cluster takes no learner while a voter is down, as with etcd: one that goes is removed first. Default false. */
   readonly removesFirst?: boolean;
 }
 
 export type Step =
   | { readonly kind: "add"; readonly peerUrl: string }
-  | { readonly kind: "wait" | "promote" | "remove"; readonly seat: Seat }
-  | { readonly kind: "hand-over"; readonly seat: Seat; readonly to: Seat };
+  | { readonly kind: "wait" | "promote" | "remove"; readonly member: MemberState }
+  | { readonly kind: "hand-over"; readonly member: MemberState; readonly to: MemberState };
 
 export type NextStep = Step | { readonly kind: "done" } | { readonly kind: "refused"; readonly why: string };
 
@@ -54,68 +54,73 @@ export interface Plan {
 }
 
 /** `earlier`: a report of a moment before, whose commit index a member has to have reached. Default: the same. */
-export function seatsOf(report: ClusterReport, earlier: ClusterReport = report): Seat[] {
+export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = report): MemberState[] {
   const leader = leaderOf(report);
   return report.members.map((member) => {
     const { id, name, peerUrls, clientUrls, isLearner, kind } = member;
-    const answers = kind === "reported" || kind === "foreign";
+    const isReachable = kind === "reported" || kind === "foreign";
     const behind = entriesBehind(member, report, earlier) ?? FAR_BEHIND_ENTRIES;
-    const isCaughtUp = answers && clientUrls.length > 0 && behind < FAR_BEHIND_ENTRIES;
+    const isCaughtUp = isReachable && clientUrls.length > 0 && behind < FAR_BEHIND_ENTRIES;
     return {
       id,
       name,
       peerUrls,
       isLearner,
       isLeader: member === leader,
-      answers,
+      answers: isReachable,
       isCaughtUp,
-      isObserver: isObserving(member),
+      isObserver: isObserverMember(member),
     };
   });
 }
 
-export function nextStep(seats: readonly Seat[], change: Change): NextStep {
-  const step = wantedStep(seats, change);
+export function nextStep(members: readonly MemberState[], change: Change): NextStep {
+  const step = wantedStep(members, change);
   if (step === null) return { kind: "done" };
-  const observer = seats.find(
+  const observer = members.find(
     ({ id, isObserver, peerUrls }) =>
-      isObserver && !change.goes.includes(id) && change.comes.some((url) => peerUrls.includes(url)),
+      isObserver && !change.toRemove.includes(id) && change.toAdd.some((url) => peerUrls.includes(url)),
   );
   if (observer !== undefined) {
     return {
       kind: "refused",
-      why: `${seatName(observer)} is an observer, and gets no vote unless it is started without --observer`,
+      why: `${memberName(observer)} is an observer, and gets no vote unless it is started without --observer`,
     };
   }
-  if (!hasMajority(seats)) return { kind: "refused", why: `now ${arithmetic(seats)}: nothing can be changed` };
-  const after = seatsAfter(seats, step);
+  if (!hasMajority(members)) return { kind: "refused", why: `now ${quorumText(members)}: nothing can be changed` };
+  const after = membersAfter(members, step);
   if (hasMajority(after)) return step;
-  return { kind: "refused", why: `${stepText(step)}: after this step ${arithmetic(after)}: refused` };
+  return { kind: "refused", why: `${stepText(step)}: after this step ${quorumText(after)}: refused` };
 }
 
 /** All steps, if each goes well and no member fails meanwhile. */
-export function planOf(seats: readonly Seat[], change: Change): Plan {
+export function planOf(members: readonly MemberState[], change: Change): Plan {
   const steps: Plan["steps"][number][] = [];
-  for (let now = seats; ; ) {
+  for (let now = members; ; ) {
     const step = nextStep(now, change);
     if (step.kind === "done") return { steps, refusal: null };
     if (step.kind === "refused") return { steps, refusal: step.why };
-    now = seatsAfter(now, step);
-    const changesVoters = step.kind === "promote" || (step.kind === "remove" && !step.seat.isLearner);
+    now = membersAfter(now, step);
+    const changesVoters = step.kind === "promote" || (step.kind === "remove" && !step.member.isLearner);
     steps.push({
       step,
-      text: changesVoters ? `${stepText(step)}: after this step ${arithmetic(now)}` : stepText(step),
+      text: changesVoters ? `${stepText(step)}: after this step ${quorumText(now)}` : stepText(step),
     });
   }
 }
 
 /** Whether `step` removes the last running voter whose address clients knew when the members were `before`. */
-export function removesLastKnownVoter(step: Step, seats: readonly Seat[], before: readonly Seat[]): boolean {
+export function removesLastKnownVoter(
+  step: Step,
+  members: readonly MemberState[],
+  before: readonly MemberState[],
+): boolean {
   const knownUrls = before.flatMap(({ isLearner, peerUrls }) => (isLearner ? [] : peerUrls));
-  const known = seats.filter(
-    ({ isLearner, answers, peerUrls }) => !isLearner && answers && peerUrls.some((url) => knownUrls.includes(url)),
+  const known = members.filter(
+    ({ isLearner, isReachable, peerUrls }) =>
+      !isLearner && isReachable && peerUrls.some((url) => knownUrls.includes(url)),
   );
-  return step.kind === "remove" && known.length === 1 && known[0]!.id === step.seat.id;
+  return step.kind === "remove" && known.length === 1 && known[0]!.id === step.member.id;
 }
 
 export function stepText(step: Step): string {
@@ -123,87 +128,87 @@ export function stepText(step: Step): string {
     case "add":
       return `add ${placeOf(step.peerUrl)} as a learner, which has no vote`;
     case "wait":
-      return `wait until ${seatName(step.seat)} has caught up`;
+      return `wait until ${memberName(step.member)} has caught up`;
     case "promote":
-      return `give ${seatName(step.seat)} its vote`;
+      return `give ${memberName(step.member)} its vote`;
     case "remove":
-      return `remove ${seatName(step.seat)}`;
+      return `remove ${memberName(step.member)}`;
     case "hand-over":
-      return `hand leadership from ${seatName(step.seat)} to ${seatName(step.to)}`;
+      return `hand leadership from ${memberName(step.member)} to ${memberName(step.to)}`;
     default:
       return step satisfies never;
   }
 }
 
 /** "2 of 3 voters answer, and 2 are needed". */
-export function arithmetic(seats: readonly Pick<Seat, "isLearner" | "answers">[]): string {
-  const { voters, answering, needed } = countOf(seats);
+export function quorumText(members: readonly Pick<MemberState, "isLearner" | "isReachable">[]): string {
+  const { voters, answering, needed } = countOf(members);
   if (voters === 0) return "no voter is left";
   const of = voters === 1 ? "1 voter" : `${voters} voters`;
   return `${answering} of ${of} ${answering === 1 ? "answers" : "answer"}, and ${needed} ${needed === 1 ? "is" : "are"} needed`;
 }
 
-export function hasMajority(seats: readonly Pick<Seat, "isLearner" | "answers">[]): boolean {
-  const { answering, needed } = countOf(seats);
+export function hasMajority(members: readonly Pick<MemberState, "isLearner" | "isReachable">[]): boolean {
+  const { answering, needed } = countOf(members);
   return answering >= needed;
 }
 
 function countOf(
-  seats: readonly Pick<Seat, "isLearner" | "answers">[],
+  members: readonly Pick<MemberState, "isLearner" | "isReachable">[],
 ): Record<"voters" | "answering" | "needed", number> {
-  const voters = seats.filter(({ isLearner }) => !isLearner);
-  const answering = voters.filter(({ answers }) => answers).length;
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const answering = voters.filter(({ isReachable }) => isReachable).length;
   return { voters: voters.length, answering, needed: Math.floor(voters.length / 2) + 1 };
 }
 
 /** Null if the change is made. */
-function wantedStep(seats: readonly Seat[], { comes, goes, removesFirst = false }: Change): Step | null {
-  const staying = seats.filter(({ id }) => !goes.includes(id));
+function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesFirst = false }: Change): Step | null {
+  const staying = members.filter(({ id }) => !toRemove.includes(id));
   // Leadership changes at most once if the leader is the last.
-  const going = seats
-    .filter(({ id }) => goes.includes(id))
-    .sort((a, b) => Number(a.answers) - Number(b.answers) || Number(a.isLeader) - Number(b.isLeader));
-  const leave = (seat: Seat): Step => {
+  const leaving = members
+    .filter(({ id }) => toRemove.includes(id))
+    .sort((a, b) => Number(a.isReachable) - Number(b.isReachable) || Number(a.isLeader) - Number(b.isLeader));
+  const leave = (member: MemberState): Step => {
     const to = staying.find(({ isLearner, isCaughtUp }) => !isLearner && isCaughtUp);
-    return seat.isLeader && to !== undefined ? { kind: "hand-over", seat, to } : { kind: "remove", seat };
+    return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
   // A cluster has room for few learners.
-  const spare = going.find(({ isLearner }) => isLearner);
+  const spare = leaving.find(({ isLearner }) => isLearner);
   if (spare !== undefined) return leave(spare);
 
-  const down = going.find(({ answers }) => !answers);
-  const learner = staying.find(({ isLearner, peerUrls }) => isLearner && comes.some((url) => peerUrls.includes(url)));
+  const down = leaving.find(({ isReachable }) => !isReachable);
+  const learner = staying.find(({ isLearner, peerUrls }) => isLearner && toAdd.some((url) => peerUrls.includes(url)));
   if (learner !== undefined) {
-    if (!learner.isCaughtUp) return { kind: "wait", seat: learner };
-    return down === undefined ? { kind: "promote", seat: learner } : leave(down);
+    if (!learner.isCaughtUp) return { kind: "wait", member: learner };
+    return down === undefined ? { kind: "promote", member: learner } : leave(down);
   }
 
-  const missing = comes.filter((url) => !staying.some(({ peerUrls }) => peerUrls.includes(url)));
+  const missing = toAdd.filter((url) => !staying.some(({ peerUrls }) => peerUrls.includes(url)));
   const [peerUrl] = missing;
-  const [first] = going;
+  const [first] = leaving;
   if (peerUrl === undefined) return first === undefined ? null : leave(first);
-  const holder = going.find(({ peerUrls }) => peerUrls.includes(peerUrl));
+  const holder = leaving.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   if (holder !== undefined) return leave(holder);
   if (down !== undefined && removesFirst) return leave(down);
   // While several are exchanged, the cluster has at most one voter more than in the end.
-  return first?.answers === true && going.length > missing.length ? leave(first) : { kind: "add", peerUrl };
+  return first?.isReachable === true && leaving.length > missing.length ? leave(first) : { kind: "add", peerUrl };
 }
 
-function seatsAfter(seats: readonly Seat[], step: Step): readonly Seat[] {
+function membersAfter(members: readonly MemberState[], step: Step): readonly MemberState[] {
   if (step.kind === "add") {
     const { peerUrl } = step;
     const unstarted = { name: "", isLearner: true, isLeader: false, answers: false, isCaughtUp: false };
-    return [...seats, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted }];
+    return [...members, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted }];
   }
-  if (step.kind === "remove") return seats.filter((seat) => seat !== step.seat);
-  if (step.kind === "hand-over") return seats.map((seat) => ({ ...seat, isLeader: seat === step.to }));
+  if (step.kind === "remove") return members.filter((member) => member !== step.member);
+  if (step.kind === "hand-over") return members.map((member) => ({ ...member, isLeader: member === step.to }));
   const changed = step.kind === "promote" ? { isLearner: false } : { answers: true, isCaughtUp: true };
-  return seats.map((seat) => (seat === step.seat ? { ...seat, ...changed } : seat));
+  return members.map((member) => (member === step.member ? { ...member, ...changed } : member));
 }
 
-function seatName(seat: Seat): string {
-  const [peerUrl] = seat.peerUrls;
-  return seat.name === "" && peerUrl !== undefined ? placeOf(peerUrl) : nameOf(seat);
+function memberName(member: MemberState): string {
+  const [peerUrl] = member.peerUrls;
+  return member.name === "" && peerUrl !== undefined ? placeOf(peerUrl) : nameOf(member);
 }
 
 /** A peer URL as people name a machine: without the scheme, and without the usual port. */

@@ -17,7 +17,7 @@ const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless"
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
 /** A start, a change of the source or a burst of writes takes less. */
-const BEHIND_MS = 3000;
+const LAGGING_MS = 3000;
 /** Members count time in heartbeats and are asked at different moments, so their accounts of one moment differ by up to this. */
 const SAME_MOMENT_MS = 1000;
 /** Members of every release refuse a report beyond 64 KiB, and all else in it takes a few. */
@@ -27,7 +27,7 @@ const PEER_LIST_BYTES = 40 * 1024;
 export function observersOf(report: ClusterReport): Observer[] {
   const reports = report.members.flatMap((member) => member.report ?? []);
   const views = [
-    ...(report.askedObservers ?? []).flatMap(seenByItself),
+    ...(report.askedObservers ?? []).flatMap(selfViewOf),
     ...reports.flatMap(({ observers }) => observers?.listed ?? []),
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
@@ -40,13 +40,13 @@ export function observersOf(report: ClusterReport): Observer[] {
     .flatMap((those): Observer | [] => {
       const latest = latestOf(those, limitMs);
       if (latest === null) return [];
-      const { line: _line, ...told } = latest;
+      const { line: _line, ...reported } = latest;
       const condition = conditionOf(latest, limitMs);
       if (condition !== "gone" && condition !== "silent") {
-        return { ...told, condition, unreached: told.unreached.filter((id) => feeding.has(id)) };
+        return { ...reported, condition, unreached: reported.unreached.filter((id) => feeding.has(id)) };
       }
-      const entriesBehind = Math.max(0, committedIndex - told.appliedIndex);
-      return { ...told, condition, source: null, entriesBehind, unreached: [] };
+      const entriesBehind = Math.max(0, committedIndex - reported.appliedIndex);
+      return { ...reported, condition, source: null, entriesBehind, unreached: [] };
     })
     .sort(
       (a, b) =>
@@ -64,7 +64,7 @@ export function unlistedCount({ members }: ClusterReport, observers: readonly Ob
 }
 
 /** An observer as it sees itself; none if the report is a member's. */
-export function seenByItself({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
+export function selfViewOf({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
   if (upstream === undefined) return [];
   const { lines, ...state } = upstream;
   const unreached = lines.flatMap((line) => (line.problem === null ? [] : line.id));
@@ -75,7 +75,7 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
   if (seen.line !== "open") return "gone";
   if (seen.silentMs >= silenceLimitMs) return "silent";
   if (seen.isFetching) return "fetching";
-  if (seen.behindMs < BEHIND_MS) return "well";
+  if (seen.behindMs < LAGGING_MS) return "well";
   return seen.source === null ? "sourceless" : "behind";
 }
 

@@ -81,17 +81,17 @@ export interface SelfReport {
   readonly followers: readonly FollowerProgress[];
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
-  readonly greedyClients?: readonly GreedyClient[];
+  readonly greedyClients?: readonly HeavyHitter[];
   /** The peer URLs that it advertises. Absent if it was given none, and in earlier versions. */
   readonly peerUrls?: readonly string[];
   /** The other members that it has probed. */
   readonly links?: readonly Link[];
   /** Open files and sockets. Absent if there is no limit, or the system does not tell. */
-  readonly descriptors?: Use;
+  readonly descriptors?: ResourceUse;
   /** Clients' connections. */
-  readonly connections?: Use;
+  readonly connections?: ResourceUse;
   /** Resident bytes, and those of the machine or the container. */
-  readonly memory?: Use & { readonly limitedBy: "machine" | "container" };
+  readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
   /** It runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
   /** It only serves. If it is in the list of members, it is a learner that must not get a vote. */
@@ -201,13 +201,13 @@ export interface Link {
   readonly clockAheadMs?: number;
 }
 
-export interface Use {
+export interface ResourceUse {
   readonly used: number;
   readonly limit: number;
 }
 
 /** {@link SelfReport.damage} from the words in which a member tells of its damage; undefined if `text` is about something else. */
-export function damageIn(text: string): string | undefined {
+export function corruptionIn(text: string): string | undefined {
   return /this member's database is damaged ?(at revisions? \d+(?: to \d+)?|)/.exec(text)?.[1];
 }
 
@@ -218,7 +218,7 @@ export interface LogEnd {
 }
 
 /** Positive if `a` is the newer log of one cluster, by raft's own rule: the later term, then the greater index. */
-export function compareEnds(a: LogEnd, b: LogEnd): number {
+export function compareLogEnds(a: LogEnd, b: LogEnd): number {
   return a.term - b.term || a.index - b.index;
 }
 
@@ -235,7 +235,7 @@ export interface Certificate {
 }
 
 /** A client that asks too much of a member. */
-export interface GreedyClient {
+export interface HeavyHitter {
   /** The amount that the client exceeds: bytes that it reads or writes, keys that its ranges go through, or calls. */
   readonly excess: "reads" | "writes" | "scans" | "calls";
   readonly perSecond: number;
@@ -264,7 +264,7 @@ export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): strin
 }
 
 /** Whether it is a learner that was started as an observer. Only its own report says so. */
-export function isObserving({ isLearner, report }: ReportedMember): boolean {
+export function isObserverMember({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;
 }
 

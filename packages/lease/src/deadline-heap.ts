@@ -10,14 +10,14 @@ import { assert } from "@quorate/platform";
 
 export const NOT_IN_HEAP = -1;
 
-export interface DueEntry {
-  /** Only the heap may write this and `place`. */
+export interface DeadlineEntry {
+  /** Only the heap may write this and `index`. */
   dueMs: number;
-  place: number;
+  heapIndex: number;
   readonly order: bigint;
 }
 
-export class DueHeap<Entry extends DueEntry> {
+export class DeadlineHeap<Entry extends DeadlineEntry> {
   #entries: Entry[] = [];
 
   get size(): number {
@@ -32,69 +32,69 @@ export class DueHeap<Entry extends DueEntry> {
   /** Adds the entry or moves it to another time. */
   schedule(entry: Entry, dueMs: number): void {
     entry.dueMs = dueMs;
-    if (entry.place === NOT_IN_HEAP) {
-      entry.place = this.#entries.length;
+    if (entry.heapIndex === NOT_IN_HEAP) {
+      entry.heapIndex = this.#entries.length;
       this.#entries.push(entry);
     }
-    this.#rise(entry);
-    this.#sink(entry);
+    this.#siftUp(entry);
+    this.#siftDown(entry);
   }
 
   /** Removes the entry, if it is in the heap. */
   remove(entry: Entry): void {
-    const place = entry.place;
-    if (place === NOT_IN_HEAP) return;
-    assert(this.#entries[place] === entry, "an entry knows its place in the heap");
-    entry.place = NOT_IN_HEAP;
+    const index = entry.heapIndex;
+    if (index === NOT_IN_HEAP) return;
+    assert(this.#entries[index] === entry, "an entry knows its place in the heap");
+    entry.heapIndex = NOT_IN_HEAP;
     const last = this.#entries.pop()!;
     if (last === entry) return;
-    this.#put(last, place);
-    this.#rise(last);
-    this.#sink(last);
+    this.#put(last, index);
+    this.#siftUp(last);
+    this.#siftDown(last);
   }
 
   clear(): void {
-    for (const entry of this.#entries) entry.place = NOT_IN_HEAP;
+    for (const entry of this.#entries) entry.heapIndex = NOT_IN_HEAP;
     this.#entries = [];
   }
 
-  #rise(entry: Entry): void {
-    let place = entry.place;
-    while (place > 0) {
-      const parentPlace = (place - 1) >> 1;
-      const parent = this.#entries[parentPlace]!;
+  #siftUp(entry: Entry): void {
+    let index = entry.heapIndex;
+    while (index > 0) {
+      const parentIndex = (index - 1) >> 1;
+      const parent = this.#entries[parentIndex]!;
       if (!isBefore(entry, parent)) break;
-      this.#put(parent, place);
-      place = parentPlace;
+      this.#put(parent, index);
+      index = parentIndex;
     }
-    this.#put(entry, place);
+    this.#put(entry, index);
   }
 
-  #sink(entry: Entry): void {
+  #siftDown(entry: Entry): void {
     const entries = this.#entries;
-    let place = entry.place;
+    let index = entry.heapIndex;
     for (;;) {
-      let childPlace = 2 * place + 1;
-      let child = entries[childPlace];
+      let childIndex = 2 * index + 1;
+      let child = entries[childIndex];
       if (child === undefined) break;
-      const right = entries[childPlace + 1];
+      const right = entries[childIndex + 1];
       if (right !== undefined && isBefore(right, child)) {
         child = right;
-        childPlace++;
+        childIndex++;
       }
       if (!isBefore(child, entry)) break;
-      this.#put(child, place);
-      place = childPlace;
+      this.#put(child, index);
+      index = childIndex;
     }
-    this.#put(entry, place);
+    this.#put(entry, index);
   }
 
-  #put(entry: Entry, place: number): void {
-    this.#entries[place] = entry;
-    entry.place = place;
+  #put(entry: Entry, index: number): void {
+    this.#entries[index] = entry;
+    entry.heapIndex = index;
   }
 }
 
-function isBefore(a: DueEntry, b: DueEntry): boolean {
+function isBefore(a: DeadlineEntry, b: DeadlineEntry): boolean {
   return a.dueMs !== b.dueMs ? a.dueMs < b.dueMs : a.order < b.order;
 }

@@ -33,12 +33,12 @@ export class Promotion {
 
   /** The earliest expiry that the lease can get. */
   earliestMs(lease: Lease): number {
-    return this.#startMs + lease.promisedSeconds * 1000;
+    return this.#startMs + lease.secondsAfterFailover * 1000;
   }
 
   /** The lease's expiry. Must be called only once for each lease, as it counts them. */
   expiryMs(lease: Lease): number {
-    const second = this.#vacantFrom(lease.promisedSeconds);
+    const second = this.#vacantFrom(lease.secondsAfterFailover);
     const count = this.#counts.get(second) ?? 0;
     this.#counts.set(second, count + 1);
     if (count + 1 === this.#perSecond) this.#next.set(second, second + 1);

@@ -1,6 +1,6 @@
 /** One lease and its keys. Only the lessor creates, changes and sees these objects. */
 import { type Ascending, SortedStringSet } from "@quorate/platform";
-import { type DueEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
+import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 
 /**
  * The keys that are attached to one lease. Most leases have exactly one (a lock, a session, a registered service), so a set
@@ -72,10 +72,10 @@ export interface RevokeWaiter {
 }
 
 /** A lease's entry in one of the heaps. The lease has it, so that it is found without a search. */
-export class LeaseEntry implements DueEntry {
+export class LeaseEntry implements DeadlineEntry {
   readonly lease: Lease;
   dueMs = 0;
-  place: number = NOT_IN_HEAP;
+  heapIndex: number = NOT_IN_HEAP;
 
   constructor(lease: Lease) {
     this.lease = lease;
@@ -109,7 +109,7 @@ export class Lease {
   }
 
   /** How long a new leader lets the lease live. */
-  get promisedSeconds(): number {
+  get secondsAfterFailover(): number {
     return this.remainingTtlSeconds > 0 ? this.remainingTtlSeconds : this.ttlSeconds;
   }
 }

@@ -27,7 +27,7 @@
  */
 
 import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
-import { DueHeap } from "./deadline-heap.ts";
+import { DeadlineHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
 import { Lease, LeaseEntry, type RevokeWaiter } from "./lease.ts";
 import {
@@ -51,10 +51,10 @@ const SPREAD_PER_SECOND = 750;
 const SPREAD_GAP_MS: number = 1000 / SPREAD_PER_SECOND;
 
 /** How many leases' clocks are started in one turn, which takes 2 to 5 ms. */
-const STARTED_AT_ONCE = 4096;
+const CLOCKS_PER_SLICE = 4096;
 
 /** How many entries of a heap are looked at in one turn: after a pause, millions that were renewed may be due at once. */
-const LOOKED_AT_ONCE = 10_000;
+const ENTRIES_PER_SLICE = 10_000;
 
 const CHECKPOINT_COUNT_MAX = 1000;
 
@@ -109,8 +109,8 @@ export class Lessor {
   readonly #expiryRetryMs: number;
   readonly #checkpointIntervalMs: number | null;
   readonly #leases = new ShardedMap<bigint, Lease>();
-  readonly #expiries = new DueHeap<LeaseEntry>();
-  readonly #checkpoints = new DueHeap<LeaseEntry>();
+  readonly #expiries = new DeadlineHeap<LeaseEntry>();
+  readonly #checkpoints = new DeadlineHeap<LeaseEntry>();
   #isPrimary = false;
   #ownCheckpointCount = 0;
   /** Not null while the clocks of very many leases are still being started. */
@@ -281,11 +281,11 @@ export class Lessor {
     assert(!this.#isPrimary, "a lessor is promoted once per leadership");
     this.#isPrimary = true;
     const nowMs = this.#clock.monotonicMs();
-    if (this.#leases.size > STARTED_AT_ONCE) {
+    if (this.#leases.size > CLOCKS_PER_SLICE) {
       this.#promotion = new Promotion(this.#leases.values(), nowMs + extendMs, SPREAD_PER_SECOND);
       return;
     }
-    for (const lease of this.#leases.values()) lease.expiryMs = nowMs + extendMs + lease.promisedSeconds * 1000;
+    for (const lease of this.#leases.values()) lease.expiryMs = nowMs + extendMs + lease.secondsAfterFailover * 1000;
     if (this.#leases.size >= SPREAD_LEASE_COUNT_MIN) this.#spread();
     for (const lease of this.#leases.values()) {
       this.#expiries.schedule(lease.expiry, lease.expiryMs);
@@ -300,7 +300,7 @@ export class Lessor {
     const promotion = this.#promotion;
     if (promotion === null) return false;
     const nowMs = this.#clock.monotonicMs();
-    for (let i = 0; i < STARTED_AT_ONCE; i++) {
+    for (let i = 0; i < CLOCKS_PER_SLICE; i++) {
       const lease = promotion.next();
       if (lease === null) {
         this.#promotion = null;
@@ -395,7 +395,7 @@ export class Lessor {
     const ids: bigint[] = [];
     const most = Math.min(limit, LEASE_COUNT_PER_EXPIRY);
     const nowMs = this.#clock.monotonicMs();
-    for (let looked = 0; ids.length < most && looked < LOOKED_AT_ONCE; looked++) {
+    for (let visited = 0; ids.length < most && visited < ENTRIES_PER_SLICE; visited++) {
       const entry = this.#expiries.peek();
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
@@ -420,7 +420,7 @@ export class Lessor {
   dueCheckpoints(): DueCheckpoint[] {
     const due: DueCheckpoint[] = [];
     const nowMs = this.#clock.monotonicMs();
-    for (let looked = 0; due.length < CHECKPOINT_COUNT_MAX && looked < LOOKED_AT_ONCE; looked++) {
+    for (let visited = 0; due.length < CHECKPOINT_COUNT_MAX && visited < ENTRIES_PER_SLICE; visited++) {
       const entry = this.#checkpoints.peek();
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
@@ -448,7 +448,7 @@ export class Lessor {
   /** Expiries only move to later times. The heap's entry stays where it is, and `expired` finds that out. */
   #expireAt(lease: Lease, expiryMs: number): void {
     lease.expiryMs = expiryMs;
-    if (lease.expiry.place < 0) this.#expiries.schedule(lease.expiry, expiryMs);
+    if (lease.expiry.heapIndex < 0) this.#expiries.schedule(lease.expiry, expiryMs);
   }
 
   /** Leases whose TTL is longer than the interval are scheduled for as long as this member leads. */

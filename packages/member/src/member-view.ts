@@ -93,7 +93,7 @@ export interface MemberView {
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedIndexWaiters: Pick<AppliedIndexWaiters, "whenApplied" | "whenAppliedOrBlocked">;
   /** Says how old the applied state may be, and lets calls wait until it is new enough. */
-  readonly freshness: Pick<StalenessTracker, "ageMs" | "ageWithin" | "keep" | "wait">;
+  readonly staleness: Pick<StalenessTracker, "ageMs" | "ageWithin" | "keep" | "wait">;
   /** Lets what requires a leader wait out an election. */
   readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
   /** Says whether a leader still leads for certain. */
@@ -116,7 +116,7 @@ export interface MemberView {
   readonly walWriter: Pick<WalWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** The observers that have lines to this member. */
-  readonly observerStreams: Pick<ReplicationSender, "accept" | "disconnected" | "hasRoom" | "observers">;
+  readonly observerStreams: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
   /** An observer's lines to the members; null at a member of the cluster. */
   readonly upstream: Pick<
     Upstream,

@@ -21,7 +21,7 @@
  *  - after a failed write of log or storage the owner ends the process; nothing is answered in between.
  */
 import { HeaderEncoder, RaftOp } from "@quorate/api";
-import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
+import { type Member as ClusterMember, idText, type Membership, tooOldMessage } from "@quorate/membership";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { assert, Intervals, SlicedTask } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
@@ -112,7 +112,7 @@ export class Member implements MemberView {
   readonly volumes: VolumeMonitor;
   readonly largestPrefixes: LargestPrefixes;
   readonly appliedIndexWaiters: AppliedIndexWaiters;
-  readonly freshness: StalenessTracker;
+  readonly staleness: StalenessTracker;
   readonly leaderWaits: LeaderWaits;
   readonly leaderLease: LeaderLease;
   readonly leadership: Leadership;
@@ -207,7 +207,7 @@ export class Member implements MemberView {
 
     // What is read, watched and downloaded takes turns with everything else.
     this.appliedIndexWaiters = new AppliedIndexWaiters(consensus, clock);
-    this.freshness = new StalenessTracker({ consensus, state, counters, flush }, options);
+    this.staleness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
     this.longReads = new LongReads(timers, flush);
     this.requestScheduler = new RequestScheduler(clock, timers, flush);
@@ -426,7 +426,7 @@ export class Member implements MemberView {
     this.state.stop();
     this.leadership.stop();
     this.appliedIndexWaiters.stop();
-    this.freshness.stop();
+    this.staleness.stop();
     this.leaderWaits.stop();
     this.consensus.stop();
     this.proposals.stop();
@@ -476,7 +476,7 @@ export class Member implements MemberView {
       },
       turnEnded: () => {
         this.appliedIndexWaiters.release();
-        this.freshness.release();
+        this.staleness.release();
         this.leaderWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
@@ -570,7 +570,7 @@ export class Member implements MemberView {
   }
 
   #clusterVersionSet(version: string): void {
-    const tooOld = tooOldComplaint(this.options.serverVersion, version);
+    const tooOld = tooOldMessage(this.options.serverVersion, version);
     if (tooOld !== null) {
       this.#callbacks.failed(new Error(tooOld));
       return;
@@ -617,7 +617,7 @@ export class Member implements MemberView {
     this.observerStreams.tick();
     this.upstream?.tick();
     this.appliedIndexWaiters.expire();
-    this.freshness.tick();
+    this.staleness.tick();
     this.leaderWaits.tick();
     if (!this.#peers.isRemoved) return;
     // No entry arrives here any more. Clients are sent to the others now, not when the process ends.

@@ -7,7 +7,7 @@ import {
   checkRemove,
   decodeChange,
   encodeChange,
-  type MemberCondition,
+  type MemberConnectivity,
   type MembershipChange,
   subjectOf,
   type WireChange,
@@ -105,7 +105,7 @@ test("a change whose parts contradict each other is malformed", () => {
  *   S started and connected   s started, connection too young   d started, no connection
  *   u never started           L learner, connected              l learner, no connection
  */
-function cluster(word: string): MemberCondition[] {
+function cluster(word: string): MemberConnectivity[] {
   return [...word].map((letter, at) => ({
     id: BigInt(at + 1),
     isLearner: letter.toLowerCase() === "l",

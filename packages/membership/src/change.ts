@@ -87,7 +87,7 @@ export function decodeChange({ type, nodeId, context }: WireChange): MembershipC
 }
 
 /** What one member knows of another, or of itself. */
-export interface MemberCondition {
+export interface MemberConnectivity {
   readonly id: bigint;
   readonly isLearner: boolean;
   /** Whether the member has published its name, which it does after its start. */
@@ -104,7 +104,7 @@ export type ReconfigRefusal = "NotEnoughStartedMembers" | "UnhealthyCluster";
 const HEALTHY_AFTER_MS = 5000;
 
 /** Checks whether a voter or a learner may be added to these members. */
-export function checkAdd(members: readonly MemberCondition[], isLearner: boolean): ReconfigRefusal | null {
+export function checkAdd(members: readonly MemberConnectivity[], isLearner: boolean): ReconfigRefusal | null {
   const voters = votersAmong(members);
   const isFirstOfTwo = voters.length === 1 && startedAmong(voters) === 1;
   if (!isLearner && !isFirstOfTwo && startedAmong(voters) < quorumOf(voters.length + 1)) {
@@ -118,7 +118,7 @@ export function checkAdd(members: readonly MemberCondition[], isLearner: boolean
 }
 
 /** Checks whether this member may be removed. An unknown id is treated as a voter's, and refused when the change is applied. */
-export function checkRemove(members: readonly MemberCondition[], id: bigint): ReconfigRefusal | null {
+export function checkRemove(members: readonly MemberConnectivity[], id: bigint): ReconfigRefusal | null {
   const target = members.find((each) => each.id === id);
   if (target?.isLearner) return null;
   const voters = votersAmong(members);
@@ -130,7 +130,7 @@ export function checkRemove(members: readonly MemberCondition[], id: bigint): Re
 }
 
 /** Checks whether one of these members, a learner, may become a voter. It counts as started. */
-export function checkPromote(members: readonly MemberCondition[]): ReconfigRefusal | null {
+export function checkPromote(members: readonly MemberConnectivity[]): ReconfigRefusal | null {
   const voters = votersAmong(members);
   return startedAmong(voters) + 1 < quorumOf(voters.length + 1) ? "NotEnoughStartedMembers" : null;
 }
@@ -160,15 +160,15 @@ export function checkReady(candidate: PromotionCandidate): "MemberNotFound" | "L
   return isLearner && !isConnected ? "LearnerNotReady" : null;
 }
 
-function votersAmong(members: readonly MemberCondition[]): MemberCondition[] {
+function votersAmong(members: readonly MemberConnectivity[]): MemberConnectivity[] {
   return members.filter((each) => !each.isLearner);
 }
 
-function startedAmong(members: readonly MemberCondition[]): number {
+function startedAmong(members: readonly MemberConnectivity[]): number {
   return members.filter((each) => each.isStarted).length;
 }
 
-function connectedAmong(members: readonly MemberCondition[]): number {
+function connectedAmong(members: readonly MemberConnectivity[]): number {
   return members.filter((each) => each.isSelf || (each.activeMs !== null && each.activeMs > HEALTHY_AFTER_MS)).length;
 }
 

@@ -87,7 +87,7 @@ export function isOlderThanCluster(server: string, cluster: string): boolean {
 }
 
 /** Why a server must not run in a cluster of this version, in etcd's words; null if it may, or the version is not decided. */
-export function tooOldComplaint(server: string, cluster: string | null): string | null {
+export function tooOldMessage(server: string, cluster: string | null): string | null {
   if (cluster === null || !isOlderThanCluster(server, cluster)) return null;
   return `invalid downgrade; server version is lower than determined cluster version: ${server}, the cluster runs at ${cluster}`;
 }

@@ -6,7 +6,7 @@ export {
   checkRemove,
   decodeChange,
   encodeChange,
-  type MemberCondition,
+  type MemberConnectivity,
   type MembershipChange,
   type PromotionCandidate,
   type ReconfigRefusal,
@@ -23,7 +23,7 @@ export {
   mayJoin,
   parseDowngradeTarget,
   parseVersion,
-  tooOldComplaint,
+  tooOldMessage,
   type Version,
 } from "./cluster-version.ts";
 export { addedMemberIdOf, ascending, clusterIdOf, idText, memberIdOf } from "./member-id.ts";

@@ -8,7 +8,7 @@
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { damageIn } from "@quorate/health";
+import { corruptionIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -170,7 +170,7 @@ async function awaitReclaim(
   const limitMs = longCallLimits(session).timeoutMs ?? parseDurationMs(session.values.text("command-timeout"))!;
   const untilMs = performance.now() + limitMs;
   // A member whose database is damaged carries out no compaction, and says so among its errors.
-  const isCorrupt = state.status.errors.some((text) => damageIn(text) !== undefined);
+  const isCorrupt = state.status.errors.some((text) => corruptionIn(text) !== undefined);
   while (state?.usage && (state.usage.isCompacting || state.usage.compactRevision < revision)) {
     if (isCorrupt || performance.now() > untilMs) break;
     await sleep(POLL_MS);

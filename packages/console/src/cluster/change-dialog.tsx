@@ -1,5 +1,5 @@
 /** Gives a learner its vote, or removes a member. The steps, their arithmetic and the refusals are those of the commands. */
-import { arithmetic, type ClusterReport, nameOf, planOf, type ReportedMember, seatsOf } from "@quorate/health";
+import { type ClusterReport, memberStatesOf, nameOf, planOf, quorumText, type ReportedMember } from "@quorate/health";
 import type { Member } from "../member/member.ts";
 import { Button } from "../parts/controls.tsx";
 import { Dialog } from "../parts/dialog.tsx";
@@ -21,14 +21,14 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
   const name = nameOf(member);
   const isRemoval = kind === "remove";
   const title = isRemoval ? `Remove ${name}` : `Give ${name} its vote`;
-  const seats = seatsOf(report, earlier);
+  const seats = memberStatesOf(report, earlier);
   const isListed = seats.some(({ id }) => id === member.id);
   const change = isRemoval ? { comes: [], goes: [member.id] } : { comes: isListed ? member.peerUrls : [], goes: [] };
   const { steps, refusal } = planOf(seats, change);
   const first = steps[0]?.step;
   const plan = (
     <>
-      <p>Now {arithmetic(seats)}.</p>
+      <p>Now {quorumText(seats)}.</p>
       {steps.length > 0 && (
         <ol>
           {steps.map(({ text }) => (

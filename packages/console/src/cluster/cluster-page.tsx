@@ -8,7 +8,7 @@ import {
   entriesBehind,
   type Finding,
   type Health,
-  isObserving,
+  isObserverMember,
   leaderOf,
   nameOf,
   type ObserverState,
@@ -227,7 +227,7 @@ function LostMember({ report }: { report: ClusterReport }) {
 /** The other pages need a member that answers for the cluster. */
 function AtLearner({ report }: { report: ClusterReport }) {
   const asked = report.members.find(({ id }) => id === report.askedId);
-  if (asked?.isLearner !== true || isObserving(asked)) return null;
+  if (asked?.isLearner !== true || isObserverMember(asked)) return null;
   return (
     <Notice kind="info">
       <p>This page comes from {nameOf(asked)}, a learner, which shows no keys, leases or users.</p>

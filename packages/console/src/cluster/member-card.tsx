@@ -3,7 +3,7 @@
 import {
   durationText,
   fullnessOf,
-  isObserving,
+  isObserverMember,
   medianOf,
   NEARLY_FULL,
   nameOf,
@@ -64,7 +64,7 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
       <footer class="row">
         {isVoting && !isLeader && <Button text="Let it lead …" onClick={() => onAction({ kind: "lead", member })} />}
         {isVoting && <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />}
-        {member.isLearner && !isSilent && !isObserving(member) && (
+        {member.isLearner && !isSilent && !isObserverMember(member) && (
           <Button text="Give it its vote …" onClick={() => onAction({ kind: "promote", member })} />
         )}
         <Button
@@ -82,7 +82,7 @@ function Role({ member, isLeader }: { member: ReportedMember; isLeader: boolean 
     return member.name === "" ? <span class="badge">Expected</span> : <span class="badge bad">Does not answer</span>;
   }
   if (isLeader) return <span class="badge accent">Leader</span>;
-  if (isObserving(member)) return <span class="badge">Observer</span>;
+  if (isObserverMember(member)) return <span class="badge">Observer</span>;
   return <span class="badge">{member.isLearner ? "Learner, no vote" : "Follower"}</span>;
 }
 

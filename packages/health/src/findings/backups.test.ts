@@ -2,16 +2,18 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type BackupsReport, backupSettingsIn } from "../backup-reports.ts";
 import type { ReportedMember } from "../report.ts";
-import { judge, kinds, member, silent } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member, silent } from "../testing/reports.ts";
 import { backupsText } from "./backups.ts";
 import { sentencesOf } from "./finding.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** Three members, of which the first ones have --backup-to. */
-function members(...told: readonly Partial<BackupsReport>[]): ReportedMember[] {
+function members(...reported: readonly Partial<BackupsReport>[]): ReportedMember[] {
   const usual = { place: "/b", everyMs: HOUR_MS, watchedMs: 0, isReady: true };
-  return [0, 1, 2].map((i) => member(i + 1, told[i] === undefined ? {} : { backups: { ...usual, ...told[i] } }));
+  return [0, 1, 2].map((i) =>
+    member(i + 1, reported[i] === undefined ? {} : { backups: { ...usual, ...reported[i] } }),
+  );
 }
 
 const last = (hours: number): Partial<BackupsReport> => ({
@@ -25,12 +27,14 @@ test("nothing is said of backups that nobody has asked for", () => {
 test("the last good backup is the youngest that any member knows of", () => {
   const all = members(last(9), last(1));
   assert.equal(backupsText(all), "The last good backup is 60 min old: b1.");
-  assert.deepEqual(kinds(judge(all)), []);
+  assert.deepEqual(kinds(diagnoseMembers(all)), []);
 });
 
 test("backups are overdue after two intervals, with what keeps each member", () => {
-  assert.deepEqual(kinds(judge(members(last(2)))), []);
-  const { health, findings } = judge(members({ ...last(3), workingMs: HOUR_MS }, { obstacle: "it is behind" }));
+  assert.deepEqual(kinds(diagnoseMembers(members(last(2)))), []);
+  const { health, findings } = diagnoseMembers(
+    members({ ...last(3), workingMs: HOUR_MS }, { obstacle: "it is behind" }),
+  );
   assert.equal(health, "degraded");
   assert.equal(
     sentencesOf(findings[0]!),
@@ -39,45 +43,48 @@ test("backups are overdue after two intervals, with what keeps each member", () 
 });
 
 test("a first backup that never comes is overdue too", () => {
-  assert.deepEqual(kinds(judge(members({ watchedMs: HOUR_MS }))), []);
-  assert.deepEqual(kinds(judge(members({ watchedMs: 3 * HOUR_MS }))), ["backup-overdue"]);
+  assert.deepEqual(kinds(diagnoseMembers(members({ watchedMs: HOUR_MS }))), []);
+  assert.deepEqual(kinds(diagnoseMembers(members({ watchedMs: 3 * HOUR_MS }))), ["backup-overdue"]);
 });
 
 test("a failure is named with its cause, and degrades the cluster until another member has stood in", () => {
   const failed = { ...last(1), failure: { cause: "ENOSPC", ageMs: 1000 } };
-  const { health, findings } = judge(members(failed));
+  const { health, findings } = diagnoseMembers(members(failed));
   assert.deepEqual([health, findings[0]!.title], ["degraded", "m1 cannot back up to /b: ENOSPC."]);
-  const covered = judge(members(failed, last(0)));
+  const covered = diagnoseMembers(members(failed, last(0)));
   assert.deepEqual([covered.health, kinds(covered)], ["healthy", ["backup-fails"]]);
 });
 
 test("expired backups that cannot be removed are worth a note", () => {
-  assert.deepEqual(kinds(judge(members({ ...last(0), removalProblem: "403" }))), ["backups-pile-up"]);
+  assert.deepEqual(kinds(diagnoseMembers(members({ ...last(0), removalProblem: "403" }))), ["backups-pile-up"]);
 });
 
 test("backups that may be another cluster's are counted once, by the latest listing", () => {
   const kept = { count: 3, sizeBytes: 5 * 1024 ** 2, isShared: false, ageMs: 9 };
-  const { health, findings } = judge(members({ ...last(0), kept }, { kept }));
+  const { health, findings } = diagnoseMembers(members({ ...last(0), kept }, { kept }));
   assert.deepEqual(
     [health, ...findings.map(({ title }) => title)],
     ["healthy", "/b has 3 backups (5 MiB) with this cluster's id that --backup-keep does not delete."],
   );
-  assert.deepEqual(kinds(judge(members({ kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))), []);
-  assert.deepEqual(kinds(judge(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
+  assert.deepEqual(kinds(diagnoseMembers(members({ kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))), []);
+  assert.deepEqual(kinds(diagnoseMembers(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
 });
 
 test("a backup that lacks memory is not put down to its destination", () => {
-  const { findings } = judge(members({ failure: { cause: "not enough memory: it needs about 90 MiB", ageMs: 0 } }));
+  const { findings } = diagnoseMembers(
+    members({ failure: { cause: "not enough memory: it needs about 90 MiB", ageMs: 0 } }),
+  );
   assert.match(findings[0]!.advice!, /^Give the members more memory/);
 });
 
 test("a restored cluster that makes no backups gets its predecessor's flags, until a member makes some", () => {
   const restored = member(1, { predecessorBackups: { to: "/my backups", every: "15m", keep: "24h,30d" } });
-  const [stopped] = judge([restored]).findings;
+  const [stopped] = diagnoseMembers([restored]).findings;
   assert.equal(stopped!.kind, "backups-stopped");
   assert.match(stopped!.advice!, /--backup-to '\/my backups' --backup-every 15m --backup-keep 24h,30d$/);
-  const maker = member(2, { backups: { place: "/b", everyMs: 1000, watchedMs: 0, isReady: true } });
-  for (const other of [maker, silent(2)]) assert.ok(!kinds(judge([restored, other])).includes("backups-stopped"));
+  const backupMember = member(2, { backups: { place: "/b", everyMs: 1000, watchedMs: 0, isReady: true } });
+  for (const other of [backupMember, silent(2)])
+    assert.ok(!kinds(diagnoseMembers([restored, other])).includes("backups-stopped"));
 });
 
 test("settings from a file are ignored unless each is one line of text", () => {

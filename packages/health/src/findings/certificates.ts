@@ -1,6 +1,6 @@
 /** Findings about certificates that are not yet valid, have expired or soon will, with the way to renew each kind. */
 import type { Certificate, ReportedMember } from "../report.ts";
-import { type Finding, finding, toldBy } from "./finding.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
 /** Leaves time to have an authority sign new ones. The cluster's own are renewed half a year before their end. */
@@ -33,21 +33,23 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
 };
 
 /** Certificates are mostly renewed together, so of each kind there is one finding about the expired, and one about those that follow. */
-export function aboutCertificates(members: readonly ReportedMember[], nowMs: number): Finding[] {
-  const all = toldBy(members).flatMap(({ name, certificates }) => certificates.map((each) => ({ ...each, name })));
+export function certificateFindings(members: readonly ReportedMember[], nowMs: number): Finding[] {
+  const all = namedReportsOf(members).flatMap(({ name, certificates }) =>
+    certificates.map((each) => ({ ...each, name })),
+  );
   const early = all.filter(({ fromMs }) => fromMs !== undefined && fromMs > nowMs);
-  const ending = all.filter(({ untilMs }) => endsSoon(untilMs, nowMs)).sort((a, b) => a.untilMs - b.untilMs);
-  const aboutExpiry = [true, false].flatMap((haveExpired) =>
+  const expiring = all.filter(({ untilMs }) => expiresSoon(untilMs, nowMs)).sort((a, b) => a.untilMs - b.untilMs);
+  const expiryFindings = [true, false].flatMap((haveExpired) =>
     (Object.keys(RENEWALS) as Renewer[]).flatMap((renewer) => {
-      const those = ending.filter((each) => each.untilMs <= nowMs === haveExpired && renewerOf(each) === renewer);
-      return those.length === 0 ? [] : aboutEnding(those, renewer, nowMs);
+      const those = expiring.filter((each) => each.untilMs <= nowMs === haveExpired && renewerOf(each) === renewer);
+      return those.length === 0 ? [] : expiryFinding(those, renewer, nowMs);
     }),
   );
-  return early.length === 0 ? aboutExpiry : [aboutNotYetValid(early, nowMs), ...aboutExpiry];
+  return early.length === 0 ? expiryFindings : [notYetValidFinding(early, nowMs), ...expiryFindings];
 }
 
 /** `those`: at least one. */
-function aboutNotYetValid(those: readonly (Certificate & { name: string })[], nowMs: number): Finding {
+function notYetValidFinding(those: readonly (Certificate & { name: string })[], nowMs: number): Finding {
   const names = [...new Set(those.map(({ name }) => name))].join(", ");
   const fromMs = Math.max(...those.map((each) => each.fromMs!));
   const what = those.every(({ renewer }) => renewer === "authority") ? "A CA certificate" : "A certificate";
@@ -70,7 +72,7 @@ function renewerOf({ renewer }: Certificate): Renewer {
 }
 
 /** `those`: at least one, the first to end first. Either all have expired, or none. */
-function aboutEnding(those: readonly (Certificate & { name: string })[], renewer: Renewer, nowMs: number): Finding {
+function expiryFinding(those: readonly (Certificate & { name: string })[], renewer: Renewer, nowMs: number): Finding {
   const { name, shownTo, untilMs } = those[0]!;
   const renewal = RENEWALS[renewer];
   const when = untilMs <= nowMs ? null : remainingText(untilMs, nowMs);
@@ -97,7 +99,7 @@ function aboutEnding(those: readonly (Certificate & { name: string })[], renewer
 }
 
 /** Whether it is time to renew a certificate that ends then, or has ended. */
-export function endsSoon(untilMs: number, nowMs: number): boolean {
+export function expiresSoon(untilMs: number, nowMs: number): boolean {
   return untilMs - nowMs < CERTIFICATE_WARNING_MS;
 }
 

@@ -1,10 +1,10 @@
 /** Notes on how a cluster is set up: its learners, the number of its voters, their flags and their versions. */
-import { isObserving, nameOf, type ReportedMember } from "../report.ts";
-import { type Finding, failures, finding, isReachable, ROLL, toldBy } from "./finding.ts";
+import { isObserverMember, nameOf, type ReportedMember } from "../report.ts";
+import { type Finding, failures, finding, isReachable, namedReportsOf, ROLL } from "./finding.ts";
 
-export function aboutShape(members: readonly ReportedMember[], voters: number): Finding[] {
+export function clusterSetupFindings(members: readonly ReportedMember[], voters: number): Finding[] {
   const findings = members
-    .filter((member) => member.isLearner && isReachable(member) && !isObserving(member))
+    .filter((member) => member.isLearner && isReachable(member) && !isObserverMember(member))
     .map((member) => {
       const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
       const advice = "Once it has caught up, promote it. One that came by an invitation gets its vote by itself.";
@@ -19,7 +19,7 @@ export function aboutShape(members: readonly ReportedMember[], voters: number): 
     const title = `${voters} voting members survive ${survived}, the same as ${voters - 1}: use an odd number.`;
     findings.push(finding("note", "even-voters", title, { clusterCommand: "resize ADDRESSES" }));
   }
-  const unsynced = toldBy(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
+  const unsynced = namedReportsOf(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
   if (unsynced.length > 0) {
     const title = `${unsynced.join(", ")} ${unsynced.length === 1 ? "runs" : "run"} with --unsafe-no-fsync.`;
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
@@ -27,7 +27,7 @@ export function aboutShape(members: readonly ReportedMember[], voters: number): 
   }
   // Beside members of etcd an observer has another version for good.
   const versions = members
-    .filter((member) => !isObserving(member))
+    .filter((member) => !isObserverMember(member))
     .flatMap(({ id, name, report, etcdVersion }) => {
       const version = report?.version ?? (etcdVersion === null ? null : `etcd ${etcdVersion}`);
       return version === null ? [] : { name: nameOf({ id, name }), version };

@@ -1,28 +1,28 @@
 /** Findings about what members store: data that differs or is damaged, and the alarms. */
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { DISARM, noSpaceRemedy } from "./database-quota.ts";
-import { asWord, type Finding, finding, replacement, toldBy } from "./finding.ts";
+import { asWord, type Finding, finding, namedReportsOf, replaceCommand } from "./finding.ts";
 
 /**
  * If members have applied the same entries and are at different revisions, the data of one of them is wrong. While they are
  * applying entries, they answer at different moments, and their revisions cannot be compared.
  */
-export function aboutData(members: readonly ReportedMember[]): Finding[] {
-  const told = toldBy(members).filter(({ revision }) => revision !== undefined);
-  const isSettled = new Set(told.map(({ appliedIndex }) => appliedIndex)).size === 1;
-  if (!isSettled || new Set(told.map(({ revision }) => revision)).size === 1) return [];
-  const views = told.map(({ name, revision }) => `${name} ${revision}`).join(", ");
+export function revisionMismatchFindings(members: readonly ReportedMember[]): Finding[] {
+  const reported = namedReportsOf(members).filter(({ revision }) => revision !== undefined);
+  const isSettled = new Set(reported.map(({ appliedIndex }) => appliedIndex)).size === 1;
+  if (!isSettled || new Set(reported.map(({ revision }) => revision)).size === 1) return [];
+  const views = reported.map(({ name, revision }) => `${name} ${revision}`).join(", ");
   const title = `Members have applied the same entries and are at different revisions (${views}): the data of one of them is wrong.`;
   const advice = 'Compare their hashes, stop the member that differs, and replace it by "quorate cluster replace".';
   return [finding("down", "different-data", title, { advice, commands: [HASHES] })];
 }
 
-export function aboutDamage(members: readonly ReportedMember[]): Finding[] {
+export function corruptionFindings(members: readonly ReportedMember[]): Finding[] {
   const advice =
     "Reads of what is damaged fail there. It mends itself once another member of Quorate has a whole database and the majority can " +
     'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, overwrite or ' +
     'delete the corrupt keys and compact, or stop the member and salvage its directory with "quorate cluster rescue" on its machine.';
-  return toldBy(members).flatMap(({ id: memberId, name, damage }) => {
+  return namedReportsOf(members).flatMap(({ id: memberId, name, damage }) => {
     if (damage === undefined) return [];
     const title = `The database of ${name} is damaged${damage === "" ? "" : ` ${damage}`}.`;
     return finding("degraded", "database-damaged", title, { advice, memberId });
@@ -31,7 +31,7 @@ export function aboutDamage(members: readonly ReportedMember[]): Finding[] {
 
 const HASHES = "endpoint hashkv --cluster";
 
-export function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
+export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const { memberId, type } = alarm;
   const member = report.members.find(({ id }) => id === memberId);
   const unlisted = memberId === "0" ? "a member that nobody can name" : `member ${memberId}`;
@@ -48,7 +48,7 @@ export function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
   const commands = [HASHES, removal, addition, DISARM];
   // The alarm of a member that was replaced already stays for a moment, and with etcd until it is disarmed.
   if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
-  const clusterCommand = replacement(member, report);
+  const clusterCommand = replaceCommand(member, report);
   return finding("down", "alarm", title, {
     advice,
     commands,

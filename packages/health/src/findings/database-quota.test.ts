@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReportedMember } from "../report.ts";
 import type { SpaceReport } from "../space-usage.ts";
-import { judge, kinds, member, titles } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member, titles } from "../testing/reports.ts";
 
 const ALARM = { alarms: [{ memberId: "a1", type: "NOSPACE" }] };
 
@@ -12,17 +12,19 @@ function holding(n: number, space: Partial<SpaceReport>): ReportedMember {
 }
 
 test("each limit counts by itself, and neither one that is none nor a history that makes room is a finding", () => {
-  const kindsAt = (space: Partial<SpaceReport>): string[] => kinds(judge([holding(1, space)]));
+  const kindsAt = (space: Partial<SpaceReport>): string[] => kinds(diagnoseMembers([holding(1, space)]));
   assert.deepEqual(kindsAt({ liveBytes: 79, historyBytes: 79 }), []);
   assert.deepEqual(kindsAt({ liveBytes: 80, historyBytes: 80 }), ["database-nearly-full", "history-nearly-full"]);
   assert.deepEqual(kindsAt({ liveBytes: 999, historyBytes: 999, quotaBytes: -1, historyLimitBytes: -1 }), []);
   assert.deepEqual(kindsAt({ historyBytes: 90, compactsForSpace: true }), []);
-  assert.deepEqual(kinds(judge([member(1, { quotaBytes: -1 })])), [], "nor at a member with one limit");
+  assert.deepEqual(kinds(diagnoseMembers([member(1, { quotaBytes: -1 })])), [], "nor at a member with one limit");
 });
 
 test("the fullest member stands for all, and names the prefix and the command that frees it", () => {
   const forRoot = { live: { prefix: "app/logs/", isKey: false, bytes: 60 } };
-  const seen = judge([100, 90, 100].map((quotaBytes, i) => holding(i + 1, { liveBytes: 80, quotaBytes, forRoot })));
+  const seen = diagnoseMembers(
+    [100, 90, 100].map((quotaBytes, i) => holding(i + 1, { liveBytes: 80, quotaBytes, forRoot })),
+  );
   assert.deepEqual(titles(seen), ['At m2, live keys take 89 % of the quota, 75 % of that under "app/logs/".']);
   assert.deepEqual(seen.findings[0]!.ownCommands, ["space", "space free app/logs/"]);
 });
@@ -33,16 +35,18 @@ test("a command has no prefix that a shell or the command would misread, and no 
     ["--yes", false],
     ["big", true],
   ] as const) {
-    const [finding] = judge([holding(1, { liveBytes: 80, forRoot: { live: { prefix, isKey, bytes: 80 } } })]).findings;
+    const [finding] = diagnoseMembers([
+      holding(1, { liveBytes: 80, forRoot: { live: { prefix, isKey, bytes: 80 } } }),
+    ]).findings;
     assert.equal(finding!.ownCommands![1], "space free PREFIX");
   }
 });
 
 test("the alarm says which limit was reached, or that there is room", () => {
   const forRoot = { history: { prefix: "counter", isKey: true, bytes: 101 } };
-  const [full, ...others] = judge([holding(1, { historyBytes: 101, forRoot })], ALARM).findings;
+  const [full, ...others] = diagnoseMembers([holding(1, { historyBytes: 101, forRoot })], ALARM).findings;
   assert.match(full!.advice!, /history takes 101 % of its limit, 100 % of that in the key "counter"/);
   assert.deepEqual([full!.ownCommands, others], [["space", "space free --history"], []]);
-  const [roomy] = judge([holding(1, {})], ALARM).findings;
+  const [roomy] = diagnoseMembers([holding(1, {})], ALARM).findings;
   assert.deepEqual([roomy!.ownCommands, roomy!.commands], [undefined, ["alarm disarm"]]);
 });

@@ -3,7 +3,7 @@
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../space-usage.ts";
 import { fullestOf, volumeRemedy, volumeText } from "./disk-space.ts";
-import { asWord, type Finding, finding, type Told, toldBy } from "./finding.ts";
+import { asWord, type Finding, finding, type NamedReport, namedReportsOf } from "./finding.ts";
 
 const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";
@@ -16,32 +16,32 @@ const REMEDIES: Readonly<Record<Part, string>> = {
   history: "Free the history, and let --auto-compaction-retention keep it short; or raise --history-limit-bytes.",
 };
 
-export function aboutSpace(report: ClusterReport): Finding[] {
+export function quotaFindings(report: ClusterReport): Finding[] {
   // The finding about the alarm says the same.
   if (report.alarms.some(({ type }) => type === "NOSPACE")) return [];
-  const told = toldBy(report.members);
+  const reported = namedReportsOf(report.members);
   return [
-    ...PARTS.flatMap((part) => aboutFullest(told, part)),
-    ...told.flatMap((each) => (each.space === undefined ? aboutWholeDatabase(each, report) : [])),
+    ...PARTS.flatMap((part) => fullestMemberFindings(reported, part)),
+    ...reported.flatMap((each) => (each.space === undefined ? singleQuotaFindings(each, report) : [])),
   ];
 }
 
 /** Members hold the same data, so the one that is nearest to its limit stands for all. */
-function aboutFullest(told: readonly Told[], part: Part): Finding[] {
-  const [fullest] = told
+function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Finding[] {
+  const [fullest] = reported
     .flatMap(({ name, space }) => (space === undefined ? [] : { name, space, share: fullnessOf(space)[part] }))
     .sort((a, b) => b.share - a.share);
   if (fullest === undefined || fullest.share < NEARLY_FULL) return [];
   const { name, space } = fullest;
-  const title = `At ${name}, ${fillingText(space, part)}.`;
+  const title = `At ${name}, ${usageText(space, part)}.`;
   const advice = `At 100 % the cluster refuses writes. ${REMEDIES[part]}`;
   const kind = part === "live" ? "database-nearly-full" : "history-nearly-full";
-  return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeing(space, part)] })];
+  return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeCommand(space, part)] })];
 }
 
 /** Members of etcd's and of earlier releases have one limit for everything. */
-function aboutWholeDatabase(told: Told, report: ClusterReport): Finding[] {
-  const { name, databaseBytes, databaseBytesInUse, quotaBytes } = told;
+function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Finding[] {
+  const { name, databaseBytes, databaseBytesInUse, quotaBytes } = reported;
   if (quotaBytes <= 0 || databaseBytes < NEARLY_FULL * quotaBytes) return [];
   const has = `The database of ${name} has ${percentOf(databaseBytes, quotaBytes)} of its quota`;
   if (databaseBytesInUse >= NEARLY_FULL * quotaBytes) {
@@ -57,16 +57,16 @@ function aboutWholeDatabase(told: Told, report: ClusterReport): Finding[] {
   return [finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] })];
 }
 
-/** The rest of the finding about the alarm NOSPACE. `told`: by the member that has raised it. */
+/** The rest of the finding about the alarm NOSPACE. `reported`: by the member that has raised it. */
 export function noSpaceRemedy(
   alarm: Alarm,
-  told: SelfReport | null,
+  reported: SelfReport | null,
   report: ClusterReport,
 ): Omit<Finding, "severity" | "kind" | "title"> {
   const refuses = "The whole cluster refuses writes but deletes";
-  const volume = told === null ? undefined : fullestOf(told);
-  if (told !== null && volume !== undefined && volume.missingBytes > 0) {
-    const remedy = volumeRemedy(told, volume);
+  const volume = reported === null ? undefined : fullestOf(reported);
+  if (reported !== null && volume !== undefined && volume.missingBytes > 0) {
+    const remedy = volumeRemedy(reported, volume);
     return { ...remedy, advice: `${refuses}: ${volumeText(volume)}. ${remedy.advice}`, alarm };
   }
   const member = report.members.find(({ id }) => id === alarm.memberId);
@@ -76,14 +76,14 @@ export function noSpaceRemedy(
       "start it; or disarm the alarm, and the others go on without it.";
     return { advice, commands: [DISARM], alarm };
   }
-  if (told?.space === undefined) {
+  if (reported?.space === undefined) {
     const advice =
       `${refuses}: its database has reached the quota. Free the history, or a prefix with it. The commands of ctl do the first ` +
       "by hand; only members of etcd's need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
   // Under an alarm, a history that should have made room by itself has not.
-  const space = { ...told.space, compactsForSpace: false };
+  const space = { ...reported.space, compactsForSpace: false };
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
     const advice =
@@ -91,14 +91,18 @@ export function noSpaceRemedy(
       "would still not fit, or --auto-disarm-nospace is off.";
     return { advice, commands: [DISARM], alarm };
   }
-  const causes = full.map((part) => fillingText(space, part)).join("; ");
+  const causes = full.map((part) => usageText(space, part)).join("; ");
   // Freeing a prefix frees the history as well.
   const first = full[0]!;
-  return { advice: `${refuses}: ${causes}. ${REMEDIES[first]}`, ownCommands: ["space", freeing(space, first)], alarm };
+  return {
+    advice: `${refuses}: ${causes}. ${REMEDIES[first]}`,
+    ownCommands: ["space", freeCommand(space, first)],
+    alarm,
+  };
 }
 
 /** A clause: how full the part is and, for root, where its weight lies. */
-function fillingText(space: SpaceReport, part: Part): string {
+function usageText(space: SpaceReport, part: Part): string {
   const takes =
     part === "live"
       ? `live keys take ${percentOf(space.liveBytes, space.quotaBytes)} of the quota`
@@ -111,7 +115,7 @@ function fillingText(space: SpaceReport, part: Part): string {
 }
 
 /** A single key is not named: others may begin with it. */
-function freeing({ forRoot }: SpaceReport, part: Part): string {
+function freeCommand({ forRoot }: SpaceReport, part: Part): string {
   if (part === "history") return "space free --history";
   const { prefix = "", isKey = false } = forRoot?.live ?? {};
   return `space free ${isKey || prefix.startsWith("-") ? "PREFIX" : asWord(prefix, "PREFIX")}`;

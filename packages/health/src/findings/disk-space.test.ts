@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReportedMember } from "../report.ts";
 import type { VolumeReport } from "../space-usage.ts";
-import { judge, kinds, member } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member } from "../testing/reports.ts";
 
 const ALARM = { alarms: [{ memberId: "a1", type: "NOSPACE" }] };
 const FULL = { freeBytes: 0, roomBytes: -20e6, missingBytes: 28e6 };
@@ -20,17 +20,18 @@ function on(volume: Partial<VolumeReport>, historyBytes = 0): ReportedMember {
 }
 
 test("a volume is nearly full with less room than a tenth of it, or than 1 GiB", () => {
-  const kindsAt = (totalBytes: number, roomBytes: number): string[] => kinds(judge([on({ totalBytes, roomBytes })]));
+  const kindsAt = (totalBytes: number, roomBytes: number): string[] =>
+    kinds(diagnoseMembers([on({ totalBytes, roomBytes })]));
   assert.deepEqual([kindsAt(200e6, 21e6), kindsAt(1e12, 1.1e9)], [[], []]);
   assert.deepEqual([kindsAt(200e6, 19e6), kindsAt(1e12, 1e9)], [["volume-nearly-full"], ["volume-nearly-full"]]);
-  assert.equal(judge([on(FULL)]).health, "degraded", "also while the alarm is not raised");
+  assert.equal(diagnoseMembers([on(FULL)]).health, "degraded", "also while the alarm is not raised");
 });
 
 test("the alarm advises freeing the history where that is enough, and deleting nothing where other programs fill the volume", () => {
-  const [history, ...others] = judge([on(FULL, 140e6)], ALARM).findings;
+  const [history, ...others] = diagnoseMembers([on(FULL, 140e6)], ALARM).findings;
   assert.match(history!.advice!, /data directory has 0 MB of 200 MB free\. History takes about 140 MB/);
   assert.deepEqual([history!.ownCommands, others], [["space free --history"], []]);
-  const [keys] = judge([on({ ...FULL, databaseBytes: 150e6 })], ALARM).findings;
+  const [keys] = diagnoseMembers([on({ ...FULL, databaseBytes: 150e6 })], ALARM).findings;
   assert.deepEqual(keys!.ownCommands, ["space", "space free PREFIX"]);
   for (const [volume, advice] of [
     [{}, /deleting keys is not enough: enlarge the volume .* by 40 MB or more/],
@@ -38,7 +39,7 @@ test("the alarm advises freeing the history where that is enough, and deleting n
     [{ limitedBy: "inodes" }, /no inodes left.*df -i/],
     [{ limitedBy: "quota" }, /raise the quota and restart the member/],
   ] as const) {
-    const [finding] = judge([on({ ...FULL, ...volume })], ALARM).findings;
+    const [finding] = diagnoseMembers([on({ ...FULL, ...volume })], ALARM).findings;
     assert.match(finding!.advice!, advice);
     assert.equal(finding!.ownCommands, undefined);
   }

@@ -2,26 +2,26 @@
 
 import type { ClusterReport, SelfReport } from "../report.ts";
 import { isNearlyFull, type VolumeReport, wantedBytesOf } from "../space-usage.ts";
-import { type Finding, finding, toldBy } from "./finding.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
-export function aboutVolumes(report: ClusterReport): Finding[] {
+export function diskSpaceFindings(report: ClusterReport): Finding[] {
   const voters = report.members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
   const observers = (report.askedObservers ?? []).map((each) => ({ ...each, name: `the observer ${each.id}` }));
-  return [...toldBy(report.members), ...observers].flatMap((told) => {
-    const volume = fullestOf(told);
-    const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === told.id);
+  return [...namedReportsOf(report.members), ...observers].flatMap((reported) => {
+    const volume = fullestOf(reported);
+    const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === reported.id);
     // The finding about the alarm says the same.
     if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
-    const consequence = voters.includes(told.id) ? "the cluster refuses writes" : "it falls behind";
+    const consequence = voters.includes(reported.id) ? "the cluster refuses writes" : "it falls behind";
     const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";
-    const { advice, ownCommands } = volumeRemedy(told, volume);
+    const { advice, ownCommands } = volumeRemedy(reported, volume);
     const more = {
       advice: `${volume.limitedBy === "inodes" ? "When they run out" : when} ${consequence}. ${advice}`,
-      memberId: told.id,
+      memberId: reported.id,
       ...(ownCommands === undefined ? {} : { ownCommands }),
-      ...(observers.some(({ id }) => id === told.id) ? { isAboutObserver: true } : {}),
+      ...(observers.some(({ id }) => id === reported.id) ? { isAboutObserver: true } : {}),
     };
-    return finding("degraded", "volume-nearly-full", `At ${told.name}, ${volumeText(volume)}.`, more);
+    return finding("degraded", "volume-nearly-full", `At ${reported.name}, ${volumeText(volume)}.`, more);
   });
 }
 

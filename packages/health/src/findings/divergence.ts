@@ -1,13 +1,13 @@
 /** The finding about a member that holds acknowledged writes which the cluster has lost. Its data must outlast all other advice. */
 import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
-import { type Finding, type FindingKind, finding, toldBy } from "./finding.ts";
+import { type Finding, type FindingKind, finding, namedReportsOf } from "./finding.ts";
 
 /** These describe such a member as down, slow or wrong, and most of them advise replacing it. */
 const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
 
 /** The members that any member reports as diverged. */
 export function divergedIn({ members }: ClusterReport): ReportedMember[] {
-  const ids = toldBy(members).flatMap(({ divergedPeers = [] }) => divergedPeers);
+  const ids = namedReportsOf(members).flatMap(({ divergedPeers = [] }) => divergedPeers);
   return members.filter(({ id }) => ids.includes(id));
 }
 
@@ -24,10 +24,10 @@ export function withDivergence(report: ClusterReport, found: readonly Finding[])
       const advice = `First merge the writes that ${diverged.map(nameOf).join(", ")} holds.`;
       return isAboutHashes ? finding(severity, kind, title, { advice, ...(alarm && { alarm }) }) : each;
     });
-  return [...diverged.map(aboutDiverged), ...others];
+  return [...diverged.map(divergedFinding), ...others];
 }
 
-function aboutDiverged(member: ReportedMember): Finding {
+function divergedFinding(member: ReportedMember): Finding {
   const name = nameOf(member);
   const title = `${name} holds acknowledged writes that the cluster has lost, as happens when another member's VM or disk is reverted.`;
   const advice =

@@ -97,9 +97,9 @@ export function isReachable({ kind }: ReportedMember): boolean {
 }
 
 /** What a member has told of itself, with its name. */
-export type Told = SelfReport & { readonly name: string };
+export type NamedReport = SelfReport & { readonly name: string };
 
-export function toldBy(members: readonly ReportedMember[]): readonly Told[] {
+export function namedReportsOf(members: readonly ReportedMember[]): readonly NamedReport[] {
   return members.flatMap((member) => (member.report === null ? [] : { ...member.report, name: nameOf(member) }));
 }
 
@@ -109,7 +109,7 @@ export const RECENT_LOAD = "top --since 5m";
 export const ROLL = "roll --run COMMAND";
 
 /** The command that replaces a member. It names the member by its id if its name is not one word, could be a flag, or is another's too. */
-export function replacement(member: ReportedMember | undefined, { members }: ClusterReport): string {
+export function replaceCommand(member: ReportedMember | undefined, { members }: ClusterReport): string {
   if (member === undefined) return "replace NAME";
   const { id, name } = member;
   const isClear = !name.startsWith("-") && members.every((each) => each.id === id || each.name !== name);

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type GreedyClient, reportText } from "../report.ts";
-import { judge, member, titles } from "../testing/reports.ts";
+import { type HeavyHitter, reportText } from "../report.ts";
+import { diagnoseMembers, member, titles } from "../testing/reports.ts";
 
 const forRoot = { user: "shop", address: "10.0.0.7", program: "report.py", method: "Range", prefix: "app/*" };
-const READER: GreedyClient = { excess: "reads", perSecond: 240e6, forRoot };
+const READER: HeavyHitter = { excess: "reads", perSecond: 240e6, forRoot };
 
 test("a greedy client is named with what it reads, and the command that shows more", () => {
-  const seen = judge([member(1), member(2, { greedyClients: [READER] }), member(3)]);
+  const seen = diagnoseMembers([member(1), member(2, { greedyClients: [READER] }), member(3)]);
   assert.deepEqual(titles(seen), [
     'The client "report.py" of user "shop" at 10.0.0.7 asks too much of m2: it reads 240 MB a second, mostly by Range of "app/*".',
   ]);
@@ -15,8 +15,12 @@ test("a greedy client is named with what it reads, and the command that shows mo
 });
 
 test("users other than root learn that there is one, and a kind of greed of a later release is passed over", () => {
-  const later = { excess: "dreams", perSecond: 1 } as unknown as GreedyClient;
+  const later = { excess: "dreams", perSecond: 1 } as unknown as HeavyHitter;
   const asked = member(1, { greedyClients: [READER, later] });
-  const seen = judge([{ ...asked, report: JSON.parse(reportText(asked.report!, false)) }, member(2), member(3)]);
+  const seen = diagnoseMembers([
+    { ...asked, report: JSON.parse(reportText(asked.report!, false)) },
+    member(2),
+    member(3),
+  ]);
   assert.deepEqual(titles(seen), ["A client asks too much of m1: it reads 240 MB a second."]);
 });

@@ -1,22 +1,21 @@
 /** Findings about clients that ask too much. The member that they ask has judged them (member/src/traffic/heavy-hitters.ts). */
-import type { GreedyClient, ReportedMember } from "../report.ts";
-import { type Finding, finding, toldBy } from "./finding.ts";
+import type { HeavyHitter, ReportedMember } from "../report.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 /** What such a client does, given the amount a second, and what its program should do instead. */
-const EXCESSES: Readonly<Record<GreedyClient["excess"], readonly [does: (amount: number) => string, remedy: string]>> =
-  {
-    reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],
-    writes: [(bytes) => `writes ${Math.round(bytes / 1e6)} MB`, "write less, before the database is full"],
-    scans: [(keys) => `goes through ${Math.round(keys / 1e6)} million keys`, "ask for narrower ranges, and less often"],
-    calls: [
-      (calls) => `makes ${calls.toLocaleString("en-US")} calls`,
-      "pause between its calls, or watch instead of polling",
-    ],
-  };
+const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: number) => string, remedy: string]>> = {
+  reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],
+  writes: [(bytes) => `writes ${Math.round(bytes / 1e6)} MB`, "write less, before the database is full"],
+  scans: [(keys) => `goes through ${Math.round(keys / 1e6)} million keys`, "ask for narrower ranges, and less often"],
+  calls: [
+    (calls) => `makes ${calls.toLocaleString("en-US")} calls`,
+    "pause between its calls, or watch instead of polling",
+  ],
+};
 
 /** They are notes: the cluster is as safe as before, and whoever loads it may mean to. */
-export function aboutClients(members: readonly ReportedMember[]): Finding[] {
-  return toldBy(members).flatMap(({ id: memberId, name, greedyClients = [] }) =>
+export function heavyHitterFindings(members: readonly ReportedMember[]): Finding[] {
+  return namedReportsOf(members).flatMap(({ id: memberId, name, greedyClients = [] }) =>
     greedyClients
       // A later release may know more ways to be greedy.
       .filter(({ excess }) => Object.hasOwn(EXCESSES, excess))
@@ -29,13 +28,13 @@ export function aboutClients(members: readonly ReportedMember[]): Finding[] {
   );
 }
 
-function whoOf(client: GreedyClient["forRoot"]): string {
+function whoOf(client: HeavyHitter["forRoot"]): string {
   if (client === undefined) return "A client";
   const { user, address, program } = client;
   return `The client${program && ` "${program}"`}${user && ` of user "${user}"`} at ${address}`;
 }
 
-function whatOf(client: GreedyClient["forRoot"]): string {
+function whatOf(client: HeavyHitter["forRoot"]): string {
   if (client === undefined || client.method === "") return "";
   return `, mostly by ${client.method}${client.prefix && ` of "${client.prefix}"`}`;
 }

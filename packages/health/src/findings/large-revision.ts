@@ -6,7 +6,7 @@ import { type Finding, finding } from "./finding.ts";
 export const ROUNDED_FROM_REVISION = 100_000_000_000_000;
 
 /** A note, because a revision never decreases and other clients are not affected. */
-export function aboutRevision({ revision }: ClusterReport): Finding[] {
+export function largeRevisionFindings({ revision }: ClusterReport): Finding[] {
   if (revision < ROUNDED_FROM_REVISION) return [];
   const title = `The revision ${revision} has more than 14 digits: Lua clients such as APISIX round it, and their watches miss changes without an error.`;
   const advice =

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { planOf, seatsOf } from "../membership-plan.ts";
+import { memberStatesOf, planOf } from "../membership-plan.ts";
 import type { SeenObserver, UpstreamReport } from "../observer-reports.ts";
 import { forPeerPort, observersOf, unlistedCount } from "../observer-status.ts";
 import type { ReportedMember, SelfReport } from "../report.ts";
-import { cluster, judge, kinds, member, NOW_MS, silent, titles } from "../testing/reports.ts";
-import { aboutItself } from "./observers.ts";
+import { cluster, diagnoseMembers, kinds, member, NOW_MS, silent, titles } from "../testing/reports.ts";
+import { ownObserverFindings } from "./observers.ts";
 
 function seen(n: number, rest: Partial<SeenObserver> = {}): SeenObserver {
   const state = { source: "a2", entriesBehind: 0, behindMs: 0, isFetching: false, unreached: [] };
@@ -37,7 +37,7 @@ for (const [state, health, title] of [
   [{ unreached: ["a1", "a3"] }, "healthy", "does not reach m1, m3"],
 ] as const) {
   test(`the cluster is ${health}, and as safe as before, with an observer that ${title}`, () => {
-    const diagnosis = judge(views([seen(1, state), seen(2)]));
+    const diagnosis = diagnoseMembers(views([seen(1, state), seen(2)]));
     assert.deepEqual(titles(diagnosis), [`The observer o1 at o1:2379 ${title}.`]);
     assert.equal(diagnosis.health, health);
     assert.equal(diagnosis.findings[0]!.isAboutObserver, true);
@@ -47,14 +47,14 @@ for (const [state, health, title] of [
 
 test("an observer that starts, or is behind for a moment, is no finding", () => {
   assert.deepEqual(
-    kinds(judge(views([seen(1, { source: null }), seen(2, { entriesBehind: 9000, behindMs: 900 })]))),
+    kinds(diagnoseMembers(views([seen(1, { source: null }), seen(2, { entriesBehind: 9000, behindMs: 900 })]))),
     [],
   );
 });
 
 test("an observer is not blamed for members that are down or have no lines for it", () => {
   const listed = [seen(1, { unreached: ["a2", "a3"] })];
-  assert.deepEqual(kinds(judge([seeing(1, listed), member(2), silent(3)])), ["unreachable"]);
+  assert.deepEqual(kinds(diagnoseMembers([seeing(1, listed), member(2), silent(3)])), ["unreachable"]);
 });
 
 test("the latest word of an observer counts, at whichever member", () => {
@@ -68,7 +68,7 @@ test("the latest word of an observer counts, at whichever member", () => {
 
 test("many observers with one trouble share a finding", () => {
   const listed = Array.from({ length: 40 }, (_, i) => seen(i + 1, { silentMs: 5000 }));
-  assert.deepEqual(titles(judge(views(listed))), [
+  assert.deepEqual(titles(diagnoseMembers(views(listed))), [
     "40 observers are silent: o1 at o1:2379, o2 at o2:2379, o3 at o3:2379 and 37 more.",
   ]);
 });
@@ -87,10 +87,10 @@ test("a report with the most observers and the longest names fits on the peer po
 
 test("an observer that is cut off finds that of itself, and advises no rescue", () => {
   const report = own({ source: null, behindMs: 20_000 });
-  const [found, ...more] = aboutItself(report, NOW_MS);
+  const [found, ...more] = ownObserverFindings(report, NOW_MS);
   assert.match(found!.title, /^The observer o1 .* follows no member, .* does not reach m1 \(connection refused\), m2 /);
   assert.deepEqual(more, []);
-  const diagnosis = judge(
+  const diagnosis = diagnoseMembers(
     [1, 2, 3].map((n) => silent(n)),
     { askedObservers: [report], isSeenByObserver: true },
   );
@@ -105,7 +105,7 @@ test("members that only the asked observer does not reach count for the quorum, 
       isCut: false,
       ...(clockAheadMs === undefined ? {} : { clockAheadMs }),
     }));
-    return judge([silent(1), member(2, { links }), silent(3)], { isSeenByObserver: true });
+    return diagnoseMembers([silent(1), member(2, { links }), silent(3)], { isSeenByObserver: true });
   };
   assert.deepEqual(titles(seenWith(0)), ["The observer that was asked does not reach m1, m3, while other members do."]);
   assert.equal(seenWith(0).leadership, "m1 leads 3 voting members; the cluster survives 1 failure.");
@@ -114,14 +114,14 @@ test("members that only the asked observer does not reach count for the quorum, 
 
 test("among members of etcd, which tell nothing at their peer ports, a learner that observes says who leads", () => {
   const etcd = member(1, {}, { kind: "foreign", report: null, etcdVersion: "3.7.1" });
-  assert.deepEqual(kinds(judge([etcd, member(2, { isObserver: true }, { isLearner: true })])), []);
+  assert.deepEqual(kinds(diagnoseMembers([etcd, member(2, { isObserver: true }, { isLearner: true })])), []);
 });
 
 test("a learner that observes is neither told to be promoted nor promoted by a plan", () => {
   const observer = member(4, { isObserver: true, leader: null, term: 1, version: "9" }, { isLearner: true });
   const members = [member(1), member(2), member(3), observer];
-  assert.deepEqual(kinds(judge(members)), []);
-  assert.deepEqual(planOf(seatsOf(cluster(members)), { comes: observer.peerUrls, goes: [] }), {
+  assert.deepEqual(kinds(diagnoseMembers(members)), []);
+  assert.deepEqual(planOf(memberStatesOf(cluster(members)), { toAdd: observer.peerUrls, toRemove: [] }), {
     steps: [],
     refusal: "m4 is an observer, and gets no vote unless it is started without --observer",
   });

@@ -1,18 +1,18 @@
 /** Findings about observers. Their clients suffer from these troubles, but the cluster is as safe as before. */
-import { conditionOf, type Observer, type ObserverCondition, observersOf, seenByItself } from "../observer-status.ts";
+import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
-import { aboutCertificates } from "./certificates.ts";
+import { certificateFindings } from "./certificates.ts";
 import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } from "./finding.ts";
-import { aboutClients } from "./heavy-hitters.ts";
-import { aboutResources } from "./resource-limits.ts";
+import { heavyHitterFindings } from "./heavy-hitters.ts";
+import { resourceFindings } from "./resource-limits.ts";
 
 /** More observers with one trouble share a finding, which names this many. */
-const NAMED_MAX = 3;
+const LISTED_MAX = 3;
 /** An observer may have been taken away on purpose, and nobody can tell the members so. After this time its absence is a note. */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
 
-interface Trouble {
+interface ObserverProblem {
   readonly kind: FindingKind;
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
@@ -25,14 +25,14 @@ interface Trouble {
 
 const NETWORK = "firewalls, routes and certificates on the way to the members' peer ports";
 
-const GONE: Omit<Trouble, "has" | "severity"> = {
+const GONE: Omit<ObserverProblem, "has" | "severity"> = {
   kind: "observer-gone",
   one: ({ silentMs }) => `has gone without a word; it was last heard ${durationText(silentMs)} ago`,
   several: "have gone without a word",
   advice: `Start it again; if it runs, look at ${NETWORK}. Nothing has to be removed: members forget it after an hour.`,
 };
 
-const TROUBLES: readonly Trouble[] = [
+const PROBLEMS: readonly ObserverProblem[] = [
   { ...GONE, severity: "degraded", has: (each) => each.condition === "gone" && each.silentMs < MISSED_MS },
   { ...GONE, severity: "note", has: (each) => each.condition === "gone" && each.silentMs >= MISSED_MS },
   {
@@ -86,18 +86,18 @@ function is(condition: ObserverCondition): (observer: Observer) => boolean {
   return (observer) => observer.condition === condition;
 }
 
-export function aboutObservers(report: ClusterReport, nowMs: number): Finding[] {
-  return about(observersOf(report), report.askedObservers ?? [], report.members, nowMs);
+export function observerFindings(report: ClusterReport, nowMs: number): Finding[] {
+  return findingsFor(observersOf(report), report.askedObservers ?? [], report.members, nowMs);
 }
 
 /** The findings of an observer about itself, for which it asks nobody. What is wrong with the cluster is for members to find. */
-export function aboutItself(own: SelfReport, nowMs: number): Finding[] {
-  const itself = seenByItself(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
-  return about(itself, [own], own.upstream?.lines ?? [], nowMs);
+export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
+  const itself = selfViewOf(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
+  return findingsFor(itself, [own], own.upstream?.lines ?? [], nowMs);
 }
 
 /** `asked`: the reports of those among the observers that were asked themselves. */
-function about(
+function findingsFor(
   observers: readonly Observer[],
   asked: readonly SelfReport[],
   members: readonly Pick<ReportedMember, "id" | "name">[],
@@ -112,31 +112,31 @@ function about(
       })
       .join(", ");
   };
-  const troubles = TROUBLES.flatMap(({ kind, severity, has, one, several, ...remedy }) => {
+  const problems = PROBLEMS.flatMap(({ kind, severity, has, one, several, ...remedy }) => {
     const those = observers.filter(has);
-    if (those.length <= NAMED_MAX) {
+    if (those.length <= LISTED_MAX) {
       return those.map((each) => {
         const title = `The observer ${labelOf(each)} ${one(each, unreachedText(each))}.`;
         return finding(severity, kind, title, { ...remedy, memberId: each.id });
       });
     }
-    const named = `${those.slice(0, NAMED_MAX).map(labelOf).join(", ")} and ${those.length - NAMED_MAX} more`;
+    const named = `${those.slice(0, LISTED_MAX).map(labelOf).join(", ")} and ${those.length - LISTED_MAX} more`;
     const advice = `The same goes for each. ${remedy.advice}`;
     return finding(severity, kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
   });
   const processes = asked.map(asMember);
   const ofProcesses = [
-    ...aboutResources(processes),
-    ...aboutClients(processes),
-    ...aboutCertificates(processes, nowMs),
+    ...resourceFindings(processes),
+    ...heavyHitterFindings(processes),
+    ...certificateFindings(processes, nowMs),
   ];
-  return [...troubles, ...ofProcesses].map((each) => ({ ...each, isAboutObserver: true }));
+  return [...problems, ...ofProcesses].map((each) => ({ ...each, isAboutObserver: true }));
 }
 
 /** Observers need not have names of their own, so the address goes with the name. */
 function labelOf({ id, name, clientUrls: [url] }: Observer): string {
-  const place = url === undefined ? "" : ` at ${shortened(url.replace(/^https?:\/\//, ""))}`;
-  return `${shortened(name) || id}${place}`;
+  const address = url === undefined ? "" : ` at ${shortened(url.replace(/^https?:\/\//, ""))}`;
+  return `${shortened(name) || id}${address}`;
 }
 
 /** An observer's name or URL as long as people can read it. */

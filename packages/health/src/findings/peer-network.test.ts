@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Link, ReportedMember } from "../report.ts";
-import { judge, kinds, member, titles } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member, titles } from "../testing/reports.ts";
 
 /** Members 1 to `count`, with what each has found out about each other. */
 function linked(count: number, linkOf: (from: number, to: number) => Partial<Link>): ReportedMember[] {
@@ -14,7 +14,7 @@ function linked(count: number, linkOf: (from: number, to: number) => Partial<Lin
 
 function withClocks(...clocksMs: number[]): string[] {
   const members = linked(clocksMs.length, (from, to) => ({ clockAheadMs: clocksMs[to - 1]! - clocksMs[from - 1]! }));
-  return judge(members).findings.flatMap(({ kind, title }) => (kind === "clock" ? title : []));
+  return diagnoseMembers(members).findings.flatMap(({ kind, title }) => (kind === "clock" ? title : []));
 }
 
 test("the clock that differs from the majority's is named, whoever has measured", () => {
@@ -29,7 +29,7 @@ test("without a majority of clocks that agree, the two farthest apart are named"
 });
 
 test("round trips are held against the election timeout, and the advice has flags that suit them", () => {
-  const far = (ms: number) => judge(linked(3, (from, to) => ({ roundTripMs: from + to === 5 ? ms : 1 })));
+  const far = (ms: number) => diagnoseMembers(linked(3, (from, to) => ({ roundTripMs: from + to === 5 ? ms : 1 })));
   assert.deepEqual(kinds(far(100)), []);
   assert.deepEqual([far(150).health, kinds(far(150))], ["healthy", ["round-trip"]]);
   assert.equal(far(280).health, "degraded");
@@ -37,12 +37,16 @@ test("round trips are held against the election timeout, and the advice has flag
     "A round trip between m2 and m3 takes 280 ms, too long for the election timeout of 1.0 s.",
   ]);
   assert.match(far(280).findings[0]!.advice!, /--heartbeat-interval=300 --election-timeout=3000\./);
-  assert.deepEqual(kinds(judge(linked(3, (from) => ({ roundTripMs: from === 1 ? 900 : 1 })))), [], "one side is busy");
+  assert.deepEqual(
+    kinds(diagnoseMembers(linked(3, (from) => ({ roundTripMs: from === 1 ? 900 : 1 })))),
+    [],
+    "one side is busy",
+  );
 });
 
 test("two members that both cannot reach the other are cut off, which takes the margin if one of them leads", () => {
   const cut = (isCut: (from: number, to: number) => boolean) =>
-    kinds(judge(linked(3, (from, to) => ({ isCut: isCut(from, to) }))));
+    kinds(diagnoseMembers(linked(3, (from, to) => ({ isCut: isCut(from, to) }))));
   assert.deepEqual(
     cut((from, to) => from + to === 5),
     ["cut-off"],

@@ -1,6 +1,6 @@
 /** Findings from the members' probes of each other: who cannot reach whom, how long round trips take, and whose clock is off. */
 import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
-import { durationText, type Finding, finding, isReachable, medianOf, ROLL, toldBy } from "./finding.ts";
+import { durationText, type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
 
 function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
   return report?.links?.find(({ id }) => id === to.id);
@@ -12,7 +12,7 @@ function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember,
 }
 
 /** Both have to say so: to one of them, a member that has just come back looks the same. */
-export function aboutCuts(report: ClusterReport): Finding[] {
+export function partitionFindings(report: ClusterReport): Finding[] {
   const leader = leaderOf(report);
   return pairsOf(report.members)
     .filter(([a, b]) => linkOf(a, b)?.isCut && linkOf(b, a)?.isCut)
@@ -34,14 +34,14 @@ const NEAR_MS = 100;
 const ELECTION_MOST_MS = 50_000;
 
 /** One finding, about the two members that are farthest apart: the timeout has to suit them. */
-export function aboutRoundTrips(members: readonly ReportedMember[]): Finding[] {
+export function roundTripFindings(members: readonly ReportedMember[]): Finding[] {
   const [farthest] = pairsOf(members)
     .flatMap(([a, b]) => {
       const measured = [linkOf(a, b), linkOf(b, a)].flatMap((link) => link?.roundTripMs ?? []);
       return measured.length === 0 ? [] : { a, b, ms: Math.min(...measured) };
     })
     .sort((x, y) => y.ms - x.ms);
-  const electionMs = Math.min(...toldBy(members).flatMap(({ electionTimeoutMs }) => electionTimeoutMs ?? []));
+  const electionMs = Math.min(...namedReportsOf(members).flatMap(({ electionTimeoutMs }) => electionTimeoutMs ?? []));
   if (farthest === undefined || farthest.ms < NEAR_MS || ROUND_TRIPS_ADVISED * farthest.ms <= electionMs) return [];
   const { a, b, ms } = farthest;
   const takes = `A round trip between ${nameOf(a)} and ${nameOf(b)} takes ${durationText(ms)}`;
@@ -61,7 +61,7 @@ const CLOCK_ADVICE =
   'Let the machines keep their time by NTP: "timedatectl set-ntp true".';
 
 /** The clocks are taken as the member sees them that knows the most. If a majority agrees, the others are wrong. */
-export function aboutClocks(members: readonly ReportedMember[]): Finding[] {
+export function clockSkewFindings(members: readonly ReportedMember[]): Finding[] {
   const seenBy = (observer: ReportedMember): { readonly member: ReportedMember; readonly aheadMs: number }[] =>
     members.flatMap((member) => {
       const aheadMs = member === observer ? 0 : linkOf(observer, member)?.clockAheadMs;

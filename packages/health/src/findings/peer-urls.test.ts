@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judge, kinds, member } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member } from "../testing/reports.ts";
 
 test("a member that advertises another peer URL than the list has makes the cluster degraded", () => {
-  const { health, findings } = judge([member(1), member(2, { peerUrls: ["http://new:2380"] }), member(3)]);
+  const { health, findings } = diagnoseMembers([member(1), member(2, { peerUrls: ["http://new:2380"] }), member(3)]);
   assert.equal(health, "degraded");
   assert.equal(
     findings[0]!.title,
@@ -15,18 +15,18 @@ test("a member that advertises another peer URL than the list has makes the clus
 test("an address for a listed name is no finding while the others reach that name", () => {
   const moved = member(2, { peerUrls: ["http://10.0.0.2:2380"] });
   const prober = member(1, { links: [{ id: "a2", isCut: false, clockAheadMs: 0 }] });
-  assert.deepEqual(kinds(judge([prober, moved, member(3)])), []);
-  assert.ok(kinds(judge([member(1), moved, member(3)])).includes("peer-url-differs"));
+  assert.deepEqual(kinds(diagnoseMembers([prober, moved, member(3)])), []);
+  assert.ok(kinds(diagnoseMembers([member(1), moved, member(3)])).includes("peer-url-differs"));
 });
 
 test("the only member may change its port on loopback", () => {
   const at = (url: string): string[] =>
-    kinds(judge([member(1, { peerUrls: [url] }, { peerUrls: ["http://localhost:2380"] })]));
+    kinds(diagnoseMembers([member(1, { peerUrls: [url] }, { peerUrls: ["http://localhost:2380"] })]));
   assert.ok(!at("http://127.0.0.1:4001").includes("peer-url-differs"));
   assert.ok(at("http://10.0.0.1:2380").includes("peer-url-differs"));
 });
 
 test("the only member may advertise the address of its listed name", () => {
   const alone = member(1, { peerUrls: ["http://10.0.0.1:2380"] }, { peerUrls: ["http://db.example:2380"] });
-  assert.ok(!kinds(judge([alone])).includes("peer-url-differs"));
+  assert.ok(!kinds(diagnoseMembers([alone])).includes("peer-url-differs"));
 });

@@ -2,7 +2,7 @@
 import { nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
-export function aboutAddresses(members: readonly ReportedMember[]): Finding[] {
+export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
   return members.flatMap((member) => {
     const { id, peerUrls: listed, report } = member;
     const advertised = report?.peerUrls ?? [];

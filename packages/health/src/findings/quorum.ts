@@ -1,6 +1,6 @@
 /** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
-import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "../report.ts";
-import { type Finding, type FindingKind, finding, isReachable, replacement, toldBy } from "./finding.ts";
+import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { type Finding, type FindingKind, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 
 export interface Quorum {
@@ -19,18 +19,18 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
 }
 
 /** The members that the observer which has made the report does not reach, although they have answered another member's last probe. */
-export function vouchedFor({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
+export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
-  const links = members.flatMap((member) => (isObserving(member) ? [] : (member.report?.links ?? [])));
+  const links = members.flatMap((member) => (isObserverMember(member) ? [] : (member.report?.links ?? [])));
   return members.filter(
     ({ id, kind }) => kind === "silent" && links.some((link) => link.id === id && link.clockAheadMs !== undefined),
   );
 }
 
-export function aboutVouched(vouched: readonly ReportedMember[]): Finding[] {
-  if (vouched.length === 0) return [];
-  const title = `The observer that was asked does not reach ${vouched.map(nameOf).join(", ")}, while other members do.`;
-  const advice = `Look at firewalls, routes and certificates on its way to ${vouched.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
+export function observerPartitionFindings(reachedByPeers: readonly ReportedMember[]): Finding[] {
+  if (reachedByPeers.length === 0) return [];
+  const title = `The observer that was asked does not reach ${reachedByPeers.map(nameOf).join(", ")}, while other members do.`;
+  const advice = `Look at firewalls, routes and certificates on its way to ${reachedByPeers.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
   return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
 }
 
@@ -68,7 +68,7 @@ export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
 }
 
 /** What to check first for members that neither answer nor are known to be down. */
-export function doubtAbout(members: readonly ReportedMember[]): string {
+export function inconclusiveAdvice(members: readonly ReportedMember[]): string {
   const hasTimedOut = members.some((each) => each.kind === "silent" && TIMEOUT.test(each.problem ?? ""));
   return hasTimedOut
     ? "A timeout does not show whether a machine is down, slow or cut off from here: check the machine and the network. " +
@@ -76,7 +76,7 @@ export function doubtAbout(members: readonly ReportedMember[]): string {
     : "That error does not show that a member is down: correct its cause first.";
 }
 
-export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
+export function quorumFindings(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
   const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
   if (isSeenByObserver) {
@@ -98,7 +98,7 @@ export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }
   const isLost = isQuorumKnownLost(members);
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +
-    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${isLost ? RESCUE : doubtAbout(members)}`;
+    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${isLost ? RESCUE : inconclusiveAdvice(members)}`;
   const title = `Only ${reachable} of ${voters} voting members answer; ${needed} are needed.`;
   return [finding("down", "no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
 }
@@ -110,7 +110,7 @@ const REPLACE = "Start it again, or replace it if its machine or its data is gon
 const FOLLOWING =
   " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
 
-export function aboutSilent(report: ClusterReport, { needed, reachable, survives }: Quorum): Finding[] {
+export function unreachableFindings(report: ClusterReport, { needed, reachable, survives }: Quorum): Finding[] {
   const hasQuorum = reachable >= needed;
   const leader = leaderOf(report);
   const without = (member: ReportedMember): string => {
@@ -125,25 +125,25 @@ export function aboutSilent(report: ClusterReport, { needed, reachable, survives
     .filter((member) => !isReachable(member))
     .map((member) => {
       const { id: memberId, isLearner, kind, clientUrls, peerUrls, problem } = member;
-      const place = (clientUrls[0] ?? peerUrls[0] ?? "").replace(/^https?:\/\//, "");
+      const address = (clientUrls[0] ?? peerUrls[0] ?? "").replace(/^https?:\/\//, "");
       if (kind === "refusing") {
-        const title = `${nameOf(member)} at ${place} answers, but tells us nothing: ${problem}.`;
+        const title = `${nameOf(member)} at ${address} answers, but tells us nothing: ${problem}.`;
         return finding(hasQuorum ? "degraded" : "unknown", "not-admitted", title, { memberId });
       }
       const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
       if (clientUrls.length > 0) {
-        const title = `${name} at ${place} does not answer: ${problem}.`;
+        const title = `${name} at ${address} does not answer: ${problem}.`;
         // Without a majority no member can be replaced.
         if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "", memberId });
         if (!isKnownDown(member)) {
-          const advice = `${without(member)} ${doubtAbout([member])}`.trim();
+          const advice = `${without(member)} ${inconclusiveAdvice([member])}`.trim();
           return finding("degraded", "unreachable", title, { advice, memberId });
         }
         const advice = `${without(member)} ${REPLACE}`.trim();
         return finding("degraded", "unreachable", title, {
           advice,
           memberId,
-          clusterCommand: replacement(member, report),
+          clusterCommand: replaceCommand(member, report),
         });
       }
       const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
@@ -153,11 +153,11 @@ export function aboutSilent(report: ClusterReport, { needed, reachable, survives
     });
 }
 
-export function aboutLeader(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
+export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
   // An observer's opinion counts only if no other member tells one, as members of etcd do not.
-  const counted = toldBy(members.filter((member) => !isObserving(member)));
-  const told = counted.length > 0 ? counted : toldBy(members);
-  const leaders = [...new Set(told.map(({ leader }) => leader))].filter((leader) => leader !== null);
+  const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
+  const reported = counted.length > 0 ? counted : namedReportsOf(members);
+  const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);
   if (leaders.length === 0) {
     // Without a quorum there can be no leader, and there is a finding about that already.
     if (reachable < needed) return [];
@@ -174,10 +174,10 @@ export function aboutLeader(members: readonly ReportedMember[], { needed, reacha
     return leader === undefined ? (id ?? "nobody") : nameOf(leader);
   };
   if (leaders.length > 1) {
-    const views = told.map(({ name, leader }) => `${name} says ${leaderName(leader)}`).join(", ");
+    const views = reported.map(({ name, leader }) => `${name} says ${leaderName(leader)}`).join(", ");
     add("disagreement", `Members disagree on who leads: ${views}.`);
   } else {
-    for (const { name, leader } of told) {
+    for (const { name, leader } of reported) {
       if (leader !== null) continue;
       const cause = "it cannot reach them, or an election has just ended";
       add("disagreement", `${name} knows no leader, while others do: ${cause}.`);
@@ -188,8 +188,8 @@ export function aboutLeader(members: readonly ReportedMember[], { needed, reacha
     const cause = "the list is out of date; ask again";
     add("membership-differs", `Members follow ${id}, which is not in the list of members: ${cause}.`);
   }
-  if (new Set(told.map(({ term }) => term)).size > 1) {
-    const views = told.map(({ name, term }) => `${name} ${term}`).join(", ");
+  if (new Set(reported.map(({ term }) => term)).size > 1) {
+    const views = reported.map(({ name, term }) => `${name} ${term}`).join(", ");
     add("disagreement", `Members are in different terms (${views}).`, "During an election that is normal; ask again.");
   }
   return findings;
@@ -199,7 +199,11 @@ export function aboutLeader(members: readonly ReportedMember[], { needed, reacha
 const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
 
 /** Voters that answer count for the quorum, but not all of them help it. `found`: the findings about single members. */
-export function aboutMargin(members: readonly ReportedMember[], quorum: Quorum, found: readonly Finding[]): Finding[] {
+export function faultToleranceFindings(
+  members: readonly ReportedMember[],
+  quorum: Quorum,
+  found: readonly Finding[],
+): Finding[] {
   const { voters, needed, reachable } = quorum;
   const having = (kinds: readonly FindingKind[]): string[] =>
     members

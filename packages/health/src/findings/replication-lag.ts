@@ -7,7 +7,7 @@ export const FAR_BEHIND_ENTRIES = 1000;
 /** Farther than the other side of the earth. */
 const SLOW_ANSWER_MS = 500;
 
-export function aboutPace(report: ClusterReport, earlier: ClusterReport): Finding[] {
+export function lagFindings(report: ClusterReport, earlier: ClusterReport): Finding[] {
   if (earlier === report) return [];
   return report.members.flatMap((member) => {
     const before = earlier.members.find(({ id }) => id === member.id);

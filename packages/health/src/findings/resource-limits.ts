@@ -1,19 +1,19 @@
 /** Findings about what a member's process runs out of: memory, descriptors, and places for clients' connections. */
-import type { ReportedMember, Use } from "../report.ts";
-import { type Finding, finding, RECENT_LOAD, type Told, toldBy } from "./finding.ts";
+import type { ReportedMember, ResourceUse } from "../report.ts";
+import { type Finding, finding, type NamedReport, namedReportsOf, RECENT_LOAD } from "./finding.ts";
 
 /** From this share on etcd warns of descriptors, too. */
 const NEARLY_ALL = 0.8;
 
-export function aboutResources(members: readonly ReportedMember[]): Finding[] {
-  return toldBy(members).flatMap((member) => [...aboutMemory(member), ...aboutSockets(member)]);
+export function resourceFindings(members: readonly ReportedMember[]): Finding[] {
+  return namedReportsOf(members).flatMap((member) => [...memoryFindings(member), ...socketFindings(member)]);
 }
 
-function isNearlyUsedUp<Of extends Use>(use: Of | undefined): use is Of {
+function isNearlyUsedUp<Of extends ResourceUse>(use: Of | undefined): use is Of {
   return use !== undefined && use.used >= NEARLY_ALL * use.limit;
 }
 
-function aboutMemory({ id: memberId, name, memory }: Told): Finding[] {
+function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] {
   if (!isNearlyUsedUp(memory)) return [];
   const [used, limit] = [memory.used, memory.limit].map((bytes) => Math.round(bytes / 1e6).toLocaleString("en-US"));
   const title = `${name} uses ${used} MB of the ${limit} MB of memory that its ${memory.limitedBy} has.`;
@@ -23,8 +23,9 @@ function aboutMemory({ id: memberId, name, memory }: Told): Finding[] {
 }
 
 /** Most descriptors are connections, so one finding is enough. */
-function aboutSockets({ id: memberId, name, descriptors, connections }: Told): Finding[] {
-  const of = ({ used, limit }: Use): string => `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;
+function socketFindings({ id: memberId, name, descriptors, connections }: NamedReport): Finding[] {
+  const of = ({ used, limit }: ResourceUse): string =>
+    `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;
   const remedy = (limits: string): Pick<Finding, "advice" | "memberId" | "ownCommands"> => ({
     advice: `At the limit it turns new clients away. Look for who opens connections and keeps them, or raise ${limits}.`,
     memberId,

@@ -16,10 +16,10 @@ import {
   type Finding,
   finding,
   medianOf,
+  type NamedReport,
+  namedReportsOf,
   RECENT_LOAD,
-  replacement,
-  type Told,
-  toldBy,
+  replaceCommand,
 } from "./finding.ts";
 
 type Part = "log" | "database";
@@ -41,15 +41,22 @@ const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
 
 /** A member's log and database mostly share a disk, so each member has one finding: the gravest, and of equals the log's. */
-export function aboutDisks(report: ClusterReport): Finding[] {
-  const told = toldBy(report.members);
-  return told.flatMap((member) => {
-    const found = (["log", "database"] as const).flatMap((part) => aboutPart(member, part, told, report) ?? []);
+export function slowDiskFindings(report: ClusterReport): Finding[] {
+  const reported = namedReportsOf(report.members);
+  return reported.flatMap((member) => {
+    const found = (["log", "database"] as const).flatMap(
+      (part) => slowDiskFinding(member, part, reported, report) ?? [],
+    );
     return found.find(({ severity }) => severity !== "note") ?? found[0] ?? [];
   });
 }
 
-function aboutPart(member: Told, part: Part, all: readonly Told[], report: ClusterReport): Finding | undefined {
+function slowDiskFinding(
+  member: NamedReport,
+  part: Part,
+  all: readonly NamedReport[],
+  report: ClusterReport,
+): Finding | undefined {
   const times = member.writes?.[part];
   if (times === undefined) return undefined;
   const { lastMs, idleMs, pendingMs, stallsMs } = times;
@@ -67,14 +74,14 @@ function aboutPart(member: Told, part: Part, all: readonly Told[], report: Clust
   const isSlow = countSlow(lastMs.slice(-WRITES_LEAST)) === WRITES_LEAST || countSlow(lastMs) > WRITES_LEAST;
   if (isSlow || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
     const othersMs = medianOf(others.flatMap(({ writes }) => usualMs(writes?.[part]) ?? []));
-    const isGrave = isSlow || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
+    const isSevere = isSlow || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
     const takes =
       idleMs < IDLE_MS
         ? `takes ${durationText(ownMs)} for each write`
         : `took ${durationText(ownMs)} for each of its last writes, ${durationText(idleMs)} ago`;
     const compared = othersMs === undefined ? "" : `; the other members take ${durationText(othersMs)}`;
     const title = `${subject} ${takes}${compared}: its disk is slow.`;
-    return finding(isGrave && idleMs < STALE_MS ? "degraded" : "note", "slow-disk", title, remedy);
+    return finding(isSevere && idleMs < STALE_MS ? "degraded" : "note", "slow-disk", title, remedy);
   }
   if (part === "database" || stallsMs.length < STALLS_LEAST) return undefined;
   const longest = durationText(Math.max(...stallsMs));
@@ -89,13 +96,14 @@ function usualMs(times: WriteTimes | undefined): number | undefined {
 }
 
 function remedyFor(
-  { id: memberId }: Told,
-  others: readonly Told[],
+  { id: memberId }: NamedReport,
+  others: readonly NamedReport[],
   part: Part,
   report: ClusterReport,
 ): Omit<Finding, "severity" | "kind" | "title"> {
   const member = report.members.find(({ id }) => id === memberId)!;
-  const timeOf = ({ writes }: Told): number => Math.max(usualMs(writes?.[part]) ?? 0, writes?.[part].pendingMs ?? 0);
+  const timeOf = ({ writes }: NamedReport): number =>
+    Math.max(usualMs(writes?.[part]) ?? 0, writes?.[part].pendingMs ?? 0);
   const [fastest] = others
     .filter((each) => report.members.some(({ id, isLearner }) => id === each.id && !isLearner))
     .filter((each) => timeOf(each) < LIMITS[part].noticeableMs)
@@ -107,7 +115,7 @@ function remedyFor(
   }
   if (member !== leaderOf(report)) {
     const advice = `${look}, or replace the member by one with a faster disk.`;
-    return { memberId, advice, clusterCommand: replacement(member, report) };
+    return { memberId, advice, clusterCommand: replaceCommand(member, report) };
   }
   // Only the leader takes this command, and it may not be among the endpoints that were given.
   const handOver = `move-leader ${fastest.id} --endpoints=${asWord(member.clientUrls[0], "URL")}`;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ForeignCluster, ReportedMember, SelfReport, UnmergedWrites } from "../report.ts";
-import { judge, kinds, member, silent } from "../testing/reports.ts";
+import { diagnoseMembers, kinds, member, silent } from "../testing/reports.ts";
 import { sentencesOf } from "./finding.ts";
 
 const M3 = "http://m3:2380";
@@ -15,8 +15,8 @@ const LONE: ForeignCluster = {
 };
 const REFUSING = silent(3, { kind: "refusing", problem: "unknown authority. Give --cacert" });
 
-function seeing(other: ForeignCluster, third: ReportedMember = REFUSING): ReturnType<typeof judge> {
-  return judge([member(1, { foreignClusters: [other] }), member(2, { foreignClusters: [other] }), third]);
+function seeing(other: ForeignCluster, third: ReportedMember = REFUSING): ReturnType<typeof diagnoseMembers> {
+  return diagnoseMembers([member(1, { foreignClusters: [other] }), member(2, { foreignClusters: [other] }), third]);
 }
 
 test("a lone cluster at a member's address is one finding, which advises replacing the member and no certificate", () => {
@@ -33,7 +33,7 @@ test("a lone cluster at a member's address is one finding, which advises replaci
 
 test("one command is advised only where the reinstalled machine can have a credential of the original cluster", () => {
   const adviceWith = (report: Partial<SelfReport>): string =>
-    judge([member(1, { foreignClusters: [LONE], ...report }), member(2), REFUSING]).findings[0]!.advice!;
+    diagnoseMembers([member(1, { foreignClusters: [LONE], ...report }), member(2), REFUSING]).findings[0]!.advice!;
   const certificates = [{ shownTo: "members", untilMs: Number.MAX_SAFE_INTEGER, renewer: "member" }] as const;
   assert.match(adviceWith({}), /"quorate cluster rejoin --endpoints=http:\/\/m1:2379"/);
   assert.match(adviceWith({ certificates, hasJoinSecret: true }), /"quorate cluster rejoin http:\/\/m1:2380"/);
@@ -45,7 +45,7 @@ test("quarantined writes are one finding, which names the directory if a member 
   const ends = { upTo: { term: 0, index: 0 }, lastEntry: { term: 2, index: 9 } };
   const record = { cause: "split", clusterId: "b", peerUrl: M3, revision: 5, rescue, ...ends } as const;
   const textWith = (own: UnmergedWrites): string =>
-    judge([member(1, { unmerged: [record] }), member(2), member(3, { unmerged: [own] })])
+    diagnoseMembers([member(1, { unmerged: [record] }), member(2), member(3, { unmerged: [own] })])
       .findings.map(sentencesOf)
       .join("\n");
   assert.match(
@@ -72,7 +72,7 @@ test("a lone member of etcd or of an earlier release has to be stopped, because 
 
 test("a member whose peers all answer as one larger cluster is not advised to rescue", () => {
   const foreignClusters = [2, 3].map((n) => ({ ...LONE, memberCount: 3, claimedUrl: `http://m${n}:2380` }));
-  const { findings } = judge([member(1, { leader: null, foreignClusters }), silent(2), silent(3)]);
+  const { findings } = diagnoseMembers([member(1, { leader: null, foreignClusters }), silent(2), silent(3)]);
   assert.deepEqual(
     findings.flatMap(({ clusterCommand }) => clusterCommand ?? []),
     [],
@@ -81,7 +81,7 @@ test("a member whose peers all answer as one larger cluster is not advised to re
 
 test("a caller's word is a claim, for which nothing is to be run on this side", () => {
   const caller = { ...LONE, isCaller: true, memberCount: 3, peerUrl: "http://x:2380", claimedUrl: "http://m1:2380" };
-  const { findings, quorum } = judge([member(1, { foreignClusters: [caller] })]);
+  const { findings, quorum } = diagnoseMembers([member(1, { foreignClusters: [caller] })]);
   assert.deepEqual([findings.length, findings[0]!.clusterCommand, quorum.reachable], [1, undefined, 1]);
   assert.match(
     sentencesOf(findings[0]!),

@@ -3,7 +3,7 @@
  * other members are down. What the other cluster says is not authenticated, so each finding words it as a claim.
  */
 import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
-import { asWord, type Finding, finding, replacement } from "./finding.ts";
+import { asWord, type Finding, finding, replaceCommand } from "./finding.ts";
 
 /** The problem of a member whose machine has started over. It shows that the member does not run. */
 export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
@@ -41,7 +41,7 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
   const all = foreignClustersIn(members);
   const displaced = members.flatMap((member) => {
     const other = clusterAt(member, members);
-    return other === undefined ? [] : aboutDisplaced(member, other, report, hasQuorum);
+    return other === undefined ? [] : displacedFinding(member, other, report, hasQuorum);
   });
   // One finding for each cluster that calls, unless it also answers at a member's address.
   const callers = all.filter((each) => {
@@ -52,7 +52,7 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     kind === "unreachable" && displaced.some((each) => each.memberId === memberId);
   return [
     ...displaced,
-    ...callers.map((each) => aboutCaller(each, report)),
+    ...callers.map((each) => callerFinding(each, report)),
     ...found.filter((each) => !isExplained(each)),
   ];
 }
@@ -72,7 +72,7 @@ export function splitText(
   return `The cluster ${other.isCaller ? "may be" : "is"} split: ${claim}. That cluster ${size}${writes}; this one has ${membersText(own.memberCount)} and ${ownWrites}.`;
 }
 
-function aboutDisplaced(
+function displacedFinding(
   member: ReportedMember,
   other: ForeignCluster,
   report: ClusterReport,
@@ -101,23 +101,23 @@ function aboutDisplaced(
     return about(
       `That happens when the machine of ${name} is reinstalled and started while the other members are down. Clients that reach it use ` +
         `other data. ${remedy}`,
-      replacement(member, report),
+      replaceCommand(member, report),
     );
   }
   if ((other.memberCount ?? 1) === 1) {
     return about(
       `That happens when the machine of ${name} is reinstalled and started while the other members are down. If so, stop the member that runs ` +
         `there, and move its data directory away: "quorate cluster merge" can read its writes. ${when} then lets the machine join again.`,
-      replacement(member, report),
+      replaceCommand(member, report),
     );
   }
   return about(
     `Check on the machine of ${name} which cluster it should belong to, and remove it from the other one. ${when} moves ${name} to another machine.`,
-    `${replacement(member, report)} --with ADDRESS`,
+    `${replaceCommand(member, report)} --with ADDRESS`,
   );
 }
 
-function aboutCaller(other: ForeignCluster, report: ClusterReport): Finding {
+function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
   const replace = `quorate cluster replace ${asWord(other.claimedUrl, "MEMBER")}`;
   const there = `"quorate cluster status" on the machine of ${other.peerUrl} shows whether the claim is true.`;
   const rejoin = rejoinCommand(report, other.peerUrl, undefined);

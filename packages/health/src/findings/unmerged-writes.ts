@@ -1,12 +1,12 @@
 /** The finding about writes that the old cluster has acknowledged beside the one that has replaced it. */
-import { compareEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
+import { compareLogEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
 /** One finding for each replaced cluster. It names the member that has the most. */
-export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
+export function unmergedWritesFindings(members: readonly ReportedMember[]): Finding[] {
   const all = members
     .flatMap(({ report }) => report?.unmerged ?? [])
-    .sort((a, b) => compareEnds(b.lastEntry, a.lastEntry));
+    .sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
   // With etcd's flags a member need not listen at the default endpoint, and another cluster may.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
@@ -16,7 +16,7 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
   return best.map((record) => {
     const { peerUrl, rescue, cause } = record;
     const records = ofSameCluster(record);
-    if (cause === "split") return aboutQuarantined(records.find(({ forRoot }) => forRoot) ?? records[0]!, target);
+    if (cause === "split") return quarantinedFinding(records.find(({ forRoot }) => forRoot) ?? records[0]!, target);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
     const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
@@ -37,15 +37,18 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
   });
 }
 
-function aboutQuarantined({ peerUrl, revision, lastEntry, rescue, forRoot }: UnmergedWrites, target: string): Finding {
+function quarantinedFinding(
+  { peerUrl, revision, lastEntry, rescue, forRoot }: UnmergedWrites,
+  target: string,
+): Finding {
   const held =
     lastEntry.index === 0
       ? "Its data could not be read, and may hold acknowledged writes that are missing here"
       : revision > rescue.shared
         ? `It acknowledged writes up to its revision ${revision}, which are missing here`
         : "It changed users or roles, and those changes are missing here";
-  const place = forRoot?.directory ?? "aside/ of the data directory";
-  const title = `The machine of ${peerUrl} ran a second cluster before it rejoined. ${held}. That data is quarantined there, in ${place}.`;
+  const directory = forRoot?.directory ?? "aside/ of the data directory";
+  const title = `The machine of ${peerUrl} ran a second cluster before it rejoined. ${held}. That data is quarantined there, in ${directory}.`;
   const advice =
     "Keep that directory. On that machine, this lists the changes and offers to apply them: " +
     `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}${target}". ` +

@@ -48,7 +48,7 @@ export function cluster(members: readonly ReportedMember[], rest: Partial<Cluste
   return { askedId: "a1", revision: 42, members, alarms: [], ...rest };
 }
 
-export function judge(
+export function diagnoseMembers(
   members: readonly ReportedMember[],
   rest: Partial<ClusterReport> = {},
   options?: DiagnosisOptions,

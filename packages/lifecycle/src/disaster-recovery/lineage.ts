@@ -9,7 +9,7 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { type BackupSettings, compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
+import { type BackupSettings, compareLogEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
@@ -161,7 +161,7 @@ export class LineageInquiry {
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
       this.#finalReports.set(id, this.#request(peerUrls));
     // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
-    const hasMore = news.upTo !== undefined && compareEnds(member.consensus.lastEntry, news.upTo) > 0;
+    const hasMore = news.upTo !== undefined && compareLogEnds(member.consensus.lastEntry, news.upTo) > 0;
     replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });
   }
 }

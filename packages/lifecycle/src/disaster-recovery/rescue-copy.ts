@@ -3,7 +3,7 @@
  *
  * Invariant: no copy that was read has a more recent log than the first of the ranking.
  */
-import { compareEnds, type SelfReport } from "@quorate/health";
+import { compareLogEnds, type SelfReport } from "@quorate/health";
 import type { Loss } from "@quorate/member/salvage";
 import type { Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
@@ -23,9 +23,9 @@ export function rankCopies<T extends Candidate>(
   copies: readonly T[],
   own: T,
 ): { readonly order: T[]; readonly foreign: T | undefined } {
-  const order = copies.toSorted((a, b) => compareEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
+  const order = copies.toSorted((a, b) => compareLogEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
   assert(
-    copies.every(({ lastEntry }) => compareEnds(lastEntry, order[0]!.lastEntry) <= 0),
+    copies.every(({ lastEntry }) => compareLogEnds(lastEntry, order[0]!.lastEntry) <= 0),
     "the best copy has the most recent log",
   );
   const foreign = order.find(({ roster, memberIds, foundedAs, revision }, rank) => {
@@ -44,7 +44,7 @@ export function objectionOf(
 ): "unknownLog" | "hasLeader" | "newerLog" | null {
   if (report?.lastEntry === undefined) return "unknownLog";
   if (report.leader !== null) return "hasLeader";
-  return compareEnds(report.lastEntry, best.lastEntry) > 0 ? "newerLog" : null;
+  return compareLogEnds(report.lastEntry, best.lastEntry) > 0 ? "newerLog" : null;
 }
 
 /** What the machine at an old member's peer URL answers. */
@@ -85,7 +85,7 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   return leastLostFirst.find((other, rank) => {
     // An earlier copy of the same member's directory is a backup, on which the salvage builds. So is that of a member that lags.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
-    const order = compareEnds(other.lastEntry, copy.lastEntry);
+    const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));
   });
 }

@@ -4,7 +4,7 @@
  *
  * Invariant: an open record ends only by a dismissal of its own holder and fork that has at least its writes.
  */
-import { compareEnds, type UnmergedWrites } from "@quorate/health";
+import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
@@ -61,8 +61,8 @@ function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const { clusterId, peerUrl, upTo, rescue } = dismissed;
   if (record.clusterId !== clusterId || record.peerUrl !== peerUrl || record.leftAtMs !== dismissed.leftAtMs)
     return false;
-  if (compareEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
-  const order = compareEnds(record.lastEntry, dismissed.lastEntry);
+  if (compareLogEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
+  const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
   // Without a common log, a shorter WAL may have other writes.
   if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;

@@ -5,7 +5,13 @@
  * So each request by which a member can learn that it is superseded says how far that member has come. The member of the new cluster
  * records it before it answers, and reports it until an operator has merged the writes (merge-plan.ts) or dismissed them.
  */
-import { compareEnds, type LogEnd, type RescuePoint, type RescueRevisions, type UnmergedWrites } from "@quorate/health";
+import {
+  compareLogEnds,
+  type LogEnd,
+  type RescuePoint,
+  type RescueRevisions,
+  type UnmergedWrites,
+} from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
@@ -167,7 +173,7 @@ export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
   if (caller.isForked || own.isForked) return true;
   if (own.upTo === undefined || caller.replaces[0] !== own.replaces[0]) return true;
-  return compareEnds(caller.upTo, own.upTo) > 0;
+  return compareLogEnds(caller.upTo, own.upTo) > 0;
 }
 
 /** `known` with `record`, which replaces an earlier one of its member. Returns `known` itself if there is nothing new. */
@@ -177,7 +183,7 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
       clusterId === record.clusterId && peerUrl === record.peerUrl && leftAtMs === record.leftAtMs,
   );
   if (earlier === undefined) return known.length < UNMERGED_MAX ? [...known, record] : known;
-  const isLonger = compareEnds(record.lastEntry, earlier.lastEntry) > 0;
+  const isLonger = compareLogEnds(record.lastEntry, earlier.lastEntry) > 0;
   if (!isLonger && earlier.revision >= record.revision) return known;
   const furthest = {
     revision: Math.max(record.revision, earlier.revision),
@@ -190,7 +196,7 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
 function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | null {
   const { peerUrl, revision, lastEntry, appliedIndex, authVersion } = caller;
   // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
-  if (compareEnds(lastEntry, point.upTo) <= 0) return null;
+  if (compareLogEnds(lastEntry, point.upTo) <= 0) return null;
   const hasAuthChanges = authVersion > point.rescue.sharedAuthVersion;
   if (revision <= point.rescue.shared && !hasAuthChanges && appliedIndex >= lastEntry.index) return null;
   return { ...point, peerUrl, revision, lastEntry, ...(hasAuthChanges && { hasAuthChanges: true as const }) };
@@ -201,8 +207,8 @@ function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | n
  * has counted writes that were never committed.
  */
 export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
-  if (compareEnds(lastEntry, record.upTo) <= 0) return "none";
-  return compareEnds(lastEntry, record.lastEntry) < 0 ? "part" : "all";
+  if (compareLogEnds(lastEntry, record.upTo) <= 0) return "none";
+  return compareLogEnds(lastEntry, record.lastEntry) < 0 ? "part" : "all";
 }
 
 /**
@@ -222,7 +228,7 @@ export function recordsOfCopy(
   const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
   // Without a common log, nothing is known about how two holders relate.
-  return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareEnds(upTo, own.upTo) === 0);
+  return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareLogEnds(upTo, own.upTo) === 0);
 }
 
 /**
@@ -235,7 +241,7 @@ export function mayBeOfCopy(
 ): boolean {
   if (record.cause !== "split") return true;
   if (record.forRoot !== undefined) return path.split("/").includes(record.forRoot.directory.split("/").at(-1)!);
-  return revision === record.revision && compareEnds(lastEntry, record.lastEntry) === 0;
+  return revision === record.revision && compareLogEnds(lastEntry, record.lastEntry) === 0;
 }
 
 /**

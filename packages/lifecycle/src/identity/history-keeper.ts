@@ -113,6 +113,6 @@ export class HistoryKeeper {
 /** An observer needs only the ID. */
 function ofSource({ upstream }: Member): History | null {
   const id =
-    upstream!.connections.find(({ standing }) => standing?.id === upstream!.sourceId)?.standing?.historyId ?? 0n;
+    upstream!.connections.find(({ status: standing }) => standing?.id === upstream!.sourceId)?.status?.historyId ?? 0n;
   return id === 0n ? null : { id: idText(id), by: "bootstrap", atMs: 0, formerUrls: [] };
 }

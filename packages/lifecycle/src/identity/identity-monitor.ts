@@ -8,7 +8,7 @@
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  *    The member reports its position once more when it yields, because it has acknowledged writes until then.
  */
-import { compareEnds, type UnmergedWrites } from "@quorate/health";
+import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberParts } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
@@ -305,7 +305,7 @@ export class IdentityMonitor {
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
     // The other has recorded the position of the question. The first write beyond it may have been acknowledged since.
-    const isOutdated = !isRepeated && compareEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
+    const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
       this.#yield(url, leftOutText(other.history!, url));
@@ -349,7 +349,7 @@ function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
   // The history that the caller was forced from has all that it had committed.
   if (theirs?.formerId === own.history?.id) return false;
-  return theirs !== undefined && ours !== undefined && compareEnds(theirs.upTo, ours.upTo) > 0;
+  return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
 }
 
 function since(history: History): string {

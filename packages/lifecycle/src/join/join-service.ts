@@ -233,7 +233,7 @@ export class JoinService {
       if (there !== undefined) {
         // The newcomer answers that it has not started. Any list of members is somebody else's.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
-        const waiting = await this.#reshape({ comes: [], goes: [idText(there.id)] });
+        const waiting = await this.#reshape({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;
       }
       const member = { id, peerUrls: [peerUrl], isLearner: true, name: "", clientUrls: [] };
@@ -254,7 +254,7 @@ export class JoinService {
     if (known === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
     if (!known.isLearner) return { kind: "vote" };
     const goes = replaces === 0n ? [] : [idText(replaces)];
-    return (await this.#reshape({ comes: [peerUrl], goes })) ?? { kind: "vote" };
+    return (await this.#reshape({ toAdd: [peerUrl], toRemove: goes })) ?? { kind: "vote" };
   }
 
   /** Resolves with null when the change is made, or else with whom or when to ask again. */

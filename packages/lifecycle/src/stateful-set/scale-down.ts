@@ -162,7 +162,7 @@ export class ScaleDown {
     this.#isChanging = true;
     const why = await new Promise<string | null>((resolve) => {
       const limit = this.#world.timers.after(CHANGE_MS, () => resolve("the removal is not committed yet"));
-      advanceMembershipChange(member, { comes: [], goes }, (outcome) => {
+      advanceMembershipChange(member, { toAdd: [], toRemove: goes }, (outcome) => {
         limit.cancel();
         resolve(outcome.kind === "done" ? null : outcome.kind === "not yet" ? outcome.why : "no member leads");
       });

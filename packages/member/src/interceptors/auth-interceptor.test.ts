@@ -263,7 +263,7 @@ test("a watch is allowed exactly where a range of the same key and end is", asyn
     const read = objectionTo(simulated, range, "RangeRequest", { key: from, rangeEnd }, callWith(range, tokens.none));
     const bytes = Buffer.concat([from, rangeEnd]);
     const caller = { user: "none", revision: null };
-    const said = auth.authorise(caller, Access.Read, bytes, 0, from.length, from.length, bytes.length);
+    const said = auth.authorize(caller, Access.Read, bytes, 0, from.length, from.length, bytes.length);
     assert.equal(read, said === null ? PASSES : DENIED);
     // An empty range can't be watched, and is refused for that reason.
     assert.ok(watched === read || watched === "mvcc: watcher range is empty", `${watched} is not ${read}`);

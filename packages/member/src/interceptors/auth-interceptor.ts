@@ -124,10 +124,10 @@ export class AuthInterceptor {
       case "rootUnlessGet": {
         const isGet = AlarmRequest.decodeRequest(buffer, start, end).action === AlarmAction.GET;
         if (isGet) return caller === null ? "UserEmpty" : null;
-        return this.#member.state.auth.authoriseAdmin(caller);
+        return this.#member.state.auth.authorizeAdmin(caller);
       }
       case "root":
-        return this.#member.state.auth.authoriseAdmin(caller);
+        return this.#member.state.auth.authorizeAdmin(caller);
       default:
         return permission satisfies never;
     }

@@ -35,7 +35,7 @@ import { checkRead, checkReadTxn, checkWatch } from "../state-machine/key-permis
 import { type AuthInterceptor, REJECTED_STREAM, rejectTooMany } from "./auth-interceptor.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 
-type ServedMember = Pick<MemberView, "freshness" | "options" | "state">;
+type ServedMember = Pick<MemberView, "staleness" | "options" | "state">;
 type Handler = Exclude<Method, { readonly kind: "stream" }>;
 
 /** What a bound has to know of a request that reads. */
@@ -83,7 +83,7 @@ export class BoundedReads {
         if (read === null) return method.handle(call, buffer, start, end);
         // A linearizable read has a round of its own, and so no age.
         const bound = read.isSerializable ? asked : { maxAgeMs: ANY_AGE, minRevision: asked.minRevision };
-        const ageMs = this.#member.freshness.ageWithin(bound);
+        const ageMs = this.#member.staleness.ageWithin(bound);
         if (ageMs === null && read.refusal !== null) return failWith(call, read.refusal);
         if (ageMs === null) return this.#wait(authenticated, call, bound, read, buffer.subarray(start, end));
         call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
@@ -95,7 +95,7 @@ export class BoundedReads {
   #wait(authenticated: Handler, call: ServerCall, bound: Bound, read: Read, request: Uint8Array): void {
     const buffered = this.#buffer.open(call);
     if (!buffered.add(request, 0, request.length)) return buffered.refuse();
-    this.#member.freshness.wait(call, bound, (ageMs) => {
+    this.#member.staleness.wait(call, bound, (ageMs) => {
       const [copy] = buffered.take();
       if (!call.isOpen) return;
       call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
@@ -195,7 +195,7 @@ class BoundedWatch implements StreamHandler {
 
   message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
-    const { freshness } = this.#member;
+    const { staleness: freshness } = this.#member;
     if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
       // No watcher begins. The answer may be the stream's first, after which no header can be sent.
       call.sendHeader(AGE, ageText(freshness.ageMs));
@@ -227,12 +227,12 @@ class BoundedWatch implements StreamHandler {
   /** Waits for the messages that are there. Those that come meanwhile need newer data, and so a wait of their own. */
   #wait(waiting: BufferedCall, call: ServerCall): void {
     const count = waiting.messageCount;
-    if (call.isOpen) this.#member.freshness.wait(call, this.#bound, (ageMs) => this.#resume(call, count, ageMs));
+    if (call.isOpen) this.#member.staleness.wait(call, this.#bound, (ageMs) => this.#resume(call, count, ageMs));
   }
 
   #begin(call: ServerCall, ageMs: number): void {
     call.sendHeader(AGE, ageText(ageMs));
-    this.#member.freshness.keep(call, this.#bound.maxAgeMs);
+    this.#member.staleness.keep(call, this.#bound.maxAgeMs);
   }
 
   #resume(call: ServerCall, count: number, ageMs: number): void {
@@ -240,7 +240,7 @@ class BoundedWatch implements StreamHandler {
     this.#waiting = null;
     if (!call.isOpen) return;
     this.#begin(call, ageMs);
-    const later = this.#member.freshness.ageWithin(this.#bound) === null ? messages.splice(count) : [];
+    const later = this.#member.staleness.ageWithin(this.#bound) === null ? messages.splice(count) : [];
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
     const wasPaused = this.#isPaused;
     this.#isPaused = false;

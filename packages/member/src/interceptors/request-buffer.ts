@@ -38,7 +38,7 @@ export class RequestBuffer {
   }
 
   /** Takes room for a message, if need be that of another stay. Returns false if `buffered` itself has to go. */
-  take(buffered: BufferedCall, bytes: number): boolean {
+  reserve(buffered: BufferedCall, bytes: number): boolean {
     this.#change(buffered, bytes);
     this.#calls.add(buffered);
     while (this.#usedBytes > BUFFER_BYTES_MAX) {
@@ -97,7 +97,7 @@ export class BufferedCall implements CallOwner {
   /** Keeps a copy of the message. Returns false if there is no room for it. */
   add(buffer: Uint8Array, start: number, end: number): boolean {
     const bytes = end - start + MESSAGE_OVERHEAD_BYTES;
-    if (!this.#buffer.take(this, bytes)) return false;
+    if (!this.#buffer.reserve(this, bytes)) return false;
     this.#bytes += bytes;
     this.#messages.push(Buffer.from(buffer.subarray(start, end)));
     return true;

@@ -76,9 +76,7 @@ export class DatabaseFetch {
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     if (this.#waitTicks > 0) return [];
-    const ahead = connections.filter(
-      ({ standing: status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index,
-    );
+    const ahead = connections.filter(({ status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index);
     const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
     return ahead.filter((connection) => this.#failuresOf(connection) === fewest);
   }
@@ -87,7 +85,7 @@ export class DatabaseFetch {
     const { consensus, link } = this.#deps;
     const lastIndex = consensus.lastEntry.index;
     this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
-      "remote-peer-id": idText(donor.standing!.id),
+      "remote-peer-id": idText(donor.status!.id),
       "last-index": lastIndex,
     });
     const cancel = link.fetchDatabase(donor.urls, lastIndex + 1, (outcome) => {
@@ -99,7 +97,7 @@ export class DatabaseFetch {
 
   /** Gives a transfer up whose giver's line has ended. A giver that is merely silent may be busy with the file. */
   checkDonor(): void {
-    if (this.#underWay?.donor.standing === null) this.#underWay.cancel();
+    if (this.#underWay?.donor.status === null) this.#underWay.cancel();
   }
 
   /** Call once a heartbeat. */

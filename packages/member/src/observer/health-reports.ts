@@ -55,7 +55,7 @@ function upstreamReportOf(
     isFetching,
     lines: lines
       .filter(({ memberId }) => memberId !== NO_NODE)
-      .map(({ memberId, standing: status, problem }) => ({
+      .map(({ memberId, status, problem }) => ({
         id: idText(memberId),
         name: state.membership.member(memberId)?.name ?? "",
         problem: status === null ? problem || "it says nothing" : null,

@@ -27,7 +27,7 @@ const BACKOFF_ELECTIONS_MAX = 2;
 export class MemberConnection {
   readonly urls: readonly string[];
   /** The last that has come on the line that is open; null if there is none. */
-  standing: MemberStanding | null = null;
+  status: MemberStanding | null = null;
   /** Something has come, or is coming, behind that standing. The next one waits for it, which on a slow link takes long. */
   isBusy = false;
   /** The member was asked for a read index in this term, and has answered. */
@@ -60,7 +60,7 @@ export class MemberConnection {
 
   /** The member has said how it stands, and has not been silent for an election timeout. */
   get isResponsive(): boolean {
-    return this.standing !== null && this.#silentTicks < this.#electionTicks;
+    return this.status !== null && this.#silentTicks < this.#electionTicks;
   }
 
   /** Entries have held up the member's standing for so long that they are late themselves. */
@@ -112,7 +112,7 @@ export class MemberConnection {
   close(): void {
     this.#stream?.close();
     this.#stream = null;
-    this.standing = null;
+    this.status = null;
     this.confirmedTerm = 0;
     this.#silentTicks = 0;
   }
@@ -120,7 +120,7 @@ export class MemberConnection {
   /** The longer of the observer's own election timeout and the member's, by which that one speaks. */
   get #electionTicks(): number {
     const { electionTicks, heartbeatMs } = this.#options;
-    return Math.max(electionTicks, (this.standing?.electionTimeoutMs ?? 0) / heartbeatMs);
+    return Math.max(electionTicks, (this.status?.electionTimeoutMs ?? 0) / heartbeatMs);
   }
 
   #received(frame: Uint8Array): void {
@@ -128,7 +128,7 @@ export class MemberConnection {
     this.#silentTicks = 0;
     this.isBusy = frame[0] !== FrameKind.Standing;
     if (!this.isBusy) this.#ticksSinceStatus = 0;
-    if (this.standing === null) {
+    if (this.status === null) {
       this.sinceMs = clock.monotonicMs();
       this.problem = "";
       log.info("connected to a member", { "remote-peer-urls": this.urls });
@@ -145,7 +145,7 @@ export class MemberConnection {
     const { clock, electionTicks, heartbeatMs, log } = this.#options;
     if (why !== this.problem) log.warn("no line to a member", { "remote-peer-urls": this.urls, error: why });
     this.problem = why;
-    const hasLasted = this.standing !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
+    const hasLasted = this.status !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
     this.#failureCount = hasLasted ? 0 : this.#failureCount + 1;
     this.#backoffTicks = new Backoff({ minMs: 1, maxMs: BACKOFF_ELECTIONS_MAX * electionTicks }).delayMs(
       this.#failureCount + 1,

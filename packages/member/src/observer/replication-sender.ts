@@ -95,7 +95,7 @@ export class ReplicationSender {
   }
 
   /** False if {@link accept} may not be called: the member stops, or has as many observers as it can have. */
-  get hasRoom(): boolean {
+  get canAccept(): boolean {
     return !this.#isStopped && this.#sessions.length < OBSERVERS_MAX;
   }
 
@@ -149,7 +149,7 @@ export class ReplicationSender {
   /** Call at the end of each turn, when clients have their answers. Hot. */
   sendEntries(): void {
     const feeds = this.#sessions;
-    for (let i = 0; i < feeds.length; i++) if (this.#replicate(feeds[i]!)) feeds[i]!.line.flush();
+    for (let i = 0; i < feeds.length; i++) if (this.#replicate(feeds[i]!)) feeds[i]!.stream.flush();
     this.#shared = null;
   }
 
@@ -167,15 +167,15 @@ export class ReplicationSender {
   broadcastStatus(): void {
     for (const session of this.#sessions) {
       // An observer that reads nothing gets nothing more.
-      if (session.hello === null || session.line.waitingBytes > this.#limits.windowBytes) continue;
+      if (session.hello === null || session.stream.waitingBytes > this.#limits.windowBytes) continue;
       this.#sendStatus(session);
-      session.line.flush();
+      session.stream.flush();
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { line: stream } of this.#sessions) stream.close();
+    for (const { stream } of this.#sessions) stream.close();
     this.#sessions = [];
   }
 
@@ -240,14 +240,14 @@ export class ReplicationSender {
         this.#sendStatus(session);
         break;
       }
-      if (session.line.waitingBytes > this.#limits.windowBytes) break;
+      if (session.stream.waitingBytes > this.#limits.windowBytes) break;
       if (this.#shared?.from !== from) {
         const message = new Message(MessageType.App, NO_NODE, NO_NODE);
         message.entries = logStorage.entries(from, index(consensus.appliedIndex + 1), this.#limits.frameBytes)!;
         this.#shared = { from, last: message.entries.at(-1)!.index, frame: raftFrameOf(FrameKind.Entries, message) };
       }
       const { last, frame } = this.#shared;
-      session.line.send(frame);
+      session.stream.send(frame);
       session.window.add(last, windowBytesOf(frame));
       session.sentIndex = last;
     }
@@ -296,9 +296,9 @@ export class ReplicationSender {
         // A majority has just confirmed that nothing is committed beyond this index, and that no later term has a leader.
         if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
-        if (this.#check(session)) session.line.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
+        if (this.#check(session)) session.stream.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
         else this.#sendStatus(session);
-        session.line.flush();
+        session.stream.flush();
       },
       // The observer asks again, or hears that the leader has changed.
       readFailed: () => {
@@ -345,11 +345,11 @@ export class ReplicationSender {
       historyId: this.#options.identity?.historyId ?? 0n,
       isDuplicate: session.isDuplicate,
     };
-    session.line.send(frameOf(FrameKind.Standing, MemberStanding, status));
+    session.stream.send(frameOf(FrameKind.Standing, MemberStanding, status));
   }
 
   #end(session: ObserverSession, why: string): void {
-    session.line.close();
+    session.stream.close();
     this.#sessions = this.#sessions.filter((each) => each !== session);
     if (session.hello === null) return;
     this.#disconnected.add(this.#lastStatusOf(session), this.#nowMs);
@@ -360,7 +360,7 @@ export class ReplicationSender {
 
 /** What a member knows of one line. */
 class ObserverSession {
-  readonly line: ReplicationStream;
+  readonly stream: ReplicationStream;
   /** Frames of entries that the observer has not said to have stored. */
   readonly window: Inflights;
   hello: ObserverHello | null = null;
@@ -376,7 +376,7 @@ class ObserverSession {
   silentTicks = 0;
 
   constructor(stream: ReplicationStream, windowBytes: number) {
-    this.line = stream;
+    this.stream = stream;
     this.window = new Inflights(windowBytes, windowBytes);
   }
 }

@@ -88,7 +88,7 @@ export interface UpstreamConnection {
   readonly memberId: NodeId;
   readonly urls: readonly string[];
   /** Null unless the member is connected and has spoken lately. */
-  readonly standing: MemberStanding | null;
+  readonly status: MemberStanding | null;
   /** Why there is no line; "" if there is one, or nothing is known yet. */
   readonly problem: string;
 }
@@ -165,7 +165,7 @@ export class Upstream implements PeerNetwork {
 
   /** The member whose entries the observer follows; {@link NO_NODE}: none. */
   get sourceId(): NodeId {
-    return this.#source?.standing?.id ?? NO_NODE;
+    return this.#source?.status?.id ?? NO_NODE;
   }
 
   /** A member's whole database is being fetched or read. */
@@ -192,14 +192,12 @@ export class Upstream implements PeerNetwork {
 
   get connections(): UpstreamConnection[] {
     const seeds = this.#seeds.map((seed) => [NO_NODE, seed] as const);
-    return [...this.#members, ...seeds].map(
-      ([memberId, { urls, isResponsive: isHeard, standing: status, problem }]) => ({
-        memberId,
-        urls,
-        standing: isHeard ? status : null,
-        problem,
-      }),
-    );
+    return [...this.#members, ...seeds].map(([memberId, { urls, isResponsive: isHeard, status, problem }]) => ({
+      memberId,
+      urls,
+      standing: isHeard ? status : null,
+      problem,
+    }));
   }
 
   /** Tells the members that this observer is about to stop in order, so that none reports it as lost. */
@@ -249,7 +247,7 @@ export class Upstream implements PeerNetwork {
   }
 
   activeSinceMs(id: NodeId): number | null {
-    return this.#connections.find((each) => each.isResponsive && each.standing!.id === id)?.sinceMs ?? null;
+    return this.#connections.find((each) => each.isResponsive && each.status!.id === id)?.sinceMs ?? null;
   }
 
   /** Call once a heartbeat. */
@@ -260,7 +258,7 @@ export class Upstream implements PeerNetwork {
     this.#fetch.tick();
     if (++this.#ticks % electionTicks === 0) {
       this.#dueIndex = this.#highestIndex;
-      this.#highestIndex = Math.max(0, ...this.#usable().map(({ standing: status }) => status!.appliedIndex));
+      this.#highestIndex = Math.max(0, ...this.#usable().map(({ status }) => status!.appliedIndex));
       this.#updateSeeds();
       for (const connection of this.#connections) this.#verifyLeader(connection);
       this.#checkRejection();
@@ -269,8 +267,7 @@ export class Upstream implements PeerNetwork {
     if (this.#source !== null && this.entriesBehind === 0) this.#keptUpTick = this.#ticks;
     if (this.#ticks % this.#keepaliveTicks !== 0) return;
     for (const connection of this.#connections)
-      if (connection.standing !== null && connection.waitingBytes < this.#confirmedBytes)
-        this.#sendProgress(connection);
+      if (connection.status !== null && connection.waitingBytes < this.#confirmedBytes) this.#sendProgress(connection);
     this.flush();
   }
 
@@ -296,8 +293,8 @@ export class Upstream implements PeerNetwork {
   /** A member has the history of its leader, even if it has not come far enough to see that the observer's is another. */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
-    const foreign = responsive.flatMap(({ standing: status }) => (status!.hasDiverged ? [status!.id] : []));
-    return responsive.filter(({ standing: status }) => {
+    const foreign = responsive.flatMap(({ status }) => (status!.hasDiverged ? [status!.id] : []));
+    return responsive.filter(({ status }) => {
       const { id, leader, maxLearners } = status!;
       return !foreign.includes(id) && !foreign.includes(leader) && maxLearners === this.#options.maxLearners;
     });
@@ -327,7 +324,7 @@ export class Upstream implements PeerNetwork {
    * that merely lags looks the same, but no majority confirms it. A leader without a line is asked through its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
-    const { standing: status } = connection;
+    const { status } = connection;
     if (status === null || status.leader === NO_NODE || connection.confirmedTerm === status.term) return;
     if (status.leader !== status.id && this.activeSinceMs(status.leader) !== null) return;
     this.#requestReadIndex(connection, NO_BYTES);
@@ -345,15 +342,15 @@ export class Upstream implements PeerNetwork {
       const status = MemberStanding.decode(frame, 1);
       // The source has stopped, or has not got the request yet. Entries that come twice do no harm.
       if (connection === this.#source && !status.isFeeding) this.#source = null;
-      connection.standing = status;
+      connection.status = status;
       return this.#reevaluate();
     }
-    if (connection.standing === null) throw new MalformedMessage("a line begins with the member's standing");
+    if (connection.status === null) throw new MalformedMessage("a line begins with the member's standing");
     if (frame[0] === FrameKind.Entries && connection === this.#source) {
       this.#unconfirmedBytes += windowBytesOf(frame);
       this.#append(decodeMessage(frame, 1).entries);
     } else if (frame[0] === FrameKind.ReadIndex) {
-      connection.confirmedTerm = connection.standing.term;
+      connection.confirmedTerm = connection.status.term;
       this.#confirmRead(ObserverReadIndex.decode(frame, 1));
     }
   }
@@ -416,16 +413,16 @@ export class Upstream implements PeerNetwork {
     const usable = this.#usable();
     const before = this.#leader;
     const leader = leaderAmong(
-      usable.map(({ standing: status }) => status!),
+      usable.map(({ status }) => status!),
       this.#deps.consensus.term,
     );
     this.#leader = leader;
-    const led = usable.filter(({ standing: status }) => status!.leader === leader.id && status!.term === leader.term);
+    const led = usable.filter(({ status }) => status!.leader === leader.id && status!.term === leader.term);
     if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
     if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
     // A follower that forwards a request hears at once when it is committed, so the source is the best of them.
-    const direct = led.find(({ standing: status }) => status!.id === leader.id);
+    const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();
   }
@@ -438,11 +435,11 @@ export class Upstream implements PeerNetwork {
   /** Ends the observer if it is a copy, or if, twice in a row, the only members with a leader are those that it cannot follow. */
   #checkRejection(): void {
     const { maxLearners } = this.#options;
-    if (this.#responsive().some(({ standing: status }) => status!.isDuplicate)) {
+    if (this.#responsive().some(({ status }) => status!.isDuplicate)) {
       this.stop();
       return this.#failed(new ObserverCloned("another observer runs with this one's id, so this one is a copy of it"));
     }
-    const led = this.#responsive().flatMap(({ standing: status }) => (status!.leader === NO_NODE ? [] : [status!]));
+    const led = this.#responsive().flatMap(({ status }) => (status!.leader === NO_NODE ? [] : [status!]));
     const other = led.find((each) => each.maxLearners !== maxLearners);
     const hasDiverged = led.some((each) => each.hasDiverged);
     const wasRejected = this.#isRejected;
@@ -463,12 +460,12 @@ export class Upstream implements PeerNetwork {
     const { consensus } = this.#deps;
     // At the start the members get a moment to answer, or the quickest would be everybody's source.
     const isEarly = this.#ticks < this.#keepaliveTicks;
-    if (isEarly && this.#connections.some(({ standing: status, problem }) => status === null && problem === "")) return;
+    if (isEarly && this.#connections.some(({ status, problem }) => status === null && problem === "")) return;
     const lastIndex = consensus.lastEntry.index;
     const old = this.#source;
     const connection = this.#bestOf(usable);
     if (connection === old) return;
-    this.#source = connection === null || connection.standing!.firstIndex > lastIndex + 1 ? null : connection;
+    this.#source = connection === null || connection.status!.firstIndex > lastIndex + 1 ? null : connection;
     if (old !== null) this.#sendProgress(old);
     if (connection === null) return;
     if (this.#source === null) {
@@ -483,13 +480,13 @@ export class Upstream implements PeerNetwork {
 
   #bestOf(connections: readonly MemberConnection[]): MemberConnection | null {
     const { consensus, observerId } = this.#deps;
-    const source = this.#source?.standing ?? null;
+    const source = this.#source?.status ?? null;
     const isSourceBusy = this.#source?.isBusy === true;
     const lastIndex = consensus.lastEntry.index;
     const best = sourceAmong(
-      connections.map(({ standing: status }) => status!),
+      connections.map(({ status }) => status!),
       { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source, isSourceBusy },
     );
-    return connections.find(({ standing: status }) => status === best) ?? null;
+    return connections.find(({ status }) => status === best) ?? null;
   }
 }

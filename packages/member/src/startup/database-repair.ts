@@ -16,7 +16,7 @@
  *    where all are damaged nobody loses anything.
  */
 
-import { damageIn } from "@quorate/health";
+import { corruptionIn } from "@quorate/health";
 import type { Storage } from "@quorate/mvcc";
 import { type Disk, sleep, throwIfBroken } from "@quorate/platform";
 import { fanOut } from "../peers/fan-out.ts";
@@ -73,7 +73,7 @@ export function mayStopToRepair(
   if (voters.length <= 2 || !voters.includes(memberId)) return true;
   const staying = answers.filter(({ id, offer }) => {
     if (!voters.includes(id) || offer.kind === "unreachable" || offer.kind === "behind") return false;
-    return offer.kind === "offered" || damageIn(offer.message) === undefined || id > memberId;
+    return offer.kind === "offered" || corruptionIn(offer.message) === undefined || id > memberId;
   });
   return staying.length > voters.length / 2;
 }

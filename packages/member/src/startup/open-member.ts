@@ -13,7 +13,7 @@
  *  - a log of another member than the database's is refused, and nothing has changed on disk then;
  *  - the checkpoint of the key index is a cache: whatever is wrong with it, the member opens.
  */
-import { type Member as ClusterMember, idText, tooOldComplaint, VERSIONS } from "@quorate/membership";
+import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
@@ -239,7 +239,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     // A newer server wrote it, with contents that this one may not understand, or the version is damaged.
     throw new DataDirectoryError(state.storageVersion.unsupportedReason);
   }
-  const tooOld = tooOldComplaint(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
+  const tooOld = tooOldMessage(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
   if (tooOld !== null) throw new DataDirectoryError(tooOld);
   const { flushedIndex, flushedTerm } = state.backend;
   const logStorage = new RaftLogStorage({

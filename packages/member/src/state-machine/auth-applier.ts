@@ -60,7 +60,7 @@ export class AuthApplier {
 
   /** Deletes a role and takes it from all its users. Apart from {@link apply}, because there may be very many users. */
   *deleteRole(request: RaftRequestView, outcome: ApplyResult, budget: WorkBudget): SlicedWork<void> {
-    outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
+    outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error !== null) return;
     const { role } = AuthRoleDeleteRequest.decode(request.buffer, request.start, request.end);
     outcome.error = yield* this.#auth.deleteRole(role, budget);
@@ -72,7 +72,7 @@ export class AuthApplier {
     const { op } = request;
     if (!isAuthOp(op) || op === RaftOp.AuthRoleDelete) return false;
     const { isEnabled, revision } = this.#auth;
-    if (needsAdministrator(op)) outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
+    if (needsAdministrator(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
     // Enabling authentication leaves the revision as it is.
     if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
@@ -162,7 +162,7 @@ export class AuthApplier {
   }
 
   #getUser(request: RaftRequestView, name: string, outcome: ApplyResult): ErrorKind | null {
-    const error = this.#auth.authoriseUserGet(this.callerOf(request), name);
+    const error = this.#auth.authorizeUserGet(this.callerOf(request), name);
     if (error !== null) return error;
     const roles = this.#auth.rolesOf(name);
     if (roles === null) return "UserNotFound";
@@ -171,7 +171,7 @@ export class AuthApplier {
   }
 
   #getRole(request: RaftRequestView, role: string, outcome: ApplyResult): ErrorKind | null {
-    const error = this.#auth.authoriseRoleGet(this.callerOf(request), role);
+    const error = this.#auth.authorizeRoleGet(this.callerOf(request), role);
     if (error !== null) return error;
     const permissions = this.#auth.permissionsOfRole(role);
     if (permissions === null) return "RoleNotFound";

@@ -28,9 +28,9 @@ export function checkPut(
   { buffer, keyStart, keyEnd, lease, prevKv }: PutKey,
 ): ErrorKind | null {
   const { auth } = state;
-  let error = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, 0, 0);
+  let error = auth.authorize(caller, Access.Write, buffer, keyStart, keyEnd, 0, 0);
   if (error === null && lease !== 0n) error = checkLease(state, caller, lease, Access.Write);
-  if (error === null && prevKv) error = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, 0, 0);
+  if (error === null && prevKv) error = auth.authorize(caller, Access.Read, buffer, keyStart, keyEnd, 0, 0);
   return error;
 }
 
@@ -39,9 +39,9 @@ export function checkDelete(
   caller: Identity | null,
   { buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd, prevKv }: DeletedKeys,
 ): ErrorKind | null {
-  const error = auth.authorise(caller, Access.Write, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
+  const error = auth.authorize(caller, Access.Write, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
   if (error !== null || !prevKv) return error;
-  return auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
+  return auth.authorize(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
 }
 
 /** Checks the compares and both branches, nested transactions included, so that a refusal does not reveal which branch was taken. */
@@ -77,9 +77,9 @@ export function checkLease(
   id: bigint,
   access: Access,
 ): ErrorKind | null {
-  if (auth.authoriseAdmin(caller) === null) return null;
+  if (auth.authorizeAdmin(caller) === null) return null;
   const keys = lessor.ascendingKeys(id);
-  return keys === null ? null : auth.authoriseKeys(caller, access, keys);
+  return keys === null ? null : auth.authorizeKeys(caller, access, keys);
 }
 
 /** Checks the keys of a lease. An administrator passes at whatever auth revision, as in etcd. */
@@ -89,9 +89,9 @@ export function checkKeys(
   keys: readonly Uint8Array[],
   access: Access,
 ): ErrorKind | null {
-  if (auth.authoriseAdmin(caller) === null) return null;
+  if (auth.authorizeAdmin(caller) === null) return null;
   for (const key of keys) {
-    const error = auth.authorise(caller, access, key, 0, key.length, 0, 0);
+    const error = auth.authorize(caller, access, key, 0, key.length, 0, 0);
     if (error !== null) return error;
   }
   return null;
@@ -106,9 +106,9 @@ export function checkRange(
   rangeEnd: Uint8Array,
 ): ErrorKind | null {
   if (!auth.isEnabled) return null;
-  if (rangeEnd.length === 0) return auth.authorise(caller, access, key, 0, key.length, 0, 0);
+  if (rangeEnd.length === 0) return auth.authorize(caller, access, key, 0, key.length, 0, 0);
   const both = Buffer.concat([key, rangeEnd]);
-  return auth.authorise(caller, access, both, 0, key.length, key.length, both.length);
+  return auth.authorize(caller, access, both, 0, key.length, key.length, both.length);
 }
 
 /** For a range. Hot. */
@@ -117,7 +117,7 @@ export function checkRead(auth: AuthStore, call: ServerCall, view: RangeView): E
   if (hasInvalidToken(call)) return "InvalidAuthToken";
   const { buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd } = view;
   const caller = callerOf(call);
-  const error = auth.authorise(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
+  const error = auth.authorize(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
   return error ?? staleRevisionOf(auth, caller);
 }
 

@@ -275,7 +275,7 @@ export class SimulatedCluster {
         ofObserver.owner = owner;
         this.platform.nextTurn(() => {
           const feeds = reachedAt(urls)?.member.observerStreams;
-          if (feeds?.hasRoom === true) ofMember.owner = feeds.accept(ofMember);
+          if (feeds?.canAccept === true) ofMember.owner = feeds.accept(ofMember);
           else ofObserver.owner?.closed("connection refused");
         });
         return ofObserver;

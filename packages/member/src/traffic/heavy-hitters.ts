@@ -3,7 +3,7 @@
  * calls of all the others take long as well.
  */
 import { OTHERS, type Usage, type UsageTables, usageIdOf } from "@quorate/api/messages";
-import type { GreedyClient } from "@quorate/health";
+import type { HeavyHitter } from "@quorate/health";
 
 /** Clients are judged by their average over this time. */
 export const HEAVY_HITTER_WINDOW_MS = 15_000;
@@ -20,9 +20,9 @@ const LIMITS = [
 ] as const;
 
 /** `tables` have the sums of `spanMs`. The heaviest client comes first. */
-export function heavyHittersIn({ clients, details }: UsageTables, spanMs: number): GreedyClient[] {
+export function heavyHittersIn({ clients, details }: UsageTables, spanMs: number): HeavyHitter[] {
   const seconds = Math.max(spanMs, HEAVY_HITTER_WINDOW_MS) / 1000;
-  const findingsOf = (client: Usage): GreedyClient[] => {
+  const findingsOf = (client: Usage): HeavyHitter[] => {
     const own = details.filter((row) => usageIdOf(row, "clients") === usageIdOf(client, "clients"));
     // A backup has to read everything.
     const backup = own.find(({ method }) => method === "Snapshot");

@@ -15,7 +15,7 @@
  */
 import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
 import type { TopResponse, Usage } from "@quorate/api/messages";
-import type { GreedyClient } from "@quorate/health";
+import type { HeavyHitter } from "@quorate/health";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
 import { addressOf, userOf } from "../interceptors/caller-identity.ts";
@@ -47,7 +47,7 @@ interface WatchedKeys {
 
 export class Traffic {
   /** Those who asked too much when the last bucket was closed. */
-  heavyHitters: readonly GreedyClient[] = [];
+  heavyHitters: readonly HeavyHitter[] = [];
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #history: UsageHistory;
   readonly #prefixes = new Prefixes();

@@ -8,7 +8,7 @@
  * So an election or a restart leaves no line. A look is one request to each other member. An observer
  * looks only at its own report: it cannot tell members that are down from its own broken network, and hundreds would ask.
  */
-import { aboutItself, type ClusterReport, diagnose, type Finding, type SelfReport } from "@quorate/health";
+import { type ClusterReport, diagnose, type Finding, ownObserverFindings, type SelfReport } from "@quorate/health";
 import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
 
 const FIRST_MS = 15_000;
@@ -75,7 +75,7 @@ export class FindingLog {
 
   #findingsIn(report: ClusterReport | SelfReport): readonly Finding[] {
     const nowMs = this.#deps.clock.wallMs();
-    if (!("members" in report)) return aboutItself(report, nowMs);
+    if (!("members" in report)) return ownObserverFindings(report, nowMs);
     const earlier = this.#earlier ?? report;
     this.#earlier = report;
     return diagnose(report, nowMs, { earlier }).findings;

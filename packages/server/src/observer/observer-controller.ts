@@ -232,7 +232,7 @@ export class ObserverController {
   /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
   async #replacementOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
-    const connected = upstream!.connections.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
+    const connected = upstream!.connections.flatMap(({ urls, status: standing }) => (standing === null ? [] : urls));
     if (connected.length === 0) await this.#queryDns();
     const { seeds } = this;
     const found = await findReplacement({

@@ -93,7 +93,7 @@ function observersWaitOf({ lines, isFetching }: NonNullable<StartedMember["upstr
   if (isFetching) return { text: "waiting for a member's database to arrive", isStuck: false, fields: {} };
   if (hasLeader) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
   const problems = lines
-    .filter(({ standing }) => standing === null)
+    .filter(({ status: standing }) => standing === null)
     .map(({ urls, problem }) => `${urls.join(" or ")}: ${problem || "no answer yet"}`);
   const what = problems.length < lines.length ? "the members to have a leader" : "a member to follow";
   return { text: [`waiting for ${what}`, ...problems].join("; "), isStuck: problems.length > 0, fields: {} };

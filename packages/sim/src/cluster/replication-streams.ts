@@ -123,7 +123,7 @@ export class SimLines {
     ofObserver.owner = owner;
     this.#send(connection, there, () => {
       const { observerStreams: feeds } = member.node.member;
-      if (feeds.hasRoom) ofMember.owner = feeds.accept(ofMember);
+      if (feeds.canAccept) ofMember.owner = feeds.accept(ofMember);
       else ofMember.close();
     });
     return ofObserver;

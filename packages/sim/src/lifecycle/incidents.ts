@@ -2,7 +2,7 @@
  * What befalls a deployment. Each incident begins when all machines are voters of one cluster, and ends with all machines on and able to
  * talk. Then the operator settles it (operator.ts).
  */
-import { compareEnds } from "@quorate/health";
+import { compareLogEnds } from "@quorate/health";
 import { isCorruption, writeMarker } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
@@ -374,7 +374,7 @@ async function rescue({ deployment, operator, rng }: Scene, survivors: readonly 
   );
   const endOf = ({ node }: Machine) => node.member.consensus.lastEntry;
   return operator.recover(
-    survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a)),
+    survivors.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a)),
     null,
     rng,
   );

@@ -2,7 +2,7 @@
  * The operator of a life-cycle world. It stands in for the commands `cluster rescue`, `restore`, `merge` and `resize`: it asks the members
  * what the commands ask, and builds, locks and stages with the product's code.
  */
-import { compareEnds, type SelfReport } from "@quorate/health";
+import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
@@ -186,7 +186,7 @@ export class Operator {
     // A machine may have quarantined an earlier member of the same cluster, whose term is the later one if a forced start lies between.
     const age = ({ roster }: Holding): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = holdings.filter((each) => each.machine === machine && isMeant(each));
-    const copy = meant.sort((a, b) => age(a) - age(b) || compareEnds(b.lastEntry, a.lastEntry))[0]!;
+    const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;
     const { node } = await this.#writers.insist(survivors);
     const record = isDiverged ? null : recordsOf(copy)[0]!;
     const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);

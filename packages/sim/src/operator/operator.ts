@@ -8,7 +8,7 @@
  *
  * While a member is written off, the members change by replacements alone, so that the sound voters stay a majority.
  */
-import { nextStep, type ReportedMember, type Seat, seatsOf } from "@quorate/health";
+import { type MemberState, memberStatesOf, nextStep, type ReportedMember } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
@@ -143,23 +143,28 @@ export class Operator implements Actor {
     const at = this.#cluster.sim.prngs.get("replacing").pickIfAny(voters.filter((node) => node !== leader));
     const asked = at ?? voters[0];
     if (asked === undefined) return;
-    const step = nextStep(this.#seatsAt(asked), { comes: [...this.#comes], goes: [...this.#goes].map(idText) });
-    const idOf = (seat: Seat): NodeId => BigInt(`0x${seat.id}`);
+    const step = nextStep(this.#seatsAt(asked), { toAdd: [...this.#comes], toRemove: [...this.#goes].map(idText) });
+    const idOf = (seat: MemberState): NodeId => BigInt(`0x${seat.id}`);
     if (step.kind === "add") requests.add(asked, new URL(step.peerUrl).hostname, true);
-    else if (step.kind === "promote") requests.promote(asked, idOf(step.seat));
-    else if (step.kind === "remove") requests.remove(asked, idOf(step.seat));
+    else if (step.kind === "promote") requests.promote(asked, idOf(step.member));
+    else if (step.kind === "remove") requests.remove(asked, idOf(step.member));
     else if (step.kind === "hand-over" && leader !== null) requests.moveLeader(leader, idOf(step.to));
   }
 
   /** The cluster as the report of this member shows it. */
-  #seatsAt(asked: SimNode): Seat[] {
+  #seatsAt(asked: SimNode): MemberState[] {
     const running = this.#cluster.served().filter((node) => !node.process.isSuspended);
     const members = asked.member.state.membership.members().map((member): ReportedMember => {
       const report = running.find((node) => node.id === member.id)?.requests?.selfReport() ?? null;
       const kind = report === null ? "silent" : "reported";
       return { ...member, id: idText(member.id), kind, report, etcdVersion: null, roundTripMs: null, problem: null };
     });
-    return seatsOf({ askedId: idText(asked.id), revision: asked.member.state.store.revision, members, alarms: [] });
+    return memberStatesOf({
+      askedId: idText(asked.id),
+      revision: asked.member.state.store.revision,
+      members,
+      alarms: [],
+    });
   }
 
   #nodeAt(url: string): SimNode | undefined {

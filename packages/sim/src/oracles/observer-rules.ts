@@ -36,9 +36,9 @@ export class ObserverRules implements Actor {
     };
     const tick = upstream!.tick.bind(upstream);
     upstream!.tick = () => {
-      const accuser = upstream!.connections.find(({ standing }) => standing?.hasDiverged === true);
+      const accuser = upstream!.connections.find(({ status: standing }) => standing?.hasDiverged === true);
       if (accuser === undefined) return tick();
-      const detail = `${this.#cluster.nameOf(accuser.standing!.id)} refuses ${node.name}`;
+      const detail = `${this.#cluster.nameOf(accuser.status!.id)} refuses ${node.name}`;
       throw this.#broken("no member takes an observer of its own cluster for one of another history", detail);
     };
   }

@@ -6,7 +6,7 @@
  *
  * The operator here stands in for the command, which asks members over sockets: it chooses the survivor and the first revision.
  */
-import { compareEnds } from "@quorate/health";
+import { compareLogEnds } from "@quorate/health";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
@@ -32,7 +32,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   await pause(sim, NOTICED_TIMEOUTS * sim.config.electionMs);
 
   const endOf = (node: SimNode) => node.member.consensus.lastEntry;
-  const best = survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a));
+  const best = survivors.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a));
   sim.trace.line("op", () => `RESCUES the cluster with the data of ${best.name}`);
   const bench = new Workbench(sim, rng);
   const heldRevision = recovery.revisionHeldBy(best);
@@ -42,7 +42,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     node.state === "up" &&
     !node.member.consensus.isLeader &&
     knows(node, best) &&
-    compareEnds(endOf(node), copy.lastEntry) <= 0;
+    compareLogEnds(endOf(node), copy.lastEntry) <= 0;
   const followers = survivors.filter(
     (node) => node !== best && copy.roster?.members.some(({ id }) => id === node.id) && canFollow(node),
   );

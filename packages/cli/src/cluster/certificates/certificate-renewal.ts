@@ -4,7 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
-import { endsSoon } from "@quorate/health";
+import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/server/certificate-inspection";
 import { signingCertificate } from "@quorate/server/local-ca";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
@@ -91,7 +91,7 @@ async function renew(before: readonly PresentedCertificates[], directory: string
     own !== undefined &&
     fromMsOf(own) <= Date.now() &&
     !own.raw.equals(before[i]!.chain[0]!.raw) &&
-    !endsSoon(untilMsOf(own), Date.now());
+    !expiresSoon(untilMsOf(own), Date.now());
   const deadlineMs = performance.now() + RENEWAL_TIMEOUT_MS;
   let problem: string | null = "it was not asked";
   while (performance.now() < deadlineMs) {

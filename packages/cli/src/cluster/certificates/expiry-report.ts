@@ -1,6 +1,6 @@
 /** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
 import type { X509Certificate } from "node:crypto";
-import { endsSoon, remainingText, timeText } from "@quorate/health";
+import { expiresSoon, remainingText, timeText } from "@quorate/health";
 import { isBuiltInCa } from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
@@ -100,7 +100,7 @@ export function reportOn(
 ): { readonly text: string; readonly isHealthy: boolean } {
   const rows = rowsOf(seen, nowMs);
   const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
-  const expiring = dated.filter(({ untilMs }) => endsSoon(untilMs, nowMs));
+  const expiring = dated.filter(({ untilMs }) => expiresSoon(untilMs, nowMs));
   const expiredCount = expiring.filter(({ untilMs }) => untilMs <= nowMs).length;
   const counted = (count: number, one: string, several: string): string[] =>
     count === 0 ? [] : [count === 1 ? `1 certificate ${one}.` : `${count} certificates ${several}.`];

@@ -17,7 +17,7 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { arithmetic, hasMajority } from "@quorate/health";
+import { hasMajority, quorumText } from "@quorate/health";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
@@ -155,7 +155,7 @@ export function checkAgainst(
       ? `go on with the data that is left: ${command("rescue")}`
       : `choose another --data-dir, or go back to a backup: ${command("restore BACKUP")}`;
   throw new ClusterConfigError(
-    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${arithmetic(memberStates)}. Put it back, or ${way}`,
+    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}. Put it back, or ${way}`,
   );
 }
 

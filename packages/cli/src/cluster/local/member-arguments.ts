@@ -1,5 +1,5 @@
 /** What people name, as a change of the members of a local cluster. All throw {@link UsageError} or {@link CommandFailure}. */
-import type { Seat } from "@quorate/health";
+import type { MemberState } from "@quorate/health";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
@@ -66,6 +66,6 @@ function requireKnownName(view: LocalView, word: string): string {
   return name;
 }
 
-function membersNamed(view: LocalView, name: string): Seat[] {
+function membersNamed(view: LocalView, name: string): MemberState[] {
   return view.memberStates.filter((memberState) => memberState === view.memberStateOf(name));
 }

@@ -1,6 +1,6 @@
 /** `quorate cluster start`, `stop`, `add` and `remove`: the members of the cluster that a running `quorate cluster up` keeps. */
 
-import { arithmetic, hasMajority } from "@quorate/health";
+import { hasMajority, quorumText } from "@quorate/health";
 import { membersAt } from "@quorate/local-cluster/member-probes";
 import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
@@ -71,7 +71,7 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
     const before = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
     const after = before.map((each) => ({ ...each, answers: each.answers && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
-    printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${arithmetic(after)}${stops}`);
+    printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${quorumText(after)}${stops}`);
     const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ answers }) => answers);
     if (costsMajority) await confirmPlan(values);
   } else if (values["dry-run"] === true) {

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Change, planOf, type Seat } from "@quorate/health";
+import { type Change, type MemberState, planOf } from "@quorate/health";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn } from "../membership/change-executor.ts";
@@ -28,17 +28,17 @@ export interface LocalChange {
   /** The names of those that should vote in the end. */
   readonly comes: readonly string[];
   /** The members that go. One that `comes` names as well gets a successor in its place. */
-  readonly goes: readonly Seat[];
+  readonly goes: readonly MemberState[];
 }
 
 /** What a wish is made of. */
 export interface LocalView {
   readonly config: ClusterConfig;
-  readonly memberStates: readonly Seat[];
+  readonly memberStates: readonly MemberState[];
   /** The name in the plan of the member that people name so: by its name, id or peer address. Any other word stays as it is. */
   nameFor(word: string): string;
   /** The member of this name; undefined if the cluster has none. */
-  memberStateOf(name: string): Seat | undefined;
+  memberStateOf(name: string): MemberState | undefined;
   /** It has run, and does not answer, has lost its directory, or has other data than the rest. */
   isLost(name: string): boolean;
 }
@@ -134,12 +134,12 @@ export async function changeLocalMembership(
 function viewOf(
   config: ClusterConfig,
   directory: string,
-  memberStates: readonly Seat[],
+  memberStates: readonly MemberState[],
   corruptIds: readonly string[],
 ): LocalView {
   const slots = slotsOf(config);
   const slotNamed = (name: string): MemberConfig | undefined => slots.find((each) => each.name === name);
-  const memberStateOf = (name: string): Seat | undefined => {
+  const memberStateOf = (name: string): MemberState | undefined => {
     const slot = slotNamed(name);
     // Somebody may have added and started one by hand.
     return slot === undefined
@@ -157,7 +157,9 @@ function viewOf(
       const [memberState, slot] = [memberStateOf(name), slotNamed(name)];
       if (memberState === undefined || (memberState.isLearner && memberState.name === "")) return false;
       return (
-        !memberState.answers || corruptIds.includes(memberState.id) || (slot !== undefined && !hasData(directory, slot))
+        !memberState.isReachable ||
+        corruptIds.includes(memberState.id) ||
+        (slot !== undefined && !hasData(directory, slot))
       );
     },
   };
@@ -167,7 +169,7 @@ function viewOf(
 async function slotsFor(
   names: readonly string[],
   config: ClusterConfig,
-  memberStates: readonly Seat[],
+  memberStates: readonly MemberState[],
 ): Promise<MemberConfig[]> {
   const slots: MemberConfig[] = [];
   let planned = config;
@@ -199,7 +201,7 @@ async function slotsFor(
   return slots;
 }
 
-function rejectTooManyMembers(memberStates: readonly Seat[], change: Change): void {
+function rejectTooManyMembers(memberStates: readonly MemberState[], change: Change): void {
   let count = memberStates.length;
   for (const { step } of planOf(memberStates, change).steps) {
     count += Number(step.kind === "add") - Number(step.kind === "remove");

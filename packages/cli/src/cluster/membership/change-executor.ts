@@ -20,21 +20,21 @@ import {
   MoveLeaderResponse,
 } from "@quorate/api/messages";
 import {
-  arithmetic,
   type Change,
   CLIENT_PORT_CLOSED,
-  doubtAbout,
   hasMajority,
   hasOwnCa,
+  inconclusiveAdvice,
   isQuorumKnownLost,
   leaderOf,
+  type MemberState,
+  memberStatesOf,
   nameOf,
   nextStep,
   planOf,
+  quorumText,
   removesLastKnownVoter,
-  type Seat,
   type Step,
-  seatsOf,
   stepText,
 } from "@quorate/health";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
@@ -123,7 +123,7 @@ export class ChangeExecutor {
     const { steps, refusal } = planOf(memberStates, change);
     for (const line of steps.length > 0 ? rejectionsIn(report) : [])
       printLine(`${line} It counts as down in this plan.`);
-    if (steps.length > 0) printLine(`Now ${arithmetic(memberStates)}.\n${stepsText(steps.map(({ text }) => text))}`);
+    if (steps.length > 0) printLine(`Now ${quorumText(memberStates)}.\n${stepsText(steps.map(({ text }) => text))}`);
     if (refusal !== null) throw new CommandFailure(refusal);
     if (steps.length > 0) {
       joinStrategy.remarks?.forEach(printLine);
@@ -134,7 +134,7 @@ export class ChangeExecutor {
     }
     const after = steps.length > 0 ? await this.fetchStatus() : report;
     const urls = after.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
-    printLine(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${arithmetic(memberStatesIn(after))}.`);
+    printLine(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${quorumText(memberStatesIn(after))}.`);
     printLine(`Clients find the cluster at ${urls.join()}`);
     const before = report.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     const gone = before.filter((url) => !urls.includes(url));
@@ -143,7 +143,12 @@ export class ChangeExecutor {
   }
 
   /** `before`: the members at the start. */
-  async #runSteps(wanted: Change, before: readonly Seat[], joinStrategy: JoinStrategy, waitMs: number): Promise<void> {
+  async #runSteps(
+    wanted: Change,
+    before: readonly MemberState[],
+    joinStrategy: JoinStrategy,
+    waitMs: number,
+  ): Promise<void> {
     const started = new Set<string>();
     let change = wanted;
     let haveClientsFollowed = false;
@@ -167,7 +172,7 @@ export class ChangeExecutor {
           printLine(`... ${text}`);
           doing = { text, sinceMs: performance.now(), limitMs: isAwaited ? waitMs : STEP_TIMEOUT_MS };
         }
-        const [peerUrl] = step.kind === "wait" && step.seat.name === "" ? step.seat.peerUrls : [];
+        const [peerUrl] = step.kind === "wait" && step.member.name === "" ? step.member.peerUrls : [];
         if (peerUrl !== undefined && !started.has(peerUrl)) {
           started.add(peerUrl);
           await (async () => joinStrategy.start?.(peerUrl, report as StatusReport))().catch((error: Error) =>
@@ -199,13 +204,13 @@ export class ChangeExecutor {
   }
 
   /** Rejects with {@link CommandFailure}, which says `why`, and what was taken back. */
-  async #rollBack({ comes, goes }: Change, why: string): Promise<never> {
+  async #rollBack({ toAdd: comes, toRemove: goes }: Change, why: string): Promise<never> {
     const report = await this.fetchStatus().catch(() => null);
-    const wasAddedByChange = ({ id, isLearner, peerUrls }: Seat): boolean =>
+    const wasAddedByChange = ({ id, isLearner, peerUrls }: MemberState): boolean =>
       isLearner && !goes.includes(id) && comes.some((url) => peerUrls.includes(url));
     const lines = [why];
     for (const memberState of report === null ? [] : memberStatesIn(report).filter(wasAddedByChange)) {
-      const problem = await this.#runStep({ kind: "remove", seat: memberState }, report!);
+      const problem = await this.#runStep({ kind: "remove", member: memberState }, report!);
       const learner = `the learner at ${memberState.peerUrls.join()}`;
       lines.push(problem === "" ? `${learner} was removed again` : `${learner} could not be removed again: ${problem}`);
     }
@@ -230,9 +235,9 @@ export class ChangeExecutor {
           isLearner: true,
         });
       } else if (step.kind === "promote") {
-        await call("Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID: idOf(step.seat) });
+        await call("Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID: idOf(step.member) });
       } else if (step.kind === "remove") {
-        await call("Cluster/MemberRemove", MemberRemoveRequest, MemberRemoveResponse, { ID: idOf(step.seat) });
+        await call("Cluster/MemberRemove", MemberRemoveRequest, MemberRemoveResponse, { ID: idOf(step.member) });
       } else if (step.kind === "hand-over") {
         await call("Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, { targetID: idOf(step.to) });
       }
@@ -250,7 +255,7 @@ export class ChangeExecutor {
   }
 }
 
-function movesAllVoters({ comes, goes }: Change, memberStates: readonly Seat[]): boolean {
+function movesAllVoters({ toAdd: comes, toRemove: goes }: Change, memberStates: readonly MemberState[]): boolean {
   const voters = memberStates.filter(({ isLearner }) => !isLearner);
   return voters.every(({ id, peerUrls }) => goes.includes(id) && !peerUrls.some((url) => comes.includes(url)));
 }
@@ -270,7 +275,7 @@ export function requireMajority(report: StatusReport): void {
   if (isQuorumKnownLost(members)) {
     const rescue = `if the others are gone for good, "${ownCommand()} cluster rescue" goes on without them`;
     throw new CommandFailure(
-      `${arithmetic(memberStates)}, so no member can be added or removed: start those that are down; ${rescue}`,
+      `${quorumText(memberStates)}, so no member can be added or removed: start those that are down; ${rescue}`,
     );
   }
   const silent = members.filter(({ kind }) => kind === "silent");
@@ -278,7 +283,7 @@ export function requireMajority(report: StatusReport): void {
     "nothing was changed, because this command cannot tell the state of most voters.",
     ...rejectionsIn(report),
     ...silent.map((each) => `${nameOf(each)} does not answer: ${each.problem}.`),
-    ...(silent.length > 0 ? [doubtAbout(silent)] : []),
+    ...(silent.length > 0 ? [inconclusiveAdvice(silent)] : []),
   ];
   if (
     hasOwnCa(members) &&
@@ -296,8 +301,8 @@ function rejectionsIn({ members }: StatusReport): string[] {
     .map((each) => `${nameOf(each)} runs, but cannot be asked: ${each.problem}. ${adviceFor(each.problem!)}.`);
 }
 
-export function memberStatesIn(report: StatusReport): Seat[] {
-  return seatsOf(report.later, report);
+export function memberStatesIn(report: StatusReport): MemberState[] {
+  return memberStatesOf(report.later, report);
 }
 
 /** The members whose data differs from the others'. */
@@ -306,11 +311,11 @@ export function corruptIdsIn(report: StatusReport): string[] {
 }
 
 /** An invited machine takes these steps by itself, when it is there. Until then the command can be called again by the same names. */
-function isDoneByJoiningMember(step: Step, { comes }: Change): boolean {
+function isDoneByJoiningMember(step: Step, { toAdd: comes }: Change): boolean {
   if (step.kind === "add") return true;
-  return step.kind === "remove" && !step.seat.answers && comes.some((url) => step.seat.peerUrls.includes(url));
+  return step.kind === "remove" && !step.member.isReachable && comes.some((url) => step.member.peerUrls.includes(url));
 }
 
-function idOf({ id }: Seat): bigint {
+function idOf({ id }: MemberState): bigint {
   return BigInt(`0x${id}`);
 }

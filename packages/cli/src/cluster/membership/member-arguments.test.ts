@@ -15,7 +15,7 @@ test("a member is named by its name, id, address or URL, and a new machine gets 
   for (const word of ["b", "2f", "002F", "10.0.0.2", " 10.0.0.2:2380", url(2)]) {
     assert.deepEqual(replaceChange(memberStates, word, "10.0.0.4", []), { comes: [url(4)], goes: ["2f"] }, word);
   }
-  assert.deepEqual(replaceChange(memberStates, "b", "2001:db8::4", []).comes, ["https://[2001:db8::4]:2380"]);
+  assert.deepEqual(replaceChange(memberStates, "b", "2001:db8::4", []).toAdd, ["https://[2001:db8::4]:2380"]);
   for (const word of ["10.0.0", "10.0.0.4:2379", "a b:x"])
     assert.throws(() => replaceChange(memberStates, "b", word, []), /neither a member/);
   assert.throws(() => replaceChange(memberStates, "x", "10.0.0.4", []), /no member "x", but a, b, c/);
@@ -50,7 +50,7 @@ test("called again, a replacement goes on with the successor, and never replaces
 });
 
 test("a member that answers is replaced in its place only if its data is wrong", () => {
-  assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, ["2f"]).goes, [
+  assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, ["2f"]).toRemove, [
     "2f",
   ]);
 });

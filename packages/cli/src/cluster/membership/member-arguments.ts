@@ -3,7 +3,7 @@
  * no member yet is named by its address, with a port if that is not 2380, or by its peer URL.
  */
 import { isIP } from "node:net";
-import { type Change, nameOf, placeOf, type Seat } from "@quorate/health";
+import { type Change, type MemberState, nameOf, placeOf } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { MEMBERS_MAX } from "../local/cluster-config.ts";
@@ -14,7 +14,7 @@ import { UsageError } from "../option-parser.ts";
  * Throws {@link CommandFailure} or {@link UsageError}.
  */
 export function replaceChange(
-  memberStates: readonly Seat[],
+  memberStates: readonly MemberState[],
   word: string,
   replacement: string | undefined,
   corruptIds: readonly string[],
@@ -29,7 +29,7 @@ export function replaceChange(
     // An earlier call has removed it. A successor has no name before it has started.
     const learners = memberStates.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
-    if (coming !== undefined) return { comes: [coming.peerUrls[0]!], goes: [] };
+    if (coming !== undefined) return { toAdd: [coming.peerUrls[0]!], toRemove: [] };
     const all = memberStates.map(nameOf).join(", ");
     throw new CommandFailure(
       `the cluster has no member ${JSON.stringify(word)}, but ${all}; "cluster resize" adds members`,
@@ -40,15 +40,16 @@ export function replaceChange(
       `${nameOf(there)} votes already; "cluster resize" with all members that stay removes ${nameOf(memberState)}`,
     );
   }
-  if (peerUrl !== undefined && there !== memberState) return { comes: [peerUrl], goes: [memberState.id] };
+  if (peerUrl !== undefined && there !== memberState) return { toAdd: [peerUrl], toRemove: [memberState.id] };
   // Under the same name and address there may be the successor already.
   const isReplacement =
-    (memberState.answers && !corruptIds.includes(memberState.id)) || (memberState.isLearner && memberState.name === "");
-  return { comes: [memberState.peerUrls[0]!], goes: isReplacement ? [] : [memberState.id] };
+    (memberState.isReachable && !corruptIds.includes(memberState.id)) ||
+    (memberState.isLearner && memberState.name === "");
+  return { toAdd: [memberState.peerUrls[0]!], toRemove: isReplacement ? [] : [memberState.id] };
 }
 
 /** `words`: all members that should be, each alone or with commas between. Observers stay. Throws {@link UsageError}. */
-export function resizeChange(memberStates: readonly Seat[], words: readonly string[]): Change {
+export function resizeChange(memberStates: readonly MemberState[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");
   const comes = named.map((word) => findMember(memberStates, word)?.peerUrls[0] ?? peerUrlOf(word, memberStates));
   const twice = comes.find((url, i) => comes.indexOf(url) < i);
@@ -59,11 +60,11 @@ export function resizeChange(memberStates: readonly Seat[], words: readonly stri
   const goes = memberStates
     .filter(({ peerUrls, isObserver }) => !isObserver && !comes.includes(peerUrls[0]!))
     .map(({ id }) => id);
-  return { comes, goes };
+  return { toAdd: comes, toRemove: goes };
 }
 
 /** Throws {@link UsageError} if the word fits several. */
-export function findMember(memberStates: readonly Seat[], given: string): Seat | undefined {
+export function findMember(memberStates: readonly MemberState[], given: string): MemberState | undefined {
   const word = given.trim();
   const isAt = (url: string): boolean =>
     [url, url.replace(/^[a-z]+:\/\//, ""), hostOf(url), `[${hostOf(url)}]`].includes(word.toLowerCase());
@@ -74,7 +75,7 @@ export function findMember(memberStates: readonly Seat[], given: string): Seat |
 }
 
 /** The peer URL of a new machine, with the scheme that the members have. Throws {@link UsageError}. */
-function peerUrlOf(given: string, memberStates: readonly Seat[]): string {
+function peerUrlOf(given: string, memberStates: readonly MemberState[]): string {
   const word = given.trim();
   const place = isIP(word) === 6 ? `[${word}]` : word;
   const scheme = memberStates[0]!.peerUrls[0]!.startsWith("https:") ? "https" : "http";

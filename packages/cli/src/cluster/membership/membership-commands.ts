@@ -1,13 +1,13 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. change-executor.ts does the rest. */
 import { isIP } from "node:net";
 import {
-  aboutAddresses,
   backupFlags,
   backupSettingsOf,
   type Change,
   canRejoin,
   clusterAt,
   hasOwnCa,
+  peerUrlFindings,
   placeOf,
   planOf,
   sentencesOf,
@@ -94,7 +94,7 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
     const change = replaceChange(memberStatesIn(report), name, textOf(values, "with"), corruptIdsIn(report));
     const { steps, refusal } = planOf(memberStatesIn(report), change);
     isUnknown = steps.length === 0 && findMember(memberStatesIn(report), name) === undefined;
-    if (values.with === undefined && steps.length === 0 && refusal === null && change.goes.length === 0) {
+    if (values.with === undefined && steps.length === 0 && refusal === null && change.toRemove.length === 0) {
       printLine(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
       );
@@ -142,10 +142,10 @@ async function run(
   requireMajority(report);
   const change = changeOf(report);
   // A member that stays under a peer URL which it does not have would make a change look finished, or be added a second time.
-  const [moved] = aboutAddresses(report.members).filter(({ memberId }) => {
+  const [moved] = peerUrlFindings(report.members).filter(({ memberId }) => {
     const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
-    const urls = change.goes.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];
-    return change.comes.some((url) => urls.includes(url));
+    const urls = change.toRemove.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];
+    return change.toAdd.some((url) => urls.includes(url));
   });
   if (moved !== undefined)
     throw new CommandFailure(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
@@ -160,7 +160,7 @@ async function run(
 
 /** Throws {@link CommandFailure} if machines are to come, and this one cannot invite them. */
 function joinByToken(
-  { comes, goes }: Change,
+  { toAdd: comes, toRemove: goes }: Change,
   { members }: StatusReport,
   values: OptionValues,
   waitMs: number,

@@ -8,7 +8,7 @@
  * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
  */
 import { spawn } from "node:child_process";
-import { arithmetic, type FindingKind, hasMajority, isObserving, leaderOf, nameOf } from "@quorate/health";
+import { type FindingKind, hasMajority, isObserverMember, leaderOf, nameOf, quorumText } from "@quorate/health";
 import {
   CONFIRMATION_OPTIONS,
   CommandFailure,
@@ -115,7 +115,7 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const others = advertised.filter((each) =>
     given.addresses.every((known) => addressText(known) !== addressText(each)),
   );
-  const observers = report.members.filter(isObserving);
+  const observers = report.members.filter(isObserverMember);
   const rolling = { connection: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
   const touched: MemberStatus[] = [];
   const failure = await roll(rolledIn(report), template, rolling, touched);
@@ -138,7 +138,7 @@ interface Rolling {
 
 /** Observers are not restarted, also if they are learners. */
 function rolledIn({ members }: StatusReport): MemberStatus[] {
-  return members.filter((member) => !isObserving(member));
+  return members.filter((member) => !isObserverMember(member));
 }
 
 /** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
@@ -278,10 +278,10 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
     // Those before it are back by then.
     const during = memberStates.map((memberState) => {
       const at = order.findIndex(({ id }) => id === memberState.id);
-      return { ...memberState, answers: at < i || (at > i && memberState.answers) };
+      return { ...memberState, answers: at < i || (at > i && memberState.isReachable) };
     });
     const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
-    return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${arithmetic(during)}${stops}`;
+    return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${quorumText(during)}${stops}`;
   });
   const before = snapshot === null ? "" : `  first a snapshot: ${snapshot}\n`;
   return `${before}${stepsText(steps)}\nEach waits until all members are well again.`;

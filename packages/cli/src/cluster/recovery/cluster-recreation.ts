@@ -1,7 +1,7 @@
 /** What a rescue and a restore have in common: who belongs to the new cluster, the plan that is shown, and the wait until it serves. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/health";
+import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/health";
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
 import type { Copy, NewClusterPlan, RecoveryTarget, Roster, Sighting } from "@quorate/server/recovery";
@@ -81,7 +81,7 @@ export async function recreateCluster(
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
   const voters = taken.map(() => ({ isLearner: false, answers: true }));
   const steps = [
-    `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${arithmetic(voters)}`,
+    `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches read anew`,
     ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
     ...(left.length > 0
@@ -134,7 +134,7 @@ export async function recreateCluster(
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
       printLine(
-        `Done: ${arithmetic(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
+        `Done: ${quorumText(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
       );
       break;
     }

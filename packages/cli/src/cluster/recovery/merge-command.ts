@@ -5,7 +5,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Cluster } from "@quorate/client/cluster";
-import { compareEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
+import { compareLogEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/local-ca";
@@ -113,7 +113,7 @@ async function targetOf(connection: ConnectionOptions): Promise<Target> {
     throw new CommandFailure(`${endpoint}: ${problem}. ${advice}`);
   }
   const records = report.members.flatMap((member) => member.report?.unmerged ?? []);
-  return { connection, report, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
+  return { connection, report, records: records.sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry)) };
 }
 
 /** Where the cluster knows of unmerged writes, as advice; null if it knows of none. */
@@ -183,7 +183,7 @@ async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, 
   const [record] = records;
   const points = target.report.members.map(({ report }) => report?.rescuedFrom);
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
-  if (point !== undefined && compareEnds(copy.lastEntry, point.upTo) <= 0) {
+  if (point !== undefined && compareLogEnds(copy.lastEntry, point.upTo) <= 0) {
     const text = `${copy.path} has nothing beyond the data that was rescued`;
     if (record !== undefined) throw new CommandFailure(`${text}: ${locationAdvice(target)}`);
     return printLine(`${text}.`);

@@ -6,7 +6,7 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { arithmetic, compareEnds, hasMajority } from "@quorate/health";
+import { compareLogEnds, hasMajority, quorumText } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Copy, CorruptDirectory, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
@@ -71,7 +71,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const intactMember = chosen?.loss ? running.find(hasIntactDatabase) : undefined;
   if (intactMember !== undefined) {
     const advice =
-      compareEnds(intactMember.report!.lastEntry!, best.lastEntry) < 0
+      compareLogEnds(intactMember.report!.lastEntry!, best.lastEntry) < 0
         ? "an intact but older copy: stop it, and name a copy of its data directory behind this command"
         : "an intact copy: run this command on its machine";
     throw new CommandFailure(`${memberName(intactMember.member)} at ${intactMember.url} runs, and has ${advice}`);
@@ -86,7 +86,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     }
   }
 
-  if (old !== null) printLine(`Now ${arithmetic(seatsOf(old, running))}.`);
+  if (old !== null) printLine(`Now ${quorumText(seatsOf(old, running))}.`);
   printLine(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
   const seenIds = [
     ...copies.flatMap(({ roster: cachedMembers }) => cachedMembers?.memberId ?? []),
@@ -182,21 +182,21 @@ async function hasLeaderStill(
         );
       }
       printLine(
-        `There is nothing to rescue: ${arithmetic(memberStates)}. "${ownCommand()} cluster replace" is for single members.`,
+        `There is nothing to rescue: ${quorumText(memberStates)}. "${ownCommand()} cluster replace" is for single members.`,
       );
       return true;
     }
     if ((isLed || hasMajority(memberStates)) && performance.now() < deadlineMs) continue;
     if (hasMajority(memberStates))
       throw new CommandFailure(
-        `${arithmetic(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong`,
+        `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong`,
       );
     const withOwn = memberStates.map((memberState) => ({
       ...memberState,
       answers: memberState.answers || memberState.id === cachedMembers.memberId,
     }));
     if (canStart(running) && hasMajority(withOwn))
-      throw new CommandFailure(`start the member here instead: with it ${arithmetic(withOwn)}`);
+      throw new CommandFailure(`start the member here instead: with it ${quorumText(withOwn)}`);
     return false;
   }
 }
@@ -223,7 +223,7 @@ function rejectIfStartable(
     .map(memberName)
     .sort();
   throw new CommandFailure(
-    `the data of ${intactNames.join(", ")} is whole, and with that ${arithmetic(memberStates)}. Start the cluster instead: ${start}`,
+    `the data of ${intactNames.join(", ")} is whole, and with that ${quorumText(memberStates)}. Start the cluster instead: ${start}`,
   );
 }
 

@@ -115,7 +115,7 @@ async function replaceAndSwitch(
   // Otherwise this may be an unrelated cluster, or one whose members have the same URLs on other machines.
   if (memberState === undefined)
     throw new CommandFailure(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
-  if (memberState.answers)
+  if (memberState.isReachable)
     throw new CommandFailure(`nothing was changed: that cluster's member at ${memberState.peerUrls[0]} runs`);
   const start = async (peerUrl: string, { members }: StatusReport): Promise<void> => {
     if (!ownUrls.includes(peerUrl)) return;

@@ -17,8 +17,8 @@ import {
 } from "@quorate/api/messages";
 import {
   type Alarm,
+  corruptionIn,
   type Diagnosis,
-  damageIn,
   diagnose,
   entriesBehind,
   FAR_BEHIND_ENTRIES,
@@ -294,7 +294,7 @@ function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: unt
 
 /** These are taken from the status of every member, so that those of Quorate and of etcd mean the same. */
 function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof FallbackFields | "id"> {
-  const damage = damageIn(status.errors.join("\n"));
+  const damage = corruptionIn(status.errors.join("\n"));
   return {
     leader: status.leader === 0n ? null : idText(status.leader),
     term: status.raftTerm,

@@ -2,7 +2,7 @@
 import {
   conditionText,
   entriesBehind,
-  isObserving,
+  isObserverMember,
   nameOf,
   type Observer,
   observersOf,
@@ -109,6 +109,6 @@ export function roleOf(member: MemberStatus): string {
   if (kind === "foreign") return isLearner ? "learner" : "voter";
   const trouble = clientUrls.length === 0 ? "never started" : kind === "refusing" ? "refuses us" : "unreachable";
   if (report === null) return isLearner ? `learner, ${trouble}` : trouble;
-  if (isLearner) return isObserving(member) ? "observer" : "learner";
+  if (isLearner) return isObserverMember(member) ? "observer" : "learner";
   return report.leader === id ? "leader" : "follower";
 }

@@ -6,7 +6,7 @@ import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
   type ClusterReport,
   type Finding,
-  isObserving,
+  isObserverMember,
   nameOf,
   type ReportedMember,
   type SelfReport,
@@ -44,7 +44,8 @@ export async function withObservers(
   });
   const more = {
     askedObservers,
-    isSeenByObserver: relay !== undefined && direct.members.every((member) => isMissing(member) || isObserving(member)),
+    isSeenByObserver:
+      relay !== undefined && direct.members.every((member) => isMissing(member) || isObserverMember(member)),
     alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };

@@ -24,7 +24,7 @@ import {
   checkReady,
   checkRemove,
   idText,
-  type MemberCondition,
+  type MemberConnectivity,
   type MembershipChange,
   parseUrl,
 } from "@quorate/membership";
@@ -254,7 +254,7 @@ export class Reconfiguration {
   }
 
   /** All members, with how long this one has been connected to each. */
-  #conditions(): MemberCondition[] {
+  #conditions(): MemberConnectivity[] {
     const { membership } = this.#member.state;
     const { network, options, id: ownId } = this.#member;
     const nowMs = options.clock.monotonicMs();

@@ -70,7 +70,7 @@ test("a leader that is to go hands over, and the next one removes it", async () 
 test("a member that was removed refuses writes at once, so that its clients go to the others", async () => {
   const cluster = await healthy(3);
   const removed = cluster.followers[0]!;
-  assert.equal(ask(cluster, { comes: [], goes: [idText(removed.id)] }), "done");
+  assert.equal(ask(cluster, { toAdd: [], toRemove: [idText(removed.id)] }), "done");
   const write = () => cluster.call(removed, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
   assert.throws(write, /14: etcdserver: server stopped/);
 });
@@ -79,6 +79,9 @@ test("no voter is removed without which no majority answers", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
   cluster.partition(down);
-  assert.match(ask(cluster, { comes: [], goes: [idText(up.id)] }), /1 of 2 voters answers, and 2 are needed: refused/);
+  assert.match(
+    ask(cluster, { toAdd: [], toRemove: [idText(up.id)] }),
+    /1 of 2 voters answers, and 2 are needed: refused/,
+  );
   assert.equal(voters(cluster).length, 3);
 });

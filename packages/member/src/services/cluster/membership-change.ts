@@ -4,7 +4,7 @@
  * election asks the next leader.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import { type Change, FAR_BEHIND_ENTRIES, nextStep, type Seat, stepText } from "@quorate/health";
+import { type Change, FAR_BEHIND_ENTRIES, type MemberState, nextStep, stepText } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { MemberView } from "../../member-view.ts";
 import { Reconfiguration } from "./cluster.ts";
@@ -39,10 +39,10 @@ export function advanceMembershipChange(
     case "wait":
       return done({ kind: "not yet", why: stepText(step) });
     case "promote":
-      new Reconfiguration(member).promote(idOf(step.seat), null, resume);
+      new Reconfiguration(member).promote(idOf(step.member), null, resume);
       break;
     case "remove":
-      new Reconfiguration(member).remove(idOf(step.seat), null, resume);
+      new Reconfiguration(member).remove(idOf(step.member), null, resume);
       break;
     case "hand-over":
       member.leadership.transfer(idOf(step.to), member.requestTimeoutMs, () => done({ kind: "not leader" }));
@@ -53,7 +53,7 @@ export function advanceMembershipChange(
   member.flush();
 }
 
-function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberView): Seat[] {
+function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberView): MemberState[] {
   const { progress, commitIndex } = consensus;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;
@@ -64,6 +64,6 @@ function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberVie
   });
 }
 
-function idOf({ id }: Seat): bigint {
+function idOf({ id }: MemberState): bigint {
   return BigInt(`0x${id}`);
 }

@@ -62,10 +62,10 @@ function authorizePromotion(
   done: (rejection: ErrorKind | null) => void,
 ): void {
   const { auth } = member.state;
-  if (!auth.isEnabled || token === null) return done(auth.authoriseAdmin(null));
+  if (!auth.isEnabled || token === null) return done(auth.authorizeAdmin(null));
   new Authenticator(member).ofToken(token, (identity) => {
     if (identity === null) done("InvalidAuthToken");
-    else done(identity === "busy" ? "TooManyRequests" : member.state.auth.authoriseAdmin(identity));
+    else done(identity === "busy" ? "TooManyRequests" : member.state.auth.authorizeAdmin(identity));
   });
 }
 

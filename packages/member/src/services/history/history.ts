@@ -65,7 +65,7 @@ function respondVersions(member: Deps, call: ServerCall, { key, revision, limit 
 function respondStamps(member: Deps, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;
   const caller = callerOf(call);
-  const seesAll = !auth.isEnabled || auth.authoriseAdmin(caller) === null;
+  const seesAll = !auth.isEnabled || auth.authorizeAdmin(caller) === null;
   const stamps = backend.revisionMetadata
     .of(revisions)
     .map((stamp) => (seesAll || stamp.user === caller?.user ? stamp : { ...stamp, user: "", address: "" }));

@@ -141,7 +141,7 @@ export class KvReads {
   #isFetching(call: ServerCall, view: RangeView, buffer: Uint8Array, start: number, end: number): boolean {
     const { backend, store, auth } = this.#member.state;
     if (!isPlainGet(view) || view.revision !== 0 || !backend.storage.shouldFetch()) return false;
-    if (!auth.isKnown(callerOf(call)) || checkRead(auth, call, view) !== null) return false;
+    if (!auth.hasCachedPermissions(callerOf(call)) || checkRead(auth, call, view) !== null) return false;
     return this.#fetch(store, call, view, buffer.subarray(start, end));
   }
 
@@ -167,7 +167,7 @@ export class KvReads {
   #serveRange(call: ServerCall, view: RangeView): boolean {
     const isGet = isPlainGet(view);
     // A read of an old revision goes back through all changes of the key since then, which may be many.
-    const isQuick = isGet && view.revision === 0 && this.#member.state.auth.isKnown(callerOf(call));
+    const isQuick = isGet && view.revision === 0 && this.#member.state.auth.hasCachedPermissions(callerOf(call));
     if (!isQuick && !this.#member.requestScheduler.mayBegin()) return false;
     const rejection = checkRead(this.#member.state.auth, call, view);
     if (rejection !== null) {

@@ -243,7 +243,7 @@ export class KvWrites {
     }
     const { auth, store, appliedTerm } = this.#member.state;
     const key = pending.detail as Buffer;
-    const mayRead = auth.authorise(callerOf(call), Access.Read, key, 0, key.length, 0, 0) === null;
+    const mayRead = auth.authorize(callerOf(call), Access.Read, key, 0, key.length, 0, 0) === null;
     const writer = responseWriter;
     writer.reset();
     writePutResponse(writer, this.#member.responseHeader, outcome.revision, appliedTerm);

@@ -149,11 +149,11 @@ function respondTimeToLive(
 /** Answers with very many keys, in slices. */
 function listKeys(member: MemberView, call: ServerCall, ID: bigint, TTL: number, grantedTTL: number): void {
   const head = LeaseTimeToLiveResponse.encode({ header: headerOf(member), ID, TTL, grantedTTL });
-  const isAdmin = member.state.auth.authoriseAdmin(callerOf(call)) === null;
+  const isAdmin = member.state.auth.authorizeAdmin(callerOf(call)) === null;
   respondList(member, call, head, member.state.lessor.keyTexts(ID), (writer, text) => {
     const key = Buffer.from(text, "latin1");
     writer.bytesField(LEASE_KEYS, key, 0, key.length);
-    return isAdmin ? null : member.state.auth.authorise(callerOf(call), Access.Read, key, 0, key.length, 0, 0);
+    return isAdmin ? null : member.state.auth.authorize(callerOf(call), Access.Read, key, 0, key.length, 0, 0);
   });
 }
 

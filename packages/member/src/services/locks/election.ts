@@ -55,7 +55,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         handle(call, buffer, start, end) {
           try {
             const { name } = LeaderRequest.decodeRequest(buffer, start, end);
-            new CallTracing(methods, call, name).begin();
+            new ElectionObserver(methods, call, name).begin();
           } catch (error) {
             failStreamThrown(call, error);
           }
@@ -120,7 +120,7 @@ function proclaim(
  * While a client does not read, the watch is paused, and the watch hub keeps its place in history: nothing piles up here. If a
  * compaction passes that place, the observation begins anew with the current leader.
  */
-class CallTracing implements CallOwner {
+class ElectionObserver implements CallOwner {
   readonly #methods: LocalMethods;
   readonly #call: ServerCall;
   readonly #name: Uint8Array;
@@ -136,7 +136,7 @@ class CallTracing implements CallOwner {
 
   begin(): void {
     this.#call.owner = this;
-    this.#checkPosition();
+    this.#findLeader();
   }
 
   cancelled(): void {
@@ -148,7 +148,7 @@ class CallTracing implements CallOwner {
     this.#inner?.unpause();
   }
 
-  #checkPosition(): void {
+  #findLeader(): void {
     this.#inner = this.#methods.unary(this.#call, RANGE, firstUnder(this.#name), (failure, found) => {
       this.#inner = null;
       if (failure !== null) return failOuter(this.#call, failure);
@@ -175,7 +175,7 @@ class CallTracing implements CallOwner {
       for (const { type, kv } of response.events) {
         if (type === EventType.DELETE) {
           this.#endInner();
-          this.#checkPosition();
+          this.#findLeader();
           return;
         }
         this.#send(response.header!, kv!);
@@ -189,7 +189,7 @@ class CallTracing implements CallOwner {
         const response = WatchResponse.decode(message, 0, message.length);
         if (response.compactRevision > 0) {
           this.#endInner();
-          this.#checkPosition();
+          this.#findLeader();
         } else if (response.canceled) {
           this.#fail({ code: ERRORS.WatchCanceled.code, message: response.cancelReason });
         } else changed(response);

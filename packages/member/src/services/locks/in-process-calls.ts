@@ -9,7 +9,7 @@
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
-import { damageIn } from "@quorate/health";
+import { corruptionIn } from "@quorate/health";
 import { assert, type Clock, type Timers } from "@quorate/platform";
 import {
   type BodySource,
@@ -96,7 +96,7 @@ export class LocalMethods {
  * keeps its code too.
  */
 export function failOuter(outer: ServerCall, { code, message }: LocalFailure): void {
-  if (code === StatusCode.DataLoss && damageIn(message) !== undefined) return outer.fail(code, message);
+  if (code === StatusCode.DataLoss && corruptionIn(message) !== undefined) return outer.fail(code, message);
   for (const kind of KEPT) if (message === ERRORS[kind].message) return outer.fail(ERRORS[kind].code, message);
   outer.fail(ERRORS.ElectionNoLeader.code, message);
 }

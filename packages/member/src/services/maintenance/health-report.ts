@@ -3,7 +3,7 @@
  * and to other members at its peer port. A report is made anew for each question, so every part of it has to be cheap.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
-import { type ClusterReport, damageIn, reportText, type SelfReport } from "@quorate/health";
+import { type ClusterReport, corruptionIn, reportText, type SelfReport } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
@@ -22,7 +22,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   const { id, consensus, counters, options, state } = member;
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
-  const damage = damageIn(state.corruption.text ?? "");
+  const damage = corruptionIn(state.corruption.text ?? "");
   return {
     id: idText(id),
     version: VERSIONS.own,
@@ -64,12 +64,12 @@ export function reportMethod(
 ): [string, Method] {
   const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call, { ofCluster }) => {
     const { auth } = member.state;
-    const isUnsplittable = !auth.isEnabled || auth.authoriseAdmin(callerOf(call)) === null;
+    const isWhole = !auth.isEnabled || auth.authorizeAdmin(callerOf(call)) === null;
     const respondWithReport = (report: SelfReport | ClusterReport): void =>
       respond(call, ReportResponse, {
         header: headerOf(member),
-        json: reportText(report, isUnsplittable),
-        isWhole: isUnsplittable,
+        json: reportText(report, isWhole),
+        isWhole,
       });
     if (!ofCluster || collectClusterReport === undefined) return respondWithReport(selfReportOf(member, ofProcess()));
     collectClusterReport((report) => {

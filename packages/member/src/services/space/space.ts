@@ -44,7 +44,7 @@ function usageOf({ spaceQuota: space, volumes, state: { store } }: Deps): Init<S
 }
 
 function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
-  const since = truncated(member, timeMs);
+  const since = baselineOf(member, timeMs);
   const usage = usageOf(member);
   const walk = new PrefixUsageScan(member.state.store, prefix, since.sinceRevision);
   runSpaceScan(member, walk, call, (failure) => {
@@ -57,7 +57,7 @@ function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeM
 }
 
 /** The state from which growth since a time is measured: the one at that time, or the oldest that is kept. */
-function truncated({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
+function baselineOf({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
   const { store, backend } = state;
   const timeOf = (revision: number): number => backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
   const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);

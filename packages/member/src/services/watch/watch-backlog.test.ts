@@ -92,7 +92,7 @@ test("answers that wait are all counted, and hardly any that have left", () => {
   let sentBytes = 0;
   const answered = (responseBytes: number, eventBytes: number, queuedBytes: number): number => {
     sentBytes += eventBytes + responseBytes;
-    return responses.answered(responseBytes, sentBytes, queuedBytes);
+    return responses.responded(responseBytes, sentBytes, queuedBytes);
   };
   for (let i = 1; i <= 100; i++) assert.equal(answered(10, 0, i * 10), i * 10, "nothing is read");
   for (let i = 1; i <= 1000; i++) {

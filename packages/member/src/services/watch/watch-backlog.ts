@@ -72,7 +72,7 @@ export class UnreadResponses {
    * Call when a request was answered with `responseBytes`, the last of all `sentBytes` on the stream, and `queuedBytes` wait for
    * the client. Returns how many bytes of answers wait.
    */
-  answered(responseBytes: number, sentBytes: number, queuedBytes: number): number {
+  responded(responseBytes: number, sentBytes: number, queuedBytes: number): number {
     this.#newerBytes += responseBytes;
     if (sentBytes - this.#mark >= queuedBytes) {
       this.#olderBytes = Math.min(this.#newerBytes, queuedBytes);

@@ -145,7 +145,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest.watchId);
       else if (request.progressRequest !== undefined) this.#progress();
       const sentBytes = this.#sentBytes;
-      const unreadBytes = this.#unreadResponses.answered(sentBytes - sentBefore, sentBytes, call.queuedBytes);
+      const unreadBytes = this.#unreadResponses.responded(sentBytes - sentBefore, sentBytes, call.queuedBytes);
       this.#accountResponses(unreadBytes);
       if (this.#isPaused || this.#canQueueResponses) return;
       this.#isPaused = true;
