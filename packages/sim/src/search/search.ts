@@ -126,7 +126,7 @@ class ProfileSearch {
       known.visits++;
       if (atMs > untilMs || atMs >= known.atMs) continue;
       if (known.atMs === Number.POSITIVE_INFINITY) this.#candidates.push(known);
-      Object.assign(known, { recipe: spec, atMs });
+      Object.assign(known, { spec, atMs });
     }
   }
 }
