@@ -4,7 +4,7 @@ import type { SimRun } from "./engine/simulation-run.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 
 /** Something that has to happen once all is well, and has not yet. */
-export interface Awaited {
+export interface PendingCondition {
   readonly oracle: Oracle;
   /** A constant sentence, such as "watchers catch up once all is well". */
   readonly rule: string;
@@ -18,15 +18,15 @@ export interface Actor extends ClusterHooks {
   /** The faults have ended: the actor undoes whatever it has broken. */
   heal?(): void;
   /** Asked while the world heals. When no actor waits for anything, the world stops. */
-  awaitedToServe?(): Awaited | null;
+  pendingForService?(): PendingCondition | null;
   /** Asked after the world has stopped. When no actor waits for anything, the world is at rest. */
-  awaitedToRest?(): Awaited | null;
+  pendingForQuiescence?(): PendingCondition | null;
   /** Judges the whole run, at rest. Throws a Violation. */
   verify?(): void;
 }
 
 /** The world whose phase the simulation moves on, and the actors that it asks. A disaster replaces them (recovery/disaster.ts). */
-export interface Stage {
+export interface ActiveCluster {
   sim: SimRun;
   actors: readonly Actor[];
   /** It is given what an event throws. */

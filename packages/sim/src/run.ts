@@ -36,11 +36,11 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
 The exit code is 1 if a promise was broken.`;
 
-const KEPT_WORLDS = new URL("../regression-seeds.txt", import.meta.url);
+const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
 /** The processor time that shrinking may take. */
 const SHRINK_SECONDS = 30;
 /** The story of a shrunk world is cut to its last lines. */
-const STORY_LINES = 150;
+const TRACE_LINES = 150;
 /** One in so many seeds of a range is also simulated with observers. */
 const OBSERVED_EVERY = 4;
 /** One in so many also has its life-cycle world simulated; each has with --theme lifecycle. */
@@ -64,28 +64,28 @@ else await run();
 function run(): Promise<void> {
   const { seeds, search } = values;
   if (positionals.length + Number(seeds !== undefined) + Number(search !== undefined) !== 1) {
-    refuse("give one of WORLD, --seeds and --search");
+    usageError("give one of WORLD, --seeds and --search");
   }
   const mode = seeds !== undefined ? "--seeds" : search !== undefined ? "--search" : "WORLD";
   for (const [name, modes] of Object.entries(ONLY_WITH)) {
-    if (name in values && !modes.includes(mode)) refuse(`--${name} goes only with ${modes.join(" or ")}`);
+    if (name in values && !modes.includes(mode)) usageError(`--${name} goes only with ${modes.join(" or ")}`);
   }
   if (seeds !== undefined) return runSeeds(seeds);
   if (search !== undefined) return runSearch(numberOf("--search", search));
-  return runWorld(parseRunSpec(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
+  return runOne(parseRunSpec(positionals[0]!) ?? usageError(`${positionals[0]} is neither a seed nor a world`));
 }
 
-async function runWorld(spec: RunSpec): Promise<void> {
+async function runOne(spec: RunSpec): Promise<void> {
   if (values.json === true) return printJson(await simulate(spec), 1);
   const outcome = values.shrink === true || values.keep === true ? await simulate(spec) : null;
-  if (outcome === null || outcome.violation === null) return tell(spec, lastLines);
+  if (outcome === null || outcome.violation === null) return printTrace(spec, lastLines);
   keepIfAsked(outcome);
-  await (values.shrink === true ? shrinkAndTell(outcome) : tell(spec, lastLines));
+  await (values.shrink === true ? shrinkAndPrint(outcome) : printTrace(spec, lastLines));
 }
 
 async function runSeeds(text: string): Promise<void> {
   const [, from, to] = /^(\d{1,9})\.\.(\d{1,9})$/.exec(text) ?? [];
-  if (from === undefined || Number(from) > Number(to)) refuse(`--seeds takes FROM..TO, not ${text}`);
+  if (from === undefined || Number(from) > Number(to)) usageError(`--seeds takes FROM..TO, not ${text}`);
   const seconds = numberOf("--seconds", values.seconds ?? `${DEFAULT_SECONDS}`);
   const profiles = chosenProfiles();
   const counts = new Map<string, number>();
@@ -104,7 +104,7 @@ async function runSeeds(text: string): Promise<void> {
     first ??= outcome;
     printFailure(outcome);
   }
-  if (total.worlds === 0) refuse(`no seed in ${text} has the theme ${values.theme}`);
+  if (total.worlds === 0) usageError(`no seed in ${text} has the theme ${values.theme}`);
   if (values.counts === true)
     console.log(
       [...counts]
@@ -112,7 +112,7 @@ async function runSeeds(text: string): Promise<void> {
         .map(([name, count]) => `${name} ${count}`)
         .join(", "),
     );
-  const used = processorSeconds();
+  const used = cpuSeconds();
   console.log(
     `${total.worlds} worlds, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of processor time, ` +
       `${(total.simulatedMs / 1000 / used).toFixed(0)} for each; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
@@ -139,10 +139,10 @@ async function runSearch(seconds: number): Promise<void> {
   );
   let outcome = await search.next();
   let runs = 1;
-  for (; outcome.violation === null && processorSeconds() < seconds; runs++) outcome = await search.next();
+  for (; outcome.violation === null && cpuSeconds() < seconds; runs++) outcome = await search.next();
   if (values.json === true) return printJson(outcome, runs);
   console.log(
-    `${runs} worlds in ${processorSeconds().toFixed(1)} s of processor time reached ${search.situations} situations`,
+    `${runs} worlds in ${cpuSeconds().toFixed(1)} s of processor time reached ${search.situations} situations`,
   );
   if (outcome.violation === null) return console.log("every promise was kept");
   printFailure(outcome);
@@ -151,31 +151,31 @@ async function runSearch(seconds: number): Promise<void> {
 
 async function followUp(failure: Outcome): Promise<void> {
   keepIfAsked(failure);
-  if (values["no-shrink"] !== true) await shrinkAndTell(failure);
+  if (values["no-shrink"] !== true) await shrinkAndPrint(failure);
 }
 
 /** The world is kept unshrunk: the numbers of single steps mean less after every change of the code. */
 function keepIfAsked({ spec, violation }: Outcome): void {
   if (values.keep !== true) return;
   const line = `${formatRunSpec(spec)}  ${violation?.rule}`;
-  appendFileSync(KEPT_WORLDS, `${line}\n`);
+  appendFileSync(REGRESSION_SEEDS, `${line}\n`);
   console.log(`added to packages/sim/regression-seeds.txt: ${line}`);
 }
 
-async function shrinkAndTell(failure: Outcome): Promise<void> {
-  const untilSeconds = processorSeconds() + SHRINK_SECONDS;
-  const small = await shrink(failure, () => processorSeconds() < untilSeconds);
+async function shrinkAndPrint(failure: Outcome): Promise<void> {
+  const untilSeconds = cpuSeconds() + SHRINK_SECONDS;
+  const small = await shrink(failure, () => cpuSeconds() < untilSeconds);
   console.log(`\nshrunk from ${failure.steps.length} steps to ${small.steps.length}\n`);
-  await tell(small.spec, lastLines ?? STORY_LINES);
+  await printTrace(small.spec, lastLines ?? TRACE_LINES);
 }
 
 /** Prints the story of a world: its first line, which describes it, and the others or the last of them. */
-async function tell(spec: RunSpec, lineCount: number | null): Promise<void> {
+async function printTrace(spec: RunSpec, lineCount: number | null): Promise<void> {
   const lines: string[] = [];
   const outcome = await simulate(spec, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
-  const [config, ...story] = lines;
-  const leftOut = Math.max(0, story.length - (lineCount ?? story.length));
-  console.log([config, leftOut > 0 ? `… ${leftOut} lines …` : "", ...story.slice(leftOut)].join("\n"));
+  const [config, ...trace] = lines;
+  const leftOut = Math.max(0, trace.length - (lineCount ?? trace.length));
+  console.log([config, leftOut > 0 ? `… ${leftOut} lines …` : "", ...trace.slice(leftOut)].join("\n"));
   if (outcome.violation === null) {
     console.log(
       `every promise was kept, in ${outcome.events} events and ${(outcome.simulatedMs / 1000).toFixed(1)} simulated seconds`,
@@ -195,14 +195,12 @@ function printFailure({ spec, violation }: Outcome): void {
 function printJson({ spec, violation }: Outcome, runs: number): void {
   const sim = violation === null ? null : formatRunSpec(spec);
   const detail = violation?.message.slice(violation.oracle.length + 2) ?? "";
-  console.log(
-    JSON.stringify({ world: sim, oracle: violation?.oracle ?? null, detail, seconds: processorSeconds(), runs }),
-  );
+  console.log(JSON.stringify({ world: sim, oracle: violation?.oracle ?? null, detail, seconds: cpuSeconds(), runs }));
   if (violation !== null) process.exitCode = 1;
 }
 
 /** What all threads of this process have used since it started. */
-function processorSeconds(): number {
+function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
 }
@@ -225,21 +223,21 @@ function parseArguments() {
   try {
     return parseArgs({ allowPositionals: true, options: { ...texts, ...flags } });
   } catch (error) {
-    return refuse((error as Error).message);
+    return usageError((error as Error).message);
   }
 }
 
 function chosenProfiles(): readonly FaultProfile[] {
-  if (values.theme === "lifecycle" && values.observers === true) refuse("life-cycle worlds have no observers");
+  if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle worlds have no observers");
   const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
-  return profiles.length > 0 ? profiles : refuse(`there is no theme ${values.theme}`);
+  return profiles.length > 0 ? profiles : usageError(`there is no theme ${values.theme}`);
 }
 
 function numberOf(name: string, text: string): number {
-  return /^\d{1,9}$/.test(text) ? Number(text) : refuse(`${name} takes a whole number, not ${text}`);
+  return /^\d{1,9}$/.test(text) ? Number(text) : usageError(`${name} takes a whole number, not ${text}`);
 }
 
-function refuse(problem: string): never {
+function usageError(problem: string): never {
   console.error(`${problem}\n\n${USAGE}`);
   process.exit(2);
 }

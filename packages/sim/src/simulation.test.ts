@@ -19,11 +19,11 @@ const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
-const WORLDS_PER_INCIDENT = 2;
+const RUNS_PER_INCIDENT = 2;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
-async function kept(spec: RunSpec): Promise<Outcome> {
+async function expectNoViolation(spec: RunSpec): Promise<Outcome> {
   const outcome = await simulate(spec);
   if (outcome.violation !== null)
     throw new Error(`npm run sim -- ${formatRunSpec(spec)}`, { cause: outcome.violation });
@@ -33,7 +33,7 @@ async function kept(spec: RunSpec): Promise<Outcome> {
 test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async () => {
   const happened = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
-    for (const name of Object.keys((await kept(runSpecOf(seed, SECONDS))).counts)) happened.add(name);
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, SECONDS))).counts)) happened.add(name);
   }
   // A world in which nothing happens would break no promise either.
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
@@ -51,7 +51,8 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
 test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, async () => {
   const happened = new Set<string>();
   for (const seed of OBSERVED_SEEDS) {
-    for (const name of Object.keys((await kept(runSpecOf(seed, OBSERVED_SECONDS, true))).counts)) happened.add(name);
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, OBSERVED_SECONDS, true))).counts))
+      happened.add(name);
   }
   const wanted = ["sourcesChosen", "linesBroken", "databasesFetched", "blockadesServed", "boundsKept", "boundsRefused"];
   assert.deepEqual(
@@ -60,16 +61,16 @@ test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, a
   );
 });
 
-test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each incident`, async () => {
+test(`no promise is broken in ${RUNS_PER_INCIDENT} life-cycle worlds for each incident`, async () => {
   const happened = new Set<string>();
   const seeds = Array.from({ length: 500 }, (_each, at) => at + 1);
   const chosen = INCIDENTS.flatMap((incident) =>
     seeds
       .filter((seed) => chooseIncident(new PrngRegistry(seed).forStep("incidents", 1)) === incident)
-      .slice(0, WORLDS_PER_INCIDENT),
+      .slice(0, RUNS_PER_INCIDENT),
   );
   for (const seed of chosen) {
-    for (const name of Object.keys((await kept(lifecycleRunSpecOf(seed, 1))).counts)) happened.add(name);
+    for (const name of Object.keys((await expectNoViolation(lifecycleRunSpecOf(seed, 1))).counts)) happened.add(name);
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
     copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere`;
@@ -80,8 +81,8 @@ test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each 
 });
 
 test("the worlds that have failed before keep every promise", async () => {
-  const worlds = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
-  for (const sim of worlds) await kept(parseRunSpec(sim)!);
+  const specs = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
+  for (const sim of specs) await expectNoViolation(parseRunSpec(sim)!);
 });
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {

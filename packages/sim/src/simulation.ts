@@ -7,16 +7,16 @@
  *
  * Only the opening of a member is asynchronous; it continues in the microtasks between two events.
  */
-import type { Actor, Awaited, Stage } from "./actor.ts";
+import type { ActiveCluster, Actor, PendingCondition } from "./actor.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
-import { castOf } from "./cluster-actors.ts";
+import { createActors } from "./cluster-actors.ts";
 import { describeRunConfig } from "./engine/run-config.ts";
 import { formatRunSpec, type RunSpec } from "./engine/run-spec.ts";
 import { SimRun, type Step } from "./engine/simulation-run.ts";
 import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
-import { lifecycleCastOf } from "./lifecycle/lifecycle-actors.ts";
+import { createLifecycleActors } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
 
 export interface Outcome {
@@ -35,9 +35,9 @@ export interface Outcome {
 }
 
 const SERVES_WITHIN_MS = 60_000;
-const RESTS_WITHIN_MS = 60_000;
+const QUIESCES_WITHIN_MS = 60_000;
 /** How often the actors are asked whether they still wait. */
-const ASK_EVERY_MS = 50;
+const POLL_EVERY_MS = 50;
 /** More than an opening needs before it waits for an event. */
 const OPENING_MICROTASKS = 50;
 /** So many events without time passing are taken for a loop without end. */
@@ -60,58 +60,61 @@ export async function simulate(spec: RunSpec, listener: TraceListener | null = n
   };
 }
 
-class Simulation implements Stage {
+class Simulation implements ActiveCluster {
   events = 0;
   servedAfterMs: number | null = null;
   sim: SimRun;
   readonly #nodes: readonly { start(): void }[];
   actors: readonly Actor[];
-  serviceManager: Stage["serviceManager"];
+  serviceManager: ActiveCluster["serviceManager"];
 
   constructor(sim: SimRun) {
     this.sim = sim;
     const cluster = sim.config.profile === "lifecycle" ? new Deployment(sim) : new Cluster(sim);
-    const cast = cluster instanceof Cluster ? [cluster.invariants, ...castOf(cluster, this)] : lifecycleCastOf(cluster);
+    const actors =
+      cluster instanceof Cluster
+        ? [cluster.invariants, ...createActors(cluster, this)]
+        : createLifecycleActors(cluster);
     this.#nodes = cluster.nodes;
     this.serviceManager = cluster.serviceManager;
-    this.actors = [cluster.serviceManager, ...cast];
+    this.actors = [cluster.serviceManager, ...actors];
   }
 
   async run(faultsMs: number): Promise<void> {
     const { verdict, trace, time } = this.sim;
     try {
       for (const node of this.#nodes) node.start();
-      await this.#pass(faultsMs);
-      while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
+      await this.#advance(faultsMs);
+      while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#advance(POLL_EVERY_MS);
       const healedMs = time.nowMs;
       trace.line("", () => "ALL HEALS");
       this.sim.phase = "healing";
       for (const actor of this.actors) actor.heal?.();
-      await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.awaitedToServe?.());
+      await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.pendingForService?.());
       this.servedAfterMs = time.nowMs - healedMs;
       this.sim.phase = "stopped";
-      await this.#waitFor(RESTS_WITHIN_MS, (actor) => actor.awaitedToRest?.());
+      await this.#waitFor(QUIESCES_WITHIN_MS, (actor) => actor.pendingForQuiescence?.());
       for (const actor of this.actors) actor.verify?.();
     } catch (error) {
-      if (verdict.violation === null) verdict.broken("no-failure", "nothing is thrown", `${error}`, { cause: error });
+      if (verdict.violation === null) verdict.violate("no-failure", "nothing is thrown", `${error}`, { cause: error });
     }
     if (verdict.violation !== null) trace.line("", () => `VIOLATION of ${verdict.violation?.message}`);
   }
 
-  async #waitFor(limitMs: number, ask: (actor: Actor) => Awaited | null | undefined): Promise<void> {
+  async #waitFor(limitMs: number, ask: (actor: Actor) => PendingCondition | null | undefined): Promise<void> {
     const { time, verdict } = this.sim;
     const untilMs = time.nowMs + limitMs;
     for (;;) {
       // All are asked, because asking may set something going.
-      const [awaited] = this.actors.flatMap((actor) => ask(actor) ?? []);
-      if (awaited === undefined) return;
-      if (time.nowMs > untilMs) throw verdict.broken(awaited.oracle, awaited.rule, awaited.detail);
-      await this.#pass(ASK_EVERY_MS);
+      const [pending] = this.actors.flatMap((actor) => ask(actor) ?? []);
+      if (pending === undefined) return;
+      if (time.nowMs > untilMs) throw verdict.violate(pending.oracle, pending.rule, pending.detail);
+      await this.#advance(POLL_EVERY_MS);
     }
   }
 
   /** Lets the events of so much time happen. */
-  async #pass(forMs: number): Promise<void> {
+  async #advance(forMs: number): Promise<void> {
     const { time, verdict } = this.sim;
     let isOver = false;
     time.after(forMs, () => {
@@ -127,7 +130,7 @@ class Simulation implements Stage {
       while (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;
       if (++this.events % EVENTS_PER_MS_MAX > 0) continue;
-      if (time.nowMs < checkedMs + 1) throw verdict.broken("liveness", "time passes", "events follow without end");
+      if (time.nowMs < checkedMs + 1) throw verdict.violate("liveness", "time passes", "events follow without end");
       checkedMs = time.nowMs;
     }
   }

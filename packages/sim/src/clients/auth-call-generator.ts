@@ -15,10 +15,10 @@ import type { Prng } from "../engine/prng.ts";
 import { ROOT } from "../oracles/auth-model.ts";
 import { describeOperation } from "../oracles/kv-formatting.ts";
 import type { KeyRange, KvOperation, Txn } from "../oracles/kv-model.ts";
-import { type Demand, type Need, USER_PREFIX } from "../oracles/permissions.ts";
+import { type AccessDemand, type Need, USER_PREFIX } from "../oracles/permissions.ts";
 import { callOf, type KvCall } from "./kv-request-codec.ts";
 
-export type UserCall = Demand & Omit<KvCall, "read">;
+export type UserCall = AccessDemand & Omit<KvCall, "read">;
 
 export const USERS: readonly string[] = ["ann", "bob"];
 export const ROLES: readonly string[] = ["red", "blue"];

@@ -21,23 +21,23 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
-import { paceMsOf } from "../engine/run-config.ts";
+import { writeIntervalMsOf } from "../engine/run-config.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
 import { ROOT } from "../oracles/auth-model.ts";
 import { describeRange } from "../oracles/kv-formatting.ts";
-import { type Attempt, type Demand, type Login, Permissions } from "../oracles/permissions.ts";
+import { type AccessDemand, type Attempt, type Login, Permissions } from "../oracles/permissions.ts";
 import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./auth-call-generator.ts";
 import { bytesOfRange } from "./kv-request-codec.ts";
 import type { CallResult } from "./rpc-calls.ts";
 
-const PATIENCE_MS = 8000;
+const TIMEOUT_MS = 8000;
 const AUTH = "/etcdserverpb.Auth/";
 
-export class Users implements Actor {
+export class AuthWorkload implements Actor {
   readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
@@ -54,21 +54,21 @@ export class Users implements Actor {
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const cluster = this.#cluster;
-    const refusing = cluster.fronts().find((node) => refusesRoot(cluster, node));
-    if (refusing === undefined) return null;
-    return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: refusing.name };
+    const rejecting = cluster.runningNodes().find((node) => rejectsRoot(cluster, node));
+    if (rejecting === undefined) return null;
+    return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: rejecting.name };
   }
 }
 
-function refusesRoot(cluster: Cluster, node: SimNode): boolean {
-  return node.member.state.auth.isEnabled && !isGood(cluster, cluster.calls.rootTokens.get(node) ?? "", node);
+function rejectsRoot(cluster: Cluster, node: SimNode): boolean {
+  return node.member.state.auth.isEnabled && !isTokenKnown(cluster, cluster.calls.rootTokens.get(node) ?? "", node);
 }
 
 /** A member passes the token of a promotion on to its leader, which has to know it as well. */
-function isGood(cluster: Cluster, token: string, at: SimNode): boolean {
-  const asked = cluster.fronts().filter((node) => node === at || node.id === at.member.consensus.leader);
+function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
+  const asked = cluster.runningNodes().filter((node) => node === at || node.id === at.member.consensus.leader);
   return asked.every(({ member }) => member.options.tokens.known(token) !== undefined);
 }
 
@@ -79,16 +79,16 @@ class RootLogins {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.#look();
+    this.#poll();
   }
 
-  #look(): void {
+  #poll(): void {
     const { sim, calls } = this.#cluster;
-    sim.time.after(sim.config.heartbeatMs, () => this.#look());
-    for (const at of this.#cluster.fronts()) {
-      if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
+    sim.time.after(sim.config.heartbeatMs, () => this.#poll());
+    for (const at of this.#cluster.runningNodes()) {
+      if (!rejectsRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
       // A learner takes no log-ins, but learns of those at other members from the log.
-      const known = [...calls.rootTokens.values()].find((token) => isGood(this.#cluster, token, at));
+      const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(this.#cluster, token, at));
       if (known !== undefined) calls.rootTokens.set(at, known);
       else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
     }
@@ -116,12 +116,12 @@ class Administrator {
     const { sim } = cluster;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    const everyMs = paceMsOf(sim.config) * sim.prngs.parameter("users change every", [3, 8]);
+    const everyMs = writeIntervalMsOf(sim.config) * sim.prngs.parameter("users change every", [3, 8]);
     sim.every("admin", everyMs, (rng) => this.#step(rng));
   }
 
   #step(rng: Prng): void {
-    const at = rng.pickIfAny(this.#cluster.fronts());
+    const at = rng.pickIfAny(this.#cluster.runningNodes());
     if (at === null) return;
     const { isEnabled, users, roles } = this.#permissions.latest;
     const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
@@ -178,7 +178,7 @@ class Administrator {
   #call<Request extends object>(at: SimNode, method: string, type: MessageType<Request>, request: Init<Request>): void {
     const { sim, calls } = this.#cluster;
     sim.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
-    calls.call(at, AUTH + method, type, request, PATIENCE_MS, (result) => {
+    calls.call(at, AUTH + method, type, request, TIMEOUT_MS, (result) => {
       sim.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
     });
   }
@@ -192,27 +192,27 @@ class LimitedUser {
   #login: Login | null = null;
   #formerLogin: Login | null = null;
   #password = "";
-  #isRefused = true;
+  #needsLogin = true;
 
   constructor(name: string, cluster: Cluster, permissions: Permissions, hasLeases: boolean) {
     this.#hasLeases = hasLeases;
     this.#name = name;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    cluster.sim.every(name, 1.5 * paceMsOf(cluster.sim.config), (rng) => this.#step(rng));
+    cluster.sim.every(name, 1.5 * writeIntervalMsOf(cluster.sim.config), (rng) => this.#step(rng));
   }
 
   /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
   #step(rng: Prng): boolean {
-    const served = this.#cluster.fronts();
+    const served = this.#cluster.runningNodes();
     const at = rng.pickIfAny(served);
     const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
-    const behind = served.find(({ member }) => member.state.auth.revision < newest);
-    if (at !== null && this.#isRefused && rng.oneIn(2)) this.#logIn(at, rng);
-    else if (behind !== undefined && rng.oneIn(2)) {
+    const lagging = served.find(({ member }) => member.state.auth.revision < newest);
+    if (at !== null && this.#needsLogin && rng.oneIn(2)) this.#logIn(at, rng);
+    else if (lagging !== undefined && rng.oneIn(2)) {
       // A member that has missed a change of users may still take a token that has ended.
       this.#cluster.sim.coverage.reach("a user calls a member that has missed a change of users");
-      this.#attempt(behind, rng.pick([this.#login, this.#formerLogin]), rng);
+      this.#attempt(lagging, rng.pick([this.#login, this.#formerLogin]), rng);
     } else if (at !== null) this.#attempt(at, rng.oneIn(20) ? null : this.#login, rng);
     return this.#cluster.ledger.era === 0;
   }
@@ -231,9 +231,9 @@ class LimitedUser {
       sim.coverage.reach("a limited user has logged in");
       this.#formerLogin = this.#login;
       this.#login = { user: name, password, token: AuthenticateResponse.decode(result.bytes).token };
-      this.#isRefused = false;
+      this.#needsLogin = false;
     };
-    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, TIMEOUT_MS, done, null);
   }
 
   #attempt(at: SimNode, login: Login | null, rng: Prng): void {
@@ -241,14 +241,18 @@ class LimitedUser {
     const call = userCallOf(rng, this.#hasLeases);
     const attempt = this.#begin(call, at, login);
     const done = (result: CallResult): void => this.#answered(attempt, errorOf(result));
-    this.#cluster.calls.call(at, call.path, call.type, call.request, PATIENCE_MS, done, login?.token ?? null);
+    this.#cluster.calls.call(at, call.path, call.type, call.request, TIMEOUT_MS, done, login?.token ?? null);
   }
 
   /** Watches for a few election timeouts, and asks that the watch ends with its rights. */
   #watch(at: SimNode, login: Login | null, rng: Prng): void {
     const { sim, calls, ledger } = this.#cluster;
     const range = rangeOf(rng, true);
-    const demand: Demand = { what: `watch ${describeRange(range)}`, needs: [{ access: "read", range }], isLocal: true };
+    const demand: AccessDemand = {
+      what: `watch ${describeRange(range)}`,
+      needs: [{ access: "read", range }],
+      isLocal: true,
+    };
     const attempt = this.#begin(demand, at, login);
     const { process } = at;
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", login?.token ?? null, { hasrights: "true" });
@@ -268,7 +272,7 @@ class LimitedUser {
     });
   }
 
-  #begin(demand: Demand, at: SimNode, login: Login | null): Attempt {
+  #begin(demand: AccessDemand, at: SimNode, login: Login | null): Attempt {
     const { trace, time } = this.#cluster.sim;
     const { backend, store } = at.member.state;
     trace.line(this.#name, () => `asks ${at.name}, with token ${login?.token ?? null}: ${demand.what}`);
@@ -282,7 +286,7 @@ class LimitedUser {
     if (ledger.era === 0) this.#permissions.answered(attempt, error);
     if (error === null && login !== null) sim.count("usersAllowed");
     if (error === ERRORS.PermissionDenied.message) sim.count("usersDenied");
-    if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
+    if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#needsLogin = true;
   }
 }
 

@@ -7,14 +7,14 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import { describeAnswer, describeOperation } from "../oracles/kv-formatting.ts";
-import type { KvOperation, ModelRefusal } from "../oracles/kv-model.ts";
-import type { History, Question } from "../oracles/strict-serializability.ts";
+import type { KvOperation, ModelRejection } from "../oracles/kv-model.ts";
+import type { History, KvRequest } from "../oracles/strict-serializability.ts";
 import { callOf } from "./kv-request-codec.ts";
 import type { CallResult, Metadata } from "./rpc-calls.ts";
 
-const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
+const MODEL_REJECTIONS: readonly ModelRejection[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
 /** These errors promise that the call has had no effect. After any other, it may still take effect. */
-const OTHER_REFUSALS: readonly ErrorKind[] = [
+const OTHER_REJECTIONS: readonly ErrorKind[] = [
   "AuthOldRevision",
   "Corrupt",
   "InvalidAuthToken",
@@ -35,7 +35,7 @@ const MARGIN_MS = 1500;
 /** The margin passes in ticks, so that a pause of the member takes only one of them. */
 const TICK_MS = 100;
 /** A patient client waits longer than any world lasts. */
-const PATIENT_MS = 3_600_000;
+const NO_TIMEOUT_MS = 3_600_000;
 
 export class KvClient {
   readonly name: string;
@@ -53,16 +53,16 @@ export class KvClient {
   }
 
   /** Gives up at once, after some election timeouts, or never. */
-  patienceMs(rng: Prng): number {
-    if (rng.oneIn(4)) return PATIENT_MS;
+  timeoutMs(rng: Prng): number {
+    if (rng.oneIn(4)) return NO_TIMEOUT_MS;
     return this.#cluster.sim.config.electionMs * (rng.oneIn(8) ? rng.between(0, 0.1) : rng.between(0.5, 4));
   }
 
   /** `done` learns whether there was an answer. A read with a `bound` names no revision of its own. */
-  ask(
+  send(
     at: SimNode,
     operation: KvOperation,
-    patienceMs: number,
+    timeoutMs: number,
     done?: (isAnswered: boolean, result: CallResult) => void,
     bound?: Bound,
   ): void {
@@ -80,13 +80,13 @@ export class KvClient {
     const requiresLeader = bound === undefined && ++this.#unboundedCount % 3 === 0;
     const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
-    this.#history.asked(question);
+    this.#history.sent(question);
     sim.trace.line(
       this.name,
       () =>
         `asks ${at.name}: ${describeOperation(operation)}${bound === undefined ? "" : ` ${JSON.stringify(metadata)}`}`,
     );
-    const ended = this.#demandEnd(at, operation, requiresLeader);
+    const ended = this.#enforceDeadline(at, operation, requiresLeader);
     this.inFlight++;
     const told = (result: CallResult): void => {
       this.inFlight--;
@@ -96,11 +96,11 @@ export class KvClient {
         const answer = read(result.messages);
         sim.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
         sim.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
-        this.#history.answered(question, answer);
+        this.#history.succeeded(question, answer);
       }
       done?.(result.bytes !== null, result);
     };
-    calls.call(at, path, type, request, patienceMs, told, undefined, metadata);
+    calls.call(at, path, type, request, timeoutMs, told, undefined, metadata);
   }
 
   /** The oldest revision that keeps the bound. No write is acknowledged before it is applied, so this asks no less than the promise. */
@@ -113,17 +113,17 @@ export class KvClient {
     return Math.max(minRevision, revision);
   }
 
-  #failed(at: SimNode, question: Question, error: CallResult["error"]): void {
+  #failed(at: SimNode, request: KvRequest, error: CallResult["error"]): void {
     const { sim } = this.#cluster;
     const isIt = (kind: ErrorKind): boolean => ERRORS[kind].message === error?.message;
     const outcome = error === null ? `has no answer from ${at.name}` : `told by ${at.name}: ${error.message}`;
-    sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(question.operation)}`);
-    const reason = MODEL_REFUSALS.find(isIt) ?? null;
-    const isRefused = reason !== null || OTHER_REFUSALS.some(isIt);
+    sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(request.operation)}`);
+    const reason = MODEL_REJECTIONS.find(isIt) ?? null;
+    const isRefused = reason !== null || OTHER_REJECTIONS.some(isIt);
     sim.count(isRefused ? "callsRefused" : "callsUndecided");
-    if (isRefused) this.#history.refused(question, reason);
+    if (isRefused) this.#history.rejected(request, reason);
     else if (error?.code === ERRORS.EmptyKey.code) {
-      throw sim.verdict.broken("strict-serializability", "valid requests are not called invalid", error.message);
+      throw sim.verdict.violate("strict-serializability", "valid requests are not called invalid", error.message);
     }
   }
 
@@ -131,13 +131,13 @@ export class KvClient {
    * Times the call by its member's own timers, so that pauses do not count, and returns the function that stops them. A read may wait
    * for the round before its own, and so for two request timeouts. No call times out while an entry takes many turns to apply.
    */
-  #demandEnd(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
+  #enforceDeadline(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
     const electionWaitMs = requiresLeader ? 2 * this.#cluster.sim.config.electionMs : 0;
     const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
-      throw this.#cluster.sim.verdict.broken("liveness", "a member ends each call in time", detail);
+      throw this.#cluster.sim.verdict.violate("liveness", "a member ends each call in time", detail);
     };
     const tick = (leftMs: number): void => {
       if (leftMs <= 0) overdue();

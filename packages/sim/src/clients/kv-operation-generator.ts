@@ -23,7 +23,7 @@ export interface KeySpace {
 /** For each of three groups. */
 const BULK_KEYS = 90;
 
-export class KvChoices {
+export class KvOperationGenerator {
   readonly #rng: Prng;
   readonly #space: KeySpace;
   readonly #ledger: Ledger;
@@ -34,15 +34,15 @@ export class KvChoices {
     this.#ledger = ledger;
   }
 
-  /** Every value that the operation puts begins with `mark`. */
-  write(mark: string): KvOperation {
+  /** Every value that the operation puts begins with `tag`. */
+  write(tag: string): KvOperation {
     const rng = this.#rng;
     const { groups, bulkOneIn } = this.#space;
     // More come early, so that short worlds have a large index too.
-    if (rng.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(mark);
-    if (rng.oneIn(20)) return this.#careless(mark);
-    if (rng.oneIn(3)) return this.#txn(mark, groups, 2);
-    return this.#change(mark, rng.pick(groups));
+    if (rng.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(tag);
+    if (rng.oneIn(20)) return this.#overlappingTxn(tag);
+    if (rng.oneIn(3)) return this.#txn(tag, groups, 2);
+    return this.#change(tag, rng.pick(groups));
   }
 
   read(): KvOperation {
@@ -77,40 +77,40 @@ export class KvChoices {
     return `${KEY_PREFIX}${group}${this.#rng.below(this.#space.keysPerGroup)}`;
   }
 
-  #change(mark: string, group: string): Put | Delete {
+  #change(tag: string, group: string): Put | Delete {
     const rng = this.#rng;
     const key = this.#key(group);
     const prevKv = rng.oneIn(3);
     if (rng.oneIn(4)) return { kind: "delete", ...(rng.oneIn(2) ? { key } : prefixed(KEY_PREFIX + group)), prevKv };
-    return { kind: "put", key, value: rng.oneIn(10) ? null : mark.padEnd(this.#space.valueBytes, "_"), prevKv };
+    return { kind: "put", key, value: rng.oneIn(10) ? null : tag.padEnd(this.#space.valueBytes, "_"), prevKv };
   }
 
   /** Its writes may meet in a key, in the branch that is taken or in the other. */
-  #careless(mark: string): Txn {
-    const writes = this.#some(2, 4, () => this.#change(mark, this.#rng.pick(this.#space.groups)));
-    const isTaken = !this.#rng.oneIn(4);
-    return { kind: "txn", compares: [], success: isTaken ? writes : [], failure: isTaken ? [] : writes };
+  #overlappingTxn(tag: string): Txn {
+    const writes = this.#some(2, 4, () => this.#change(tag, this.#rng.pick(this.#space.groups)));
+    const isAccepted = !this.#rng.oneIn(4);
+    return { kind: "txn", compares: [], success: isAccepted ? writes : [], failure: isAccepted ? [] : writes };
   }
 
   /** A branch takes at most 128 operations, so each group's puts are a nested transaction. */
-  #bulk(mark: string): Txn {
+  #bulk(tag: string): Txn {
     const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
     const fill = (group: string): Txn => {
       const first = 100 + this.#rng.below(BULK_KEYS / 3);
       const keys = Array.from({ length: BULK_KEYS }, (_each, at) => `${KEY_PREFIX}${group}${first + at}`);
-      return always(keys.map((key) => ({ kind: "put", key, value: mark })));
+      return always(keys.map((key) => ({ kind: "put", key, value: tag })));
     };
     return always(this.#space.groups.slice(0, 3).map(fill));
   }
 
-  #txn(mark: string, groups: readonly string[], depth: number): Txn {
+  #txn(tag: string, groups: readonly string[], depth: number): Txn {
     const rng = this.#rng;
     const branch = (least: number): KvOperation[] => {
       const free = [...groups];
       return this.#some(least, 3, () => {
         if (free.length === 0 || rng.oneIn(3)) return this.#range();
-        if (depth > 0 && rng.oneIn(5)) return this.#txn(mark, free.splice(0, 2), depth - 1);
-        return this.#change(mark, free.splice(rng.below(free.length), 1)[0]!);
+        if (depth > 0 && rng.oneIn(5)) return this.#txn(tag, free.splice(0, 2), depth - 1);
+        return this.#change(tag, free.splice(rng.below(free.length), 1)[0]!);
       });
     };
     return { kind: "txn", compares: this.#some(0, 2, () => this.#compare()), success: branch(1), failure: branch(0) };

@@ -1,25 +1,25 @@
 /** Decides which clients read, write, watch and compact keys in a world, when they act and whom they ask. */
 import { DeleteRangeRequest } from "@quorate/api/messages";
 import { Role } from "@quorate/raft";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Range } from "../oracles/kv-model.ts";
 import { History, KEY_PREFIX } from "../oracles/strict-serializability.ts";
 import { KvClient } from "./kv-client.ts";
-import { type KeySpace, KvChoices, prefixed } from "./kv-operation-generator.ts";
-import { UpkeepClient } from "./maintenance-client.ts";
+import { type KeySpace, KvOperationGenerator, prefixed } from "./kv-operation-generator.ts";
+import { MaintenanceClient } from "./maintenance-client.ts";
 import { WatchClient } from "./watch-client.ts";
 
 /** A linearizable read that needs no record, and so works on a rotten disk too. */
 const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
 /** The keys of large-value-client.ts and faults/disk-corruption.ts. */
-const UNJUDGED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
-const PROBE_PATIENCE_MS = 1000;
+const UNCHECKED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
+const PROBE_TIMEOUT_MS = 1000;
 const PROBES_IN_FLIGHT_MAX = 12;
 
-export class Workload implements Actor {
+export class KvWorkload implements Actor {
   readonly #cluster: Cluster;
   readonly #history: History;
   readonly #space: KeySpace;
@@ -53,20 +53,21 @@ export class Workload implements Actor {
       isAboutKeys || cluster.sim.hasObservers ? [1, 2, 3] : [0, 1, 1],
     );
     for (let number = watchClients; number > 0; number--) this.#addWatchClient(`w${number}`);
-    const upkeepMs = config.electionMs * prngs.parameter("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
-    const upkeep = new UpkeepClient(cluster);
-    if (upkeepMs > 0) cluster.sim.every("upkeep", upkeepMs, (rng) => upkeep.step(rng, this.#choices(rng)));
+    const maintenanceMs = config.electionMs * prngs.parameter("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
+    const maintenance = new MaintenanceClient(cluster);
+    if (maintenanceMs > 0)
+      cluster.sim.every("upkeep", maintenanceMs, (rng) => maintenance.step(rng, this.#generator(rng)));
     if (cluster.sim.hasObservers) this.#addBoundedReader();
-    if (config.isExtreme) this.#addWiper(upkeep);
-    if (profile === "reads" || prngs.parameter("probes", [true, false, false, false])) this.#lookForStaleReads();
+    if (config.isExtreme) this.#addWiper(maintenance);
+    if (profile === "reads" || prngs.parameter("probes", [true, false, false, false])) this.#probeForStaleReads();
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const probed = this.#probed;
-    const silent = this.#cluster.fronts().filter((node) => !node.member.isLearner && probed.get(node) !== true);
+    const silent = this.#cluster.runningNodes().filter((node) => !node.member.isLearner && probed.get(node) !== true);
     for (const node of silent.filter((each) => !probed.has(each))) {
       probed.set(node, false);
-      this.#prober.ask(node, COUNT, PROBE_PATIENCE_MS, (isAnswered) => {
+      this.#prober.send(node, COUNT, PROBE_TIMEOUT_MS, (isAnswered) => {
         if (isAnswered) probed.set(node, true);
         else probed.delete(node);
       });
@@ -76,18 +77,18 @@ export class Workload implements Actor {
     return { oracle: "liveness", rule, detail: this.#cluster.describe() };
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const waiting = this.#clients.find((each) => each.inFlight > 0);
     if (waiting !== undefined) return { oracle: "liveness", rule: "calls end", detail: waiting.name };
-    return this.#watchClients.flatMap((each) => each.awaitedToRest() ?? [])[0] ?? null;
+    return this.#watchClients.flatMap((each) => each.pendingForQuiescence() ?? [])[0] ?? null;
   }
 
   verify(): void {
     this.#history.verify();
   }
 
-  #choices(rng: Prng): KvChoices {
-    return new KvChoices(rng, this.#space, this.#cluster.ledger);
+  #generator(rng: Prng): KvOperationGenerator {
+    return new KvOperationGenerator(rng, this.#space, this.#cluster.ledger);
   }
 
   #addKvClient(name: string): void {
@@ -104,11 +105,11 @@ export class Workload implements Actor {
       if (client.inFlight >= inFlightMax) return;
       // A client that follows leaders stays with one for as long as that believes that it leads.
       const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
-      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? rng.pickIfAny(cluster.fronts());
+      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? rng.pickIfAny(cluster.runningNodes());
       if (at === null) return;
-      const choices = this.#choices(rng);
-      const operation = rng.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
-      client.ask(at, operation, client.patienceMs(rng));
+      const generator = this.#generator(rng);
+      const operation = rng.below(10) < readsInTen ? generator.read() : generator.write(`${name}.${++writes}`);
+      client.send(at, operation, client.timeoutMs(rng));
     });
   }
 
@@ -122,12 +123,14 @@ export class Workload implements Actor {
     const counted = (isAnswered: boolean): void => sim.count(isAnswered ? "boundsKept" : "boundsRefused");
     this.#clients.push(client);
     sim.every(client.name, 2 * heartbeatMs, (rng) => {
-      const fronts = cluster.fronts().sort((a, b) => a.member.state.store.revision - b.member.state.store.revision);
+      const fronts = cluster
+        .runningNodes()
+        .sort((a, b) => a.member.state.store.revision - b.member.state.store.revision);
       const at = rng.oneIn(2) ? fronts[0] : rng.pickIfAny(fronts);
       if (!at || client.inFlight >= PROBES_IN_FLIGHT_MAX) return;
       const maxAgeMs = rng.pick([0, heartbeatMs, electionMs, electionMs, 3 * electionMs, Number.POSITIVE_INFINITY]);
       const minRevision = rng.oneIn(2) ? 0 : Math.max(0, ledger.revision - rng.below(4));
-      client.ask(at, read, client.patienceMs(rng), counted, { maxAgeMs, minRevision });
+      client.send(at, read, client.timeoutMs(rng), counted, { maxAgeMs, minRevision });
     });
   }
 
@@ -136,24 +139,24 @@ export class Workload implements Actor {
     const client = new WatchClient(name, this.#cluster);
     const everyMs = sim.config.electionMs * sim.prngs.parameter(`pace of ${name}`, [0.2, 0.5, 2]);
     this.#watchClients.push(client);
-    sim.every(name, everyMs, (rng) => client.step(rng, this.#choices(rng)));
+    sim.every(name, everyMs, (rng) => client.step(rng, this.#generator(rng)));
   }
 
   /** Empties the store now and then, but for the keys of leases and locks. A store without keys is hashed by a rule of its own. */
-  #addWiper(upkeep: UpkeepClient): void {
+  #addWiper(maintenance: MaintenanceClient): void {
     const cluster = this.#cluster;
     const { sim, ledger, calls } = cluster;
     const client = new KvClient("wiper", cluster, this.#history);
-    const patienceMs = 2 * sim.config.electionMs;
+    const timeoutMs = 2 * sim.config.electionMs;
     this.#clients.push(client);
     sim.every(client.name, 2 * sim.config.electionMs, () => {
       const at = cluster.leader();
       if (at === null) return;
-      upkeep.hashAroundCompaction(at, ledger.revision);
-      for (const request of UNJUDGED_KEYS) {
-        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, request, patienceMs, () => {});
+      maintenance.hashAroundCompaction(at, ledger.revision);
+      for (const request of UNCHECKED_KEYS) {
+        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, request, timeoutMs, () => {});
       }
-      client.ask(at, { kind: "delete", ...prefixed(KEY_PREFIX), prevKv: false }, patienceMs);
+      client.send(at, { kind: "delete", ...prefixed(KEY_PREFIX), prevKv: false }, timeoutMs);
     });
     ledger.onChange(({ revision, events }, node) => {
       if (events.some(({ state }) => state !== null) || ledger.keysAt(revision).length > 0) return;
@@ -161,13 +164,13 @@ export class Workload implements Actor {
       sim.coverage.reach("the store has no keys");
       node.process.after(sim.config.heartbeatMs, () => {
         if (sim.phase === "stopped" || node.state !== "up" || sim.step("emptied") === null) return;
-        upkeep.hashAroundCompaction(node, revision);
+        maintenance.hashAroundCompaction(node, revision);
       });
     });
   }
 
   /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */
-  #lookForStaleReads(): void {
+  #probeForStaleReads(): void {
     const cluster = this.#cluster;
     const { sim } = cluster;
     const probe = (node: SimNode, situation: string): void => {
@@ -175,17 +178,17 @@ export class Workload implements Actor {
       const rng = sim.step(this.#prober.name);
       if (rng === null) return;
       sim.coverage.reach(`read at ${situation}`);
-      this.#prober.ask(node, COUNT, sim.config.electionMs * rng.between(0.5, 3));
+      this.#prober.send(node, COUNT, sim.config.electionMs * rng.between(0.5, 3));
     };
     cluster.ledger.onChange((_change, first) => {
-      for (const node of cluster.fronts()) {
+      for (const node of cluster.runningNodes()) {
         if (node.raft.term >= first.raft.term) continue;
         if (believesToLead(node)) sim.count("readsAtDeposedLeaders");
         probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");
       }
     });
     cluster.listen({
-      moment: (node, name) => {
+      trigger: (node, name) => {
         if (node.state === "up" && (name === "elected" || name === "started")) probe(node, `a member just ${name}`);
       },
     });

@@ -5,7 +5,7 @@
  */
 import { AlarmType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -14,7 +14,7 @@ import { describeKey, isSameKey, isSameList, keyStateOf, textOf } from "../oracl
 const PREFIX = "d/";
 const ALL = { key: Buffer.from(PREFIX), rangeEnd: Buffer.from("d0") };
 const KEY_COUNT = 6;
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 /** Later the client only reads and deletes, or hashes and starts would take most of the time of a long world. */
 const WRITES_FOR_MS = 15_000;
 /** An empty database counts as 20 kB. */
@@ -24,7 +24,7 @@ const HISTORY_LIMIT_BYTES = 20_000;
 const SHORT_HISTORY_BYTES = 2000;
 const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
 
-export class BulkClient implements Actor {
+export class LargeValueClient implements Actor {
   readonly #cluster: Cluster;
   readonly #quotaBytes: number;
   readonly #compactsForSpace: boolean;
@@ -43,8 +43,8 @@ export class BulkClient implements Actor {
     sim.every("bulk", sim.prngs.parameter("large values every", [100, 300]), (rng) => this.#call(rng));
   }
 
-  awaitedToRest(): Awaited | null {
-    if (this.#waitingPuts === 0) return this.#awaitedRoom();
+  pendingForQuiescence(): PendingCondition | null {
+    if (this.#waitingPuts === 0) return this.#pendingCompaction();
     return { oracle: "liveness", rule: "large puts end once all is well", detail: `${this.#waitingPuts} wait` };
   }
 
@@ -56,7 +56,7 @@ export class BulkClient implements Actor {
     machine.settings = { ...machine.settings, quotaBytes: this.#quotaBytes, ...history };
   }
 
-  #awaitedRoom(): Awaited | null {
+  #pendingCompaction(): PendingCondition | null {
     const leader = this.#compactsForSpace ? this.#cluster.leader() : null;
     const historyBytes = leader?.member.state.store.index.historyBytes ?? 0;
     if (historyBytes < SHORT_HISTORY_BYTES) return null;
@@ -69,14 +69,14 @@ export class BulkClient implements Actor {
 
   #call(rng: Prng): void {
     const { calls, sim } = this.#cluster;
-    const at = rng.pickIfAny(this.#cluster.fronts());
+    const at = rng.pickIfAny(this.#cluster.runningNodes());
     if (at === null) return;
     this.#countAlarms();
     const isLate = sim.time.nowMs > WRITES_FOR_MS;
     if (isLate && !this.#isAlarmed && !rng.oneIn(10)) return;
     if (this.#isAlarmed || rng.oneIn(30)) {
       sim.trace.line("bulk", () => `deletes its keys through ${at.name}`);
-      calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, PATIENCE_MS, () => {});
+      calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, TIMEOUT_MS, () => {});
     } else if (isLate || rng.oneIn(3)) this.#read(at);
     else this.#put(at, `${PREFIX}${rng.below(KEY_COUNT)}`, randomValue(rng));
   }
@@ -86,27 +86,27 @@ export class BulkClient implements Actor {
     const { era } = ledger;
     sim.trace.line("bulk", () => `puts ${value.length} bytes under ${key} through ${at.name}`);
     this.#waitingPuts++;
-    calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value }, PATIENCE_MS, ({ bytes }) => {
+    calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value }, TIMEOUT_MS, ({ bytes }) => {
       this.#waitingPuts--;
       if (bytes === null || ledger.era !== era) return;
       const { revision } = PutResponse.decode(bytes, 0, bytes.length).header!;
       sim.count("largePuts");
       if (ledger.keyAt(key, revision)?.value === textOf(value)) return;
-      throw sim.verdict.broken("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
+      throw sim.verdict.violate("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
     });
   }
 
   #read(at: SimNode): void {
     const { calls, ledger, sim } = this.#cluster;
     const { era } = ledger;
-    calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { ...ALL, serializable: true }, PATIENCE_MS, ({ bytes }) => {
+    calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { ...ALL, serializable: true }, TIMEOUT_MS, ({ bytes }) => {
       if (bytes === null || ledger.era !== era) return;
       const { header, kvs } = RangeResponse.decode(bytes, 0, bytes.length);
       const found = kvs.map(keyStateOf);
       sim.count("largeReads");
       if (isSameList(found, ledger.keysAt(header!.revision, PREFIX), isSameKey)) return;
       const detail = `${at.name} answers [${found.map(describeKey)}] at revision ${header!.revision}`;
-      throw sim.verdict.broken("nothing-lost", "what is read from a disk is what was written", detail);
+      throw sim.verdict.violate("nothing-lost", "what is read from a disk is what was written", detail);
     });
   }
 

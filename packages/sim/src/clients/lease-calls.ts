@@ -18,23 +18,23 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import type { KvOperation } from "../oracles/kv-model.ts";
-import type { AbleLeader } from "../oracles/leader-availability.ts";
+import type { LeaderAvailability } from "../oracles/leader-availability.ts";
 import type { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
-import type { LeaseLives } from "../oracles/lease-lifetimes.ts";
+import type { LeaseLifetimes } from "../oracles/lease-lifetimes.ts";
 import { textOf } from "../oracles/revision-ledger.ts";
 import type { History } from "../oracles/strict-serializability.ts";
 import { KvClient } from "./kv-client.ts";
 import type { CallResult } from "./rpc-calls.ts";
 
 export interface LeaseOracles {
-  readonly lives: LeaseLives;
+  readonly lifetimes: LeaseLifetimes;
   readonly deadlines: LeaseDeadlines;
-  readonly leader: AbleLeader;
+  readonly leader: LeaderAvailability;
   readonly history: History;
 }
 
 /** A keep-alive stream. */
-interface Line {
+interface KeepAliveStream {
   readonly at: SimNode;
   readonly process: SimProcess;
   /** Null until the member has been reached. */
@@ -45,18 +45,18 @@ interface Line {
   readonly waiting: { readonly id: bigint; readonly sentMs: number; readonly ended: () => void }[];
 }
 
-const PATIENCE_MS = 8000;
+const TIMEOUT_MS = 8000;
 const NEVER = Number.POSITIVE_INFINITY;
 const LEASE = "/etcdserverpb.Lease/";
 
 export class LeaseCalls {
   /** Is called when a member says that a lease does not exist. */
-  onGone: (id: bigint) => void = () => {};
+  onNotFound: (id: bigint) => void = () => {};
   readonly #name: string;
   readonly #cluster: Cluster;
   readonly #oracles: LeaseOracles;
   readonly #keys: KvClient;
-  #line: Line | null = null;
+  #keepAlive: KeepAliveStream | null = null;
 
   constructor(name: string, cluster: Cluster, oracles: LeaseOracles) {
     this.#name = name;
@@ -72,16 +72,16 @@ export class LeaseCalls {
       if (bytes === null) return done(null);
       const granted = LeaseGrantResponse.decode(bytes);
       if (ID === 0n) this.#cluster.sim.trace.line(this.#name, () => `has lease ${granted.ID}`);
-      this.#oracles.lives.promised(granted.ID, sentMs, granted.TTL);
+      this.#oracles.lifetimes.promised(granted.ID, sentMs, granted.TTL);
       this.#cluster.sim.count("leasesGranted");
       done(granted.ID);
     });
   }
 
   revoke(at: SimNode, ID: bigint): void {
-    this.#oracles.lives.revoking(ID);
+    this.#oracles.lifetimes.revoking(ID);
     this.#call(at, `revoke lease ${ID}`, `${LEASE}LeaseRevoke`, LeaseRevokeRequest, { ID }, (result, sentMs) => {
-      if (result.bytes !== null || result.error?.message === ERRORS.LeaseNotFound.message) this.#gone(ID, sentMs);
+      if (result.bytes !== null || result.error?.message === ERRORS.LeaseNotFound.message) this.#notFound(ID, sentMs);
     });
   }
 
@@ -89,80 +89,86 @@ export class LeaseCalls {
   write(at: SimNode, operation: KvOperation, lease: bigint): void {
     const { sim } = this.#cluster;
     const sentMs = sim.time.nowMs;
-    this.#keys.ask(at, operation, PATIENCE_MS, (isAnswered, { error }) => {
+    this.#keys.send(at, operation, TIMEOUT_MS, (isAnswered, { error }) => {
       if (isAnswered) sim.count("leasedKeysWritten");
-      else if (error?.message === ERRORS.LeaseNotFound.message) this.#gone(lease, sentMs);
+      else if (error?.message === ERRORS.LeaseNotFound.message) this.#notFound(lease, sentMs);
     });
   }
 
   timeToLive(at: SimNode, ID: bigint): void {
     const { sim, ledger } = this.#cluster;
     const what = `tell the time of lease ${ID}`;
-    const oldestRevision = this.#oracles.lives.oldestLedRevision();
+    const oldestRevision = this.#oracles.lifetimes.oldestLedRevision();
     this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
       if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
-        throw sim.verdict.broken("liveness", "a follower asks the next leader for a time to live", at.name);
+        throw sim.verdict.violate("liveness", "a follower asks the next leader for a time to live", at.name);
       }
       if (result.bytes === null) return;
       const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
-      if (grantedTTL === 0) return this.#gone(ID, sentMs);
+      if (grantedTTL === 0) return this.#notFound(ID, sentMs);
       sim.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
-      this.#oracles.lives.toldKeys(ID, oldestRevision, keys.map(textOf));
-      if (ledger.era === 0 && this.#oracles.deadlines.toldRemaining(ID, sentMs, TTL)) sim.count("timesToLive");
+      this.#oracles.lifetimes.checkKeys(ID, oldestRevision, keys.map(textOf));
+      if (ledger.era === 0 && this.#oracles.deadlines.checkTimeToLive(ID, sentMs, TTL)) sim.count("timesToLive");
     });
   }
 
   list(at: SimNode): void {
     this.#call(at, "list the leases", `${LEASE}LeaseLeases`, LeaseLeasesRequest, {}, ({ bytes }) => {
-      if (bytes !== null) this.#oracles.lives.listed(LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => ID));
+      if (bytes !== null) this.#oracles.lifetimes.listed(LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => ID));
     });
   }
 
   /** Renews a lease on the client's stream. If it has none that is open and answers, it opens one at `otherwiseAt`. */
   renew(id: bigint, otherwiseAt: SimNode): void {
     const { sim } = this.#cluster;
-    if (sim.time.nowMs - (this.#line?.silentSinceMs ?? NEVER) > sim.config.electionMs) this.hangUp();
-    if (this.#line === null || this.#line.process.isEnded || this.#line.stream?.call.isOpen === false) {
-      this.#line = { at: otherwiseAt, process: otherwiseAt.process, stream: null, silentSinceMs: NEVER, waiting: [] };
+    if (sim.time.nowMs - (this.#keepAlive?.silentSinceMs ?? NEVER) > sim.config.electionMs) this.closeStream();
+    if (this.#keepAlive === null || this.#keepAlive.process.isEnded || this.#keepAlive.stream?.call.isOpen === false) {
+      this.#keepAlive = {
+        at: otherwiseAt,
+        process: otherwiseAt.process,
+        stream: null,
+        silentSinceMs: NEVER,
+        waiting: [],
+      };
     }
-    const line = this.#line;
+    const keepAlive = this.#keepAlive;
     const sentMs = sim.time.nowMs;
-    line.silentSinceMs = Math.min(line.silentSinceMs, sentMs);
-    sim.trace.line(this.#name, () => `asks ${line.at.name} to renew lease ${id}`);
-    line.process.deliver(() => {
-      if (line.at.state !== "up" || line.stream?.call.isOpen === false) return;
-      line.stream ??= this.#open(line);
-      line.waiting.push({ id, sentMs, ended: this.#oracles.deadlines.renewing(id, line.process) });
-      line.stream.send(LeaseKeepAliveRequest, { ID: id });
+    keepAlive.silentSinceMs = Math.min(keepAlive.silentSinceMs, sentMs);
+    sim.trace.line(this.#name, () => `asks ${keepAlive.at.name} to renew lease ${id}`);
+    keepAlive.process.deliver(() => {
+      if (keepAlive.at.state !== "up" || keepAlive.stream?.call.isOpen === false) return;
+      keepAlive.stream ??= this.#open(keepAlive);
+      keepAlive.waiting.push({ id, sentMs, ended: this.#oracles.deadlines.renewing(id, keepAlive.process) });
+      keepAlive.stream.send(LeaseKeepAliveRequest, { ID: id });
     });
   }
 
   /** Closes the keep-alive stream. */
-  hangUp(): void {
-    const line = this.#line;
-    this.#line = null;
-    line?.process.deliver(() => {
-      line.stream?.call.cancel();
-      for (const { ended } of line.waiting.splice(0)) ended();
+  closeStream(): void {
+    const keepAlive = this.#keepAlive;
+    this.#keepAlive = null;
+    keepAlive?.process.deliver(() => {
+      keepAlive.stream?.call.cancel();
+      for (const { ended } of keepAlive.waiting.splice(0)) ended();
     });
   }
 
-  #open(line: Line): FakeStream {
-    const { at, waiting } = line;
+  #open(keepAlive: KeepAliveStream): FakeStream {
+    const { at, waiting } = keepAlive;
     const { sim, calls } = this.#cluster;
     const call = calls.newCall(at, `${LEASE}LeaseKeepAlive`);
     const stream = at.machine.openStream(call.path, call);
     call.onMessage = () => {
       const { TTL } = stream.received(LeaseKeepAliveResponse)[0]!;
       const { id, sentMs, ended } = waiting.shift()!;
-      line.silentSinceMs = NEVER;
+      keepAlive.silentSinceMs = NEVER;
       ended();
       // The member may be in the midst of applying an entry, and sends its answers after that.
       sim.time.after(0, () => {
         sim.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
-        if (TTL === 0) return this.#gone(id, sentMs);
+        if (TTL === 0) return this.#notFound(id, sentMs);
         sim.count("leasesRenewed");
-        this.#oracles.lives.promised(id, sentMs, TTL);
+        this.#oracles.lifetimes.promised(id, sentMs, TTL);
       });
     };
     call.onEnd = () => {
@@ -172,9 +178,9 @@ export class LeaseCalls {
     return stream;
   }
 
-  #gone(id: bigint, sentMs: number): void {
-    this.#oracles.lives.notFound(id, sentMs);
-    this.onGone(id);
+  #notFound(id: bigint, sentMs: number): void {
+    this.#oracles.lifetimes.notFound(id, sentMs);
+    this.onNotFound(id);
   }
 
   #call<Request extends object>(
@@ -188,7 +194,7 @@ export class LeaseCalls {
     const { sim, calls } = this.#cluster;
     const sentMs = sim.time.nowMs;
     sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
-    calls.call(at, path, type, request, PATIENCE_MS, (result) => {
+    calls.call(at, path, type, request, TIMEOUT_MS, (result) => {
       const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
       sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
       done(result, sentMs);

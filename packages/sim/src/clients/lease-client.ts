@@ -12,7 +12,7 @@ import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 interface Held {
   readonly id: bigint;
   /** The client renews it no more from this time on, but still asks about it. */
-  readonly neglectedMs: number;
+  readonly abandonedMs: number;
 }
 
 const LEASES_MAX = 4;
@@ -30,7 +30,7 @@ export class LeaseClient {
   readonly #calls: LeaseCalls;
   #held: Held[] = [];
   /** An id that was said to be gone, and may be granted again. */
-  #goneId = 0n;
+  #notFoundId = 0n;
   #grantCount = 0;
   #writeCount = 0;
   #bulksLeft: number;
@@ -39,14 +39,14 @@ export class LeaseClient {
     this.#number = number;
     this.#cluster = cluster;
     this.#calls = new LeaseCalls(`l${number}`, cluster, oracles);
-    this.#calls.onGone = (id) => {
+    this.#calls.onNotFound = (id) => {
       this.#held = this.#held.filter((each) => each.id !== id);
-      this.#goneId = id;
+      this.#notFoundId = id;
     };
     cluster.sim.every(`l${number}`, everyMs, (rng) => this.#step(rng));
     const { config, prngs } = cluster.sim;
     // Compactions in tiny batches would take minutes over so many keys.
-    const mayBulk = number === 1 && config.settings.compactionBatchLimit! > 100 && config.applyPace > 1;
+    const mayBulk = number === 1 && config.settings.compactionBatchLimit! > 100 && config.applyBudget > 1;
     this.#bulksLeft = mayBulk ? 1 : 0;
     if (config.profile === "leases" && prngs.parameter("renewals meet checkpoints", [true, false, false, false])) {
       cluster.listen(this);
@@ -69,21 +69,21 @@ export class LeaseClient {
     if (rng === null || !rng.oneIn(2)) return;
     sim.time.after(0, () => {
       if (node.state !== "up") return;
-      this.#calls.hangUp();
+      this.#calls.closeStream();
       for (const { id } of this.#held) this.#calls.renew(id, node);
     });
   }
 
   #step(rng: Prng): void {
     const replaced = rng.oneIn(3) ? this.#replacedLeader() : null;
-    const at = replaced ?? rng.pickIfAny(this.#cluster.fronts());
+    const at = replaced ?? rng.pickIfAny(this.#cluster.runningNodes());
     if (at === null) return;
     const calls = this.#calls;
     const held = rng.pickIfAny(this.#held);
     if (held === null || rng.oneIn(this.#held.length < LEASES_MAX ? 5 : 40)) return this.#grant(at, rng);
     const choice = rng.below(100);
-    if (choice < 10 || replaced !== null) calls.hangUp();
-    if (choice < 55 && this.#cluster.sim.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
+    if (choice < 10 || replaced !== null) calls.closeStream();
+    if (choice < 55 && this.#cluster.sim.time.nowMs < held.abandonedMs) calls.renew(held.id, at);
     else if (choice < 75) calls.timeToLive(at, held.id);
     else if (choice < 94) calls.write(at, this.#operation(held.id, rng), held.id);
     else if (choice < 97) calls.revoke(at, held.id);
@@ -92,18 +92,18 @@ export class LeaseClient {
 
   /** Every way in which a key comes to a lease, stays on it or leaves it. */
   #operation(lease: bigint, rng: Prng): KvOperation {
-    const mark = `l${this.#number}.${++this.#writeCount}`;
+    const tag = `l${this.#number}.${++this.#writeCount}`;
     const change = (key: string): KvOperation => {
       const prevKv = rng.oneIn(4);
       if (rng.oneIn(6)) return { kind: "delete", key, prevKv };
-      const value = rng.oneIn(6) ? null : mark;
+      const value = rng.oneIn(6) ? null : tag;
       return { kind: "put", key, value, prevKv, lease: rng.pick([lease, lease, lease, lease, 0n, null]) };
     };
     const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
     if (this.#bulksLeft > 0 && rng.oneIn(4)) {
       this.#bulksLeft--;
       const fill = (key: string): Txn =>
-        always(Array.from({ length: BULK_KEYS }, (_each, at) => ({ kind: "put", key: key + at, value: mark, lease })));
+        always(Array.from({ length: BULK_KEYS }, (_each, at) => ({ kind: "put", key: key + at, value: tag, lease })));
       return always(KEYS.slice(0, 3).map(fill));
     }
     const key = rng.pick(KEYS);
@@ -116,14 +116,14 @@ export class LeaseClient {
   #grant(at: SimNode, rng: Prng): void {
     const { time } = this.#cluster.sim;
     const own = BigInt(10 * ++this.#grantCount + this.#number);
-    const id = rng.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
-    const neglectedMs = time.nowMs + rng.pick([0, 2000, 10_000, 60_000]);
-    const next = rng.oneIn(3) ? null : rng.pick(this.#cluster.fronts());
+    const id = rng.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#notFoundId]);
+    const abandonedMs = time.nowMs + rng.pick([0, 2000, 10_000, 60_000]);
+    const next = rng.oneIn(3) ? null : rng.pick(this.#cluster.runningNodes());
     this.#calls.grant(at, id, rng.pick(TTLS_SECONDS), (granted) => {
       if (granted === null) return;
-      this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, neglectedMs }];
+      this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, abandonedMs }];
       if (next === null || next.state !== "up") return;
-      this.#calls.hangUp();
+      this.#calls.closeStream();
       this.#calls.renew(granted, this.#replacedLeader() ?? next);
     });
   }
@@ -131,7 +131,8 @@ export class LeaseClient {
   /** A member that believes that it leads, although it has a successor. Clients seek it out, because its answers are the ones to doubt. */
   #replacedLeader(): SimNode | null {
     const leader = this.#cluster.leader();
-    const replaced = this.#cluster.fronts().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
+    const replaced =
+      this.#cluster.runningNodes().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
     if (replaced !== null) this.#cluster.sim.coverage.reach("a replaced leader is asked about leases");
     return replaced;
   }

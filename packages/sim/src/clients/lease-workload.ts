@@ -1,13 +1,13 @@
 /** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { paceMsOf } from "../engine/run-config.ts";
-import { LeasePlots } from "../faults/lease-scenarios.ts";
+import { writeIntervalMsOf } from "../engine/run-config.ts";
+import { LeaseScenarios } from "../faults/lease-scenarios.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
-import { AbleLeader } from "../oracles/leader-availability.ts";
+import { LeaderAvailability } from "../oracles/leader-availability.ts";
 import { AWAITED_TTL_SECONDS, LeaseDeadlines } from "../oracles/lease-deadlines.ts";
-import { LeaseLives } from "../oracles/lease-lifetimes.ts";
+import { LeaseLifetimes } from "../oracles/lease-lifetimes.ts";
 import { ELECTION, LOCK, LockQueues } from "../oracles/lock-queues.ts";
 import { History, LEASED_PREFIX } from "../oracles/strict-serializability.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
@@ -20,15 +20,15 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const hasLeases = config.profile === "everything" || prngs.parameter("leases", [true, false, false, false, false]);
   if (!isAboutLeases && !hasLeases) return [];
   const requests = new AppliedRequests(cluster);
-  const leader = new AbleLeader(cluster);
-  const lives = new LeaseLives(cluster, requests, leader);
-  const deadlines = new LeaseDeadlines(cluster, requests, lives, leader);
-  const queues = new LockQueues(cluster, lives, leader);
+  const leader = new LeaderAvailability(cluster);
+  const lifetimes = new LeaseLifetimes(cluster, requests, leader);
+  const deadlines = new LeaseDeadlines(cluster, requests, lifetimes, leader);
+  const queues = new LockQueues(cluster, lifetimes, leader);
   const history = new History(cluster.ledger, cluster.sim.verdict, LEASED_PREFIX);
-  const oracles = { lives, deadlines, leader, history };
-  const everyMs = paceMsOf(config) * (isAboutLeases ? 1 : 2);
+  const oracles = { lives: lifetimes, deadlines, leader, history };
+  const everyMs = writeIntervalMsOf(config) * (isAboutLeases ? 1 : 2);
   for (let number = isAboutLeases ? 3 : 1; number > 0; number--) new LeaseClient(number, cluster, oracles, everyMs);
-  addCrowd(cluster, oracles);
+  addLeaseBurst(cluster, oracles);
   const queue = prngs.parameter("queue", [LOCK, ELECTION] as const);
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
@@ -40,17 +40,17 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   }
   return [
     history,
-    lives,
+    lifetimes,
     deadlines,
     queues,
     ...lockClients,
-    new Janitor(cluster, oracles),
-    new LeasePlots(cluster, nemesis, oracles),
+    new LongLeaseRevoker(cluster, oracles),
+    new LeaseScenarios(cluster, nemesis, oracles),
   ];
 }
 
 /** Revokes the long leases when the world has stopped. Their checkpoints would keep the cluster from coming to rest. */
-class Janitor implements Actor {
+class LongLeaseRevoker implements Actor {
   readonly #cluster: Cluster;
   readonly #calls: LeaseCalls;
   #nextMs = 0;
@@ -60,7 +60,7 @@ class Janitor implements Actor {
     this.#calls = new LeaseCalls("tidy", cluster, oracles);
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const { time, config } = this.#cluster.sim;
     const at = this.#cluster.leader();
     if (at === null) return null;
@@ -76,12 +76,12 @@ class Janitor implements Actor {
 }
 
 /** Once in some worlds, many leases are granted together and never renewed. */
-function addCrowd(cluster: Cluster, oracles: LeaseOracles): void {
+function addLeaseBurst(cluster: Cluster, oracles: LeaseOracles): void {
   const { sim } = cluster;
   const { prngs, config } = sim;
   // Members that send or apply one entry at a time would be busy with a thousand for the rest of the world.
-  const isRoomy = config.applyPace > 100 && Object.keys(config.raftLimits).length === 0;
-  const size = prngs.parameter("crowd", isRoomy ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
+  const hasLargeBatches = config.applyBudget > 100 && Object.keys(config.raftLimits).length === 0;
+  const size = prngs.parameter("crowd", hasLargeBatches ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);
   if (size === 0) return;
   sim.every("crowd", 2 * config.electionMs, () => {

@@ -5,16 +5,16 @@ import type { SimNode } from "../cluster/node.ts";
 
 /** Deleting a key that nobody writes goes through the log like any write, and adds no revision. */
 const REQUEST = { key: Buffer.from("probe") };
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
-export function probe(cluster: Cluster, node: SimNode, done: (isTaken: boolean) => void): void {
+export function probe(cluster: Cluster, node: SimNode, done: (isAccepted: boolean) => void): void {
   const path = "/etcdserverpb.KV/DeleteRange";
-  cluster.calls.call(node, path, DeleteRangeRequest, REQUEST, PATIENCE_MS, ({ bytes }) => done(bytes !== null));
+  cluster.calls.call(node, path, DeleteRangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) => done(bytes !== null));
 }
 
 /** Makes the member ask for a read index, which oracles/leader-rules.ts judges. */
 export function probeRead(cluster: Cluster, node: SimNode, done?: (isAnswered: boolean) => void): void {
-  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, PATIENCE_MS, ({ bytes }) =>
+  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) =>
     done?.(bytes !== null),
   );
 }

@@ -20,7 +20,7 @@ import {
   TxnResponse,
   UnlockRequest,
 } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -35,7 +35,7 @@ export interface LockClientOptions {
   readonly queue: typeof LOCK | typeof ELECTION;
   readonly everyMs: number;
   /** It resigns soon, campaigns again with the same session, and then repeats the resignation, as a retry that comes late. */
-  readonly isFlighty?: boolean;
+  readonly resignsEarly?: boolean;
 }
 
 interface Holding {
@@ -44,9 +44,9 @@ interface Holding {
   readonly lease: bigint;
 }
 
-const PATIENCE_MS = 8000;
+const TIMEOUT_MS = 8000;
 /** Longer than any world lasts. */
-const FOR_EVER_MS = 1e9;
+const NO_TIMEOUT_MS = 1e9;
 const ELECTIONS = "/v3electionpb.Election/";
 
 export class LockClient implements Actor {
@@ -55,7 +55,7 @@ export class LockClient implements Actor {
   readonly #name: string;
   readonly #queue: string;
   readonly #leases: LeaseCalls;
-  readonly #isFlighty: boolean;
+  readonly #resignsEarly: boolean;
   #lease: bigint | null = null;
   #isGranting = false;
   #isWaiting = false;
@@ -71,27 +71,27 @@ export class LockClient implements Actor {
     this.#queues = queues;
     this.#name = options.name;
     this.#queue = options.queue;
-    this.#isFlighty = options.isFlighty ?? false;
+    this.#resignsEarly = options.resignsEarly ?? false;
     this.#leases = new LeaseCalls(options.name, cluster, oracles);
-    this.#leases.onGone = (id) => {
+    this.#leases.onNotFound = (id) => {
       if (this.#lease === id) this.#lease = null;
     };
     cluster.sim.every(options.name, options.everyMs, (rng) => this.#step(rng));
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     if (!this.#isWaiting || this.#cluster.ledger.era > 0) return null;
     return { oracle: "one-holder", rule: "waiters get the lock or an error in the end", detail: this.#name };
   }
 
   #step(rng: Prng): void {
     const { sim, ledger } = this.#cluster;
-    const at = rng.pickIfAny(this.#cluster.fronts());
+    const at = rng.pickIfAny(this.#cluster.runningNodes());
     if (at === null || sim.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
     const lease = this.#lease;
-    if (rng.oneIn(10)) this.#leases.hangUp();
+    if (rng.oneIn(10)) this.#leases.closeStream();
     if (lease !== null && rng.oneIn(2)) this.#leases.renew(lease, at);
-    if (this.#queue === ELECTION && rng.oneIn(6)) this.#lookOn(at, rng);
+    if (this.#queue === ELECTION && rng.oneIn(6)) this.#queryLeader(at, rng);
     else if (this.#holding !== null) this.#hold(at, this.#holding, rng);
     else if (this.#isWaiting) {
       if (lease === null || !rng.oneIn(5)) return;
@@ -115,9 +115,9 @@ export class LockClient implements Actor {
     const { process } = at;
     const name = Buffer.from(this.#queue);
     const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
-    const patienceMs = rng.oneIn(2) ? rng.between(0, 2 * config.electionMs) : FOR_EVER_MS;
-    const pauseMs = this.#isFlighty ? 0 : rng.pick([0, 5000, 5000]);
-    const keepMs = this.#isFlighty ? 0 : rng.pick([0, 0, 5000]);
+    const timeoutMs = rng.oneIn(2) ? rng.between(0, 2 * config.electionMs) : NO_TIMEOUT_MS;
+    const pauseMs = this.#resignsEarly ? 0 : rng.pick([0, 5000, 5000]);
+    const keepMs = this.#resignsEarly ? 0 : rng.pick([0, 0, 5000]);
     const ended = ({ bytes, error }: CallResult): void => {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
@@ -125,7 +125,7 @@ export class LockClient implements Actor {
         // A paused member may have answered before it learns that the client is gone.
         wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
         if (wait.outcome === "gave up") this.#cluster.sim.count("waitersGaveUp");
-        if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onGone(lease);
+        if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onNotFound(lease);
         if (error === null) this.#pausedUntilMs = time.nowMs + pauseMs;
         return;
       }
@@ -133,22 +133,22 @@ export class LockClient implements Actor {
       const { key, rev } =
         this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
       // The answer of Lock has no token. A program would read the key for it.
-      const token = this.#queues.toldHolder(textOf(key), rev, wait.sentMs);
+      const token = this.#queues.checkHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
       this.#keepsUntilMs = time.nowMs + keepMs;
       this.#cluster.sim.count("locksHeld");
-      if (this.#isFlighty && this.#former?.key === wait.key) this.#release(at, this.#former);
+      if (this.#resignsEarly && this.#former?.key === wait.key) this.#release(at, this.#former);
     };
     this.#isWaiting = true;
     const what = `wait with ${wait.key}`;
     if (this.#queue === LOCK)
-      this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, patienceMs);
-    else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, patienceMs);
+      this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, timeoutMs);
+    else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, timeoutMs);
   }
 
   #hold(at: SimNode, holding: Holding, rng: Prng): void {
     const { time, trace } = this.#cluster.sim;
-    const choice = this.#isFlighty ? 9 : rng.below(10);
+    const choice = this.#resignsEarly ? 9 : rng.below(10);
     if (choice < 3) this.#write(at, holding);
     else if (choice < 4) {
       const forMs = rng.between(2000, 8000);
@@ -161,7 +161,7 @@ export class LockClient implements Actor {
       const request = { leader: leaderKeyOf(holding), value: Buffer.from(`v${rng.below(1000)}`) };
       const sentMs = time.nowMs;
       this.#call(at, `proclaim ${request.value}`, `${ELECTIONS}Proclaim`, ProclaimRequest, request, ({ bytes }) => {
-        if (bytes !== null) this.#queues.toldHolder(holding.key, holding.token, sentMs);
+        if (bytes !== null) this.#queues.checkHolder(holding.key, holding.token, sentMs);
       });
     } else if (time.nowMs >= this.#keepsUntilMs) {
       this.#former = holding;
@@ -191,15 +191,15 @@ export class LockClient implements Actor {
   }
 
   /** Asks who leads the election, or observes it from here on. */
-  #lookOn(at: SimNode, rng: Prng): void {
+  #queryLeader(at: SimNode, rng: Prng): void {
     const { sim, calls, ledger } = this.#cluster;
     const request = { name: Buffer.from(ELECTION) };
     const sentMs = sim.time.nowMs;
     if (rng.oneIn(2)) {
       this.#call(at, "name the leader", `${ELECTIONS}Leader`, LeaderRequest, request, ({ bytes, error }) => {
         const kv = bytes === null ? undefined : LeaderResponse.decode(bytes).kv;
-        if (kv !== undefined) this.#queues.toldHolder(textOf(kv.key), kv.createRevision, sentMs);
-        else if (error?.message === ERRORS.ElectionNoLeader.message) this.#queues.toldNoHolder(ELECTION, sentMs);
+        if (kv !== undefined) this.#queues.checkHolder(textOf(kv.key), kv.createRevision, sentMs);
+        else if (error?.message === ERRORS.ElectionNoLeader.message) this.#queues.checkNoHolder(ELECTION, sentMs);
       });
       return;
     }
@@ -230,11 +230,11 @@ export class LockClient implements Actor {
     type: MessageType<Request>,
     request: Init<Request>,
     done: (result: CallResult) => void = () => {},
-    patienceMs: number = PATIENCE_MS,
+    timeoutMs: number = TIMEOUT_MS,
   ): void {
     const { sim, calls, ledger } = this.#cluster;
     sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
-    calls.call(at, path, type, request, patienceMs, (result) => {
+    calls.call(at, path, type, request, timeoutMs, (result) => {
       const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
       sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
       if (ledger.era === 0) done(result);

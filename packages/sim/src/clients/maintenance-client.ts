@@ -4,12 +4,12 @@ import { CompactionRequest, DefragmentRequest, HashKVRequest, HashKVResponse } f
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
-import type { KvChoices } from "./kv-operation-generator.ts";
+import type { KvOperationGenerator } from "./kv-operation-generator.ts";
 
 const NAME = "upkeep";
-const PATIENCE_MS = 4000;
+const TIMEOUT_MS = 4000;
 
-export class UpkeepClient {
+export class MaintenanceClient {
   readonly #cluster: Cluster;
   /** The first hash that was told, by era, hashed revision and compacted revision. */
   readonly #hashes = new Map<string, { hash: number; name: string }>();
@@ -34,20 +34,20 @@ export class UpkeepClient {
     sim.count("compactionsResumed");
     node.process.after(sim.config.electionMs, () => {
       if (sim.phase === "stopped" || sim.step("rehash") === null) return;
-      for (const each of this.#cluster.fronts()) this.#hash(each, compactRevision);
+      for (const each of this.#cluster.runningNodes()) this.#hash(each, compactRevision);
     });
   }
 
-  moment(node: SimNode, name: string): void {
+  trigger(node: SimNode, name: string): void {
     if (name !== "database commits" || node.state !== "up" || node.member.state.store.pendingCompactions === 0) return;
-    this.#cluster.moment(node, "part of a compaction commits");
+    this.#cluster.trigger(node, "part of a compaction commits");
   }
 
-  step(rng: Prng, choices: KvChoices): void {
-    const served = this.#cluster.fronts();
+  step(rng: Prng, generator: KvOperationGenerator): void {
+    const served = this.#cluster.runningNodes();
     const at = rng.pickIfAny(served);
     if (at === null) return;
-    const revision = rng.pick([choices.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
+    const revision = rng.pick([generator.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
     if (rng.oneIn(8)) this.#defragment(at);
     else if (rng.oneIn(6)) for (const node of served) this.#hash(node, revision);
     else this.#compact(at, revision, rng.oneIn(3));
@@ -57,14 +57,14 @@ export class UpkeepClient {
   hashAroundCompaction(at: SimNode, revision: number): void {
     this.#hash(at, revision);
     this.#compact(at, revision, true, () => {
-      for (const node of this.#cluster.fronts()) this.#hash(node, revision);
+      for (const node of this.#cluster.runningNodes()) this.#hash(node, revision);
     });
   }
 
   #defragment(at: SimNode): void {
     const { sim, calls } = this.#cluster;
     sim.trace.line(NAME, () => `defragments ${at.name}`);
-    calls.call(at, "/etcdserverpb.Maintenance/Defragment", DefragmentRequest, {}, PATIENCE_MS, ({ bytes }) => {
+    calls.call(at, "/etcdserverpb.Maintenance/Defragment", DefragmentRequest, {}, TIMEOUT_MS, ({ bytes }) => {
       if (bytes !== null) sim.count("defragmentations");
     });
   }
@@ -74,7 +74,7 @@ export class UpkeepClient {
     const { era, revision: newest, compactRevision: compacted } = ledger;
     sim.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
     const request = { revision, physical };
-    calls.call(at, "/etcdserverpb.KV/Compact", CompactionRequest, request, PATIENCE_MS, ({ bytes, error }) => {
+    calls.call(at, "/etcdserverpb.KV/Compact", CompactionRequest, request, TIMEOUT_MS, ({ bytes, error }) => {
       if (era !== ledger.era) return;
       const isCompacted = revision <= ledger.compactRevision;
       const isWrong =
@@ -85,14 +85,14 @@ export class UpkeepClient {
       if (bytes !== null && sim.phase !== "stopped") done?.();
       if (!isWrong) return;
       const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
-      throw sim.verdict.broken("strict-serializability", "compactions are answered as the history stands", detail);
+      throw sim.verdict.violate("strict-serializability", "compactions are answered as the history stands", detail);
     });
   }
 
   #hash(at: SimNode, revision: number): void {
     const { sim, calls, ledger } = this.#cluster;
     const { era } = ledger;
-    calls.call(at, "/etcdserverpb.Maintenance/HashKV", HashKVRequest, { revision }, PATIENCE_MS, ({ bytes }) => {
+    calls.call(at, "/etcdserverpb.Maintenance/HashKV", HashKVRequest, { revision }, TIMEOUT_MS, ({ bytes }) => {
       if (bytes === null) return;
       const { hash, hashRevision, compactRevision } = HashKVResponse.decode(bytes, 0, bytes.length);
       const point = `revision ${hashRevision}, compacted at ${compactRevision}`;
@@ -102,7 +102,7 @@ export class UpkeepClient {
       else if (first.hash === hash) sim.count("hashesCompared");
       else {
         const detail = `${at.name} has ${hash} for ${point}, and ${first.name} had ${first.hash}`;
-        throw sim.verdict.broken("equal-state", "hashes of the same revisions are equal", detail);
+        throw sim.verdict.violate("equal-state", "hashes of the same revisions are equal", detail);
       }
     });
   }

@@ -16,9 +16,10 @@ export type CallResult =
 export type Metadata = Readonly<Record<string, string>>;
 
 /** A member has to end these calls by itself. So half of the clients that give one up do not tell it, and resource-leaks.ts waits for the end. */
-export const ENDS_BY_ITSELF: RegExp = /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
+export const SELF_TERMINATING: RegExp =
+  /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
 
-const NO_ANSWER: CallResult = { bytes: null, error: null };
+const NO_RESPONSE: CallResult = { bytes: null, error: null };
 
 export class Calls {
   /** The token that calls carry to each member unless they name another. auth-workload.ts keeps it fresh while authentication is on. */
@@ -26,8 +27,8 @@ export class Calls {
   readonly #cluster: ClusterView;
   /** For each process, the functions that end its calls, with the calls' paths. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
-  #givenUpCount = 0;
-  readonly #made = new WeakMap<SimProcess, FakeCall[]>();
+  #abandonedCount = 0;
+  readonly #created = new WeakMap<SimProcess, FakeCall[]>();
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
@@ -43,13 +44,13 @@ export class Calls {
   ): FakeCall {
     const call = new FakeCall(path, token === null ? metadata : { ...metadata, token });
     Object.assign(call.connection, { socket: { remoteAddress: `10.0.0.${path.length % 10}` } });
-    this.#made.set(at.process, [...this.openAt(at), call]);
+    this.#created.set(at.process, [...this.openAt(at), call]);
     return call;
   }
 
   /** The calls to this member, streams included, that neither side has ended. */
   openAt(node: SimNode): FakeCall[] {
-    return this.#made.get(node.process)?.filter((call) => call.isOpen) ?? [];
+    return this.#created.get(node.process)?.filter((call) => call.isOpen) ?? [];
   }
 
   /** Calls a member. `done` is called once, never synchronously. */
@@ -58,7 +59,7 @@ export class Calls {
     path: string,
     type: MessageType<Request>,
     request: Init<Request>,
-    patienceMs: number,
+    timeoutMs: number,
     done: (result: CallResult) => void,
     token?: string | null,
     metadata?: Metadata,
@@ -66,7 +67,7 @@ export class Calls {
     const { time } = this.#cluster.sim;
     const { process } = at;
     if (process.isEnded) {
-      time.after(0, () => done(NO_ANSWER));
+      time.after(0, () => done(NO_RESPONSE));
       return;
     }
     const call = this.newCall(at, path, token, metadata);
@@ -74,13 +75,14 @@ export class Calls {
     this.#waiting.set(process, calls);
     const end = (result: CallResult): void => {
       if (!calls.delete(end)) return;
-      patience.isCancelled = true;
+      timeout.isCancelled = true;
       time.after(0, () => done(result));
     };
     calls.set(end, path);
-    const patience = time.after(patienceMs, () => {
-      end(NO_ANSWER);
-      if (!ENDS_BY_ITSELF.test(path) || ++this.#givenUpCount % 2 === 0) process.deliver(() => call.cancel("deadline"));
+    const timeout = time.after(timeoutMs, () => {
+      end(NO_RESPONSE);
+      if (!SELF_TERMINATING.test(path) || ++this.#abandonedCount % 2 === 0)
+        process.deliver(() => call.cancel("deadline"));
     });
     call.onEnd = () => {
       const { code, message } = call.status!;
@@ -91,7 +93,7 @@ export class Calls {
       if (at.state === "up") at.machine.send(path, type, request, call);
       else {
         call.cancel();
-        end(NO_ANSWER);
+        end(NO_RESPONSE);
       }
     });
   }
@@ -102,7 +104,7 @@ export class Calls {
   }
 
   ended(_node: SimNode, process: SimProcess): void {
-    for (const end of [...(this.#waiting.get(process)?.keys() ?? [])]) end(NO_ANSWER);
+    for (const end of [...(this.#waiting.get(process)?.keys() ?? [])]) end(NO_RESPONSE);
     this.#waiting.delete(process);
   }
 }

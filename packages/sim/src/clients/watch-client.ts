@@ -5,14 +5,14 @@
 import { EventType, FilterType, MAX_AGE } from "@quorate/api";
 import { type Event, type Init, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import type { FakeCall, FakeStream } from "@quorate/member/testing";
-import type { Awaited } from "../actor.ts";
+import type { PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import type { Prng } from "../engine/prng.ts";
 import { describeEvents, keyStateOf } from "../oracles/revision-ledger.ts";
 import { type WatchedEvent, WatchHistory } from "../oracles/watch-history.ts";
-import type { KvChoices } from "./kv-operation-generator.ts";
+import type { KvOperationGenerator } from "./kv-operation-generator.ts";
 import { bytesOfRange } from "./kv-request-codec.ts";
 
 const WATCHERS_MAX = 4;
@@ -45,10 +45,10 @@ export class WatchClient {
     cluster.listen(this);
   }
 
-  step(rng: Prng, choices: KvChoices): void {
+  step(rng: Prng, generator: KvOperationGenerator): void {
     const connection = this.#connection;
-    if (connection !== null) this.#demandEvents(connection);
-    if (this.#watchers.length === 0 || rng.oneIn(3)) this.#addWatcher(rng, choices);
+    if (connection !== null) this.#checkDelivered(connection);
+    if (this.#watchers.length === 0 || rng.oneIn(3)) this.#addWatcher(rng, generator);
     else if (connection === null) return;
     else if (rng.oneIn(8)) this.#connect(rng);
     else if (rng.oneIn(5) && connection.call.isReading) this.#stall(connection, rng);
@@ -56,14 +56,14 @@ export class WatchClient {
   }
 
   /** Waits until each watcher has all its events, and then hangs up. */
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const { revision } = this.#cluster.ledger;
-    const behind = this.#watchers.find((each) => each.next > 0 && each.dueUpTo(revision).length > 0);
-    if (behind === undefined) {
+    const lagging = this.#watchers.find((each) => each.next > 0 && each.expectedUpTo(revision).length > 0);
+    if (lagging === undefined) {
       this.#forgetAll();
       return null;
     }
-    const detail = `${this.#name}, watching ${behind.describe()} at ${this.#connection?.at.name}, lacks ${describeEvents(behind.dueUpTo(revision))}`;
+    const detail = `${this.#name}, watching ${lagging.describe()} at ${this.#connection?.at.name}, lacks ${describeEvents(lagging.expectedUpTo(revision))}`;
     return { oracle: "watches", rule: "watchers catch up once all is well", detail };
   }
 
@@ -72,7 +72,7 @@ export class WatchClient {
   }
 
   ended(node: SimNode): void {
-    if (this.#connection?.at === node) this.#lose(this.#connection);
+    if (this.#connection?.at === node) this.#onDisconnect(this.#connection);
   }
 
   /** A restored cluster has another history, in which no watcher can resume. */
@@ -82,24 +82,24 @@ export class WatchClient {
   }
 
   /** A member that has no work left for its watchers must have sent everything to a client that reads. */
-  #demandEvents({ at, call, created }: Connection): void {
+  #checkDelivered({ at, call, created }: Connection): void {
     const { state, options } = at.member;
     // A review of permissions holds events back.
     if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era)
       return;
     for (const watcher of created.values()) {
-      const due = this.#watchers.includes(watcher) ? watcher.dueUpTo(state.store.revision) : [];
+      const due = this.#watchers.includes(watcher) ? watcher.expectedUpTo(state.store.revision) : [];
       if (due.length === 0) continue;
       const detail = `${this.#name}, watching ${watcher.describe()} at ${at.name}, lacks ${describeEvents(due)}`;
-      throw this.#cluster.sim.verdict.broken("watches", "no watcher is forgotten", detail);
+      throw this.#cluster.sim.verdict.violate("watches", "no watcher is forgotten", detail);
     }
   }
 
-  #addWatcher(rng: Prng, choices: KvChoices): void {
+  #addWatcher(rng: Prng, generator: KvOperationGenerator): void {
     const { ledger, sim } = this.#cluster;
     if (this.#watchers.length === WATCHERS_MAX) this.#cancel(rng.pick(this.#watchers));
     const wish = {
-      ...choices.keys(),
+      ...generator.keys(),
       prevKv: rng.oneIn(2),
       noPut: rng.oneIn(8),
       noDelete: rng.oneIn(8),
@@ -107,7 +107,7 @@ export class WatchClient {
       progressNotify: rng.oneIn(3),
     };
     if ((wish.end ?? "").length > 1 && wish.end! <= wish.key) return;
-    const start = rng.pick([0, 0, choices.revision(), choices.revision(), ledger.revision + 1 + rng.below(30)]);
+    const start = rng.pick([0, 0, generator.revision(), generator.revision(), ledger.revision + 1 + rng.below(30)]);
     const watcher = new WatchHistory(this.#name, wish, rng.oneIn(20) ? -1 : start, { ledger, verdict: sim.verdict });
     this.#watchers.push(watcher);
     if (this.#connection === null) this.#connect(rng);
@@ -115,7 +115,7 @@ export class WatchClient {
   }
 
   #create(connection: Connection, watcher: WatchHistory): void {
-    const { wish } = watcher;
+    const { options: wish } = watcher;
     const filters = [...(wish.noPut ? [FilterType.NOPUT] : []), ...(wish.noDelete ? [FilterType.NODELETE] : [])];
     this.#cluster.sim.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
     connection.creating.push(watcher);
@@ -142,9 +142,9 @@ export class WatchClient {
   }
 
   #connect(rng: Prng): void {
-    this.#hangUp();
+    this.#disconnect();
     if (this.#watchers.length === 0) return;
-    const at = rng.pickIfAny(this.#cluster.fronts());
+    const at = rng.pickIfAny(this.#cluster.runningNodes());
     if (at === null) return this.#connectLater();
     const { process } = at;
     const { calls, sim } = this.#cluster;
@@ -153,11 +153,11 @@ export class WatchClient {
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", undefined, metadata);
     const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };
     this.#connection = connection;
-    call.onEnd = () => this.#lose(connection);
+    call.onEnd = () => this.#onDisconnect(connection);
     call.onMessage = () => {
       const bytes = call.messages.pop()!;
       this.#noticeRestore();
-      if (this.#connection === connection) this.#take(connection, WatchResponse.decode(bytes, 0, bytes.length));
+      if (this.#connection === connection) this.#onResponse(connection, WatchResponse.decode(bytes, 0, bytes.length));
     };
     process.deliver(() => {
       if (at.state === "up" && call.isOpen) connection.stream = at.machine.openStream(call.path, call);
@@ -173,18 +173,18 @@ export class WatchClient {
     });
   }
 
-  #lose(connection: Connection): void {
+  #onDisconnect(connection: Connection): void {
     if (this.#connection !== connection) return;
-    this.#hangUp();
+    this.#disconnect();
     this.#connectLater();
   }
 
   #forgetAll(): void {
     this.#watchers = [];
-    this.#hangUp();
+    this.#disconnect();
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     const connection = this.#connection;
     this.#connection = null;
     connection?.process.deliver(() => connection.call.cancel());
@@ -196,7 +196,7 @@ export class WatchClient {
     });
   }
 
-  #take(connection: Connection, response: WatchResponse): void {
+  #onResponse(connection: Connection, response: WatchResponse): void {
     const { trace, verdict } = this.#cluster.sim;
     const { watchId, events } = response;
     const revision = response.header?.revision ?? 0;
@@ -206,7 +206,7 @@ export class WatchClient {
       for (const each of connection.created.values()) this.#progressed(each, revision);
     } else if (watcher === undefined) {
       if (response.canceled) return;
-      throw verdict.broken("watches", "a watcher that has ended gets nothing", `${this.#name} hears of ${watchId}`);
+      throw verdict.violate("watches", "a watcher that has ended gets nothing", `${this.#name} hears of ${watchId}`);
     } else if (response.canceled) {
       this.#cancelled(connection, watcher, response);
     } else if (events.length === 0) {
@@ -215,7 +215,7 @@ export class WatchClient {
       const told = events.map(watchedEventOf);
       trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(told)}`);
       this.#cluster.sim.count(response.fragment ? "watchFragments" : "watchResponses");
-      watcher.told(told, response.fragment);
+      watcher.received(told, response.fragment);
     }
   }
 
@@ -227,7 +227,7 @@ export class WatchClient {
       if (!this.#watchers.includes(watcher)) this.#cancel(watcher);
     } else if (watcher.next < 0) this.#cancel(watcher);
     // Authentication was switched on, or the stream's token has ended. A new stream has a new one.
-    else this.#lose(connection);
+    else this.#onDisconnect(connection);
   }
 
   #progressed(watcher: WatchHistory, revision: number): void {
@@ -242,7 +242,7 @@ export class WatchClient {
     connection.created.delete(watchId);
     if (!this.#watchers.includes(watcher)) return;
     // Only authentication gives a reason.
-    if (cancelReason !== "") return this.#lose(connection);
+    if (cancelReason !== "") return this.#onDisconnect(connection);
     sim.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
     sim.count("watchersCompacted");
     watcher.compacted(compactRevision);

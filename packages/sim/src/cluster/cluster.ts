@@ -15,19 +15,19 @@ import { SimRepairs } from "./database-repair.ts";
 import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "./hooks.ts";
 import { simLeaderLink } from "./leader-link.ts";
 import { SimNetwork } from "./network.ts";
-import { type NodeHost, peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
-import { SimLines } from "./replication-streams.ts";
+import { type NodeHost, peerUrlOf, SimNode, type SimNodeListener } from "./node.ts";
+import { SimReplicationStreams } from "./replication-streams.ts";
 import { ServiceManager } from "./service-manager.ts";
 import { SimHost } from "./supervisor-host.ts";
 
-export class Cluster implements ClusterView, SimNodeOwner {
+export class Cluster implements ClusterView, SimNodeListener {
   readonly sim: SimRun;
   readonly nodes: SimNode[] = [];
   /** Every machine of an observer there has been. */
   readonly observers: SimNode[] = [];
   readonly on: Listeners = noListeners();
   readonly network: SimNetwork;
-  readonly lines: SimLines;
+  readonly streams: SimReplicationStreams;
   readonly durability: Durability;
   readonly invariants: RaftInvariants;
   readonly serviceManager: ServiceManager;
@@ -36,18 +36,18 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly ledger: Ledger = new Ledger();
   readonly repairs: SimRepairs = new SimRepairs(this);
 
-  /** `founders` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
-  constructor(sim: SimRun, founders: ReadonlyMap<string, Bootstrap> = foundersOf(sim.config.memberCount)) {
+  /** `initialMembers` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
+  constructor(sim: SimRun, initialMembers: ReadonlyMap<string, Bootstrap> = initialMembersOf(sim.config.memberCount)) {
     this.sim = sim;
     this.network = new SimNetwork(this);
-    this.lines = new SimLines(this, this.network, () =>
+    this.streams = new SimReplicationStreams(this, this.network, () =>
       this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
     );
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
     this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
-    for (const [name, identity] of founders) this.addNode(name, identity);
+    for (const [name, identity] of initialMembers) this.addNode(name, identity);
     this.operator = new Operator(this);
   }
 
@@ -55,8 +55,8 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return addListeners(this.on, hooks);
   }
 
-  moment(node: SimNode, name: string): void {
-    for (const listener of this.on.moment) listener(node, name);
+  trigger(node: SimNode, name: string): void {
+    for (const listener of this.on.trigger) listener(node, name);
   }
 
   /** Makes a machine, whose member the caller starts. */
@@ -76,7 +76,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   /** The members that take calls now. */
-  served(): SimNode[] {
+  runningMembers(): SimNode[] {
     return this.nodes.filter((node) => node.state === "up");
   }
 
@@ -86,7 +86,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   /** The members and observers that take calls now. Clients choose among these. */
-  fronts(): SimNode[] {
+  runningNodes(): SimNode[] {
     return this.machines.filter((node) => node.state === "up");
   }
 
@@ -102,7 +102,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
 
   /** The other members that run, and that this one can reach. */
   reachedBy(node: SimNode): SimNode[] {
-    return this.served().filter((other) => other !== node && this.network.isConnected(node.id, other.id));
+    return this.runningMembers().filter((other) => other !== node && this.network.isConnected(node.id, other.id));
   }
 
   nameOf(id: NodeId): string {
@@ -131,7 +131,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
       leaderLink: simLeaderLink(node, this, this.network),
       peerDeps: {
         network: (owner) => this.network.endpoint(node, owner),
-        upstream: node.isObserver ? this.lines.linkOf(node) : undefined,
+        upstream: node.isObserver ? this.streams.linkOf(node) : undefined,
         fetchVersions: (members, done) =>
           this.#askVersions(
             node,
@@ -155,7 +155,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   failed(node: SimNode, rule: string, error: unknown): void {
-    this.serviceManager.judge(node, rule, error);
+    this.serviceManager.checkFailure(node, rule, error);
   }
 
   exited(node: SimNode, exit: Exit): void {
@@ -168,12 +168,12 @@ export class Cluster implements ClusterView, SimNodeOwner {
       () => `is up at term ${node.raft.term}, applied ${node.member.state.backend.appliedIndex}`,
     );
     for (const listener of this.on.started) listener(node);
-    this.moment(node, "started");
+    this.trigger(node, "started");
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     // A member that has failed may hold a part of an entry, so no later hook looks at it.
-    for (const listener of this.on.ran) if (!node.process.isEnded && !node.host.isInterrupted) listener(node);
+    for (const listener of this.on.afterEvent) if (!node.process.isEnded && !node.host.isInterrupted) listener(node);
   }
 
   ended(node: SimNode): void {
@@ -183,34 +183,34 @@ export class Cluster implements ClusterView, SimNodeOwner {
   /** Asks members for their versions. Never calls `done` synchronously. */
   #askVersions(from: SimNode, ids: readonly NodeId[], done: (versions: readonly (string | null)[]) => void): void {
     const versionOf = (id: NodeId): string | null => {
-      const asked = this.served().find((node) => node.id === id);
+      const asked = this.runningMembers().find((node) => node.id === id);
       return asked !== undefined && this.network.isConnected(from.id, id) ? asked.member.options.serverVersion : null;
     };
-    this.sim.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
+    this.sim.time.after(2 * this.network.conditions.delayMs, () => done(ids.map(versionOf)), from.process);
   }
 }
 
 /** Makes a machine of which no hook of the cluster hears. */
-export function besideCluster(
+export function createDetachedNode(
   cluster: Cluster,
   name: string,
   identity: Bootstrap,
-  told: Partial<SimNodeOwner>,
+  callbacks: Partial<SimNodeListener>,
 ): SimNode {
   const ignore = (): void => {};
-  const owner: SimNodeOwner = {
+  const owner: SimNodeListener = {
     sim: cluster.sim,
     hostOf: (node) => new SimHost(node, owner, cluster.repairs),
     linksOf: (node) => cluster.linksOf(node),
-    ...{ opening: ignore, opened: ignore, failed: ignore, started: ignore, ran: ignore, ended: ignore },
+    ...{ opening: ignore, opened: ignore, failed: ignore, started: ignore, afterEvent: ignore, ended: ignore },
     exited: (node) => node.kill(),
-    ...told,
+    ...callbacks,
   };
   return new SimNode(owner, name, identity);
 }
 
 /** The members m1, m2 and so on of a new cluster with this --initial-cluster-token. */
-export function foundersOf(count: number, token?: string): Map<string, Bootstrap> {
+export function initialMembersOf(count: number, token?: string): Map<string, Bootstrap> {
   const names = Array.from({ length: count }, (_each, at) => `m${at + 1}`);
   const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
   return new Map(names.map((name) => [name, identityOf(name, urls, token)]));

@@ -23,7 +23,7 @@ interface RepairedCluster {
   live(): SimNode[];
 }
 
-const ANSWER_MS = 1000;
+const RESPONSE_TIMEOUT_MS = 1000;
 const TRANSFER_MS = 15_000;
 const UNREACHABLE = { kind: "unreachable", message: "no answer" } as const;
 
@@ -45,7 +45,7 @@ export class SimRepairs implements Repairs {
     const { sim, durability } = this.#cluster;
     const platform = machine.platformOf({ clock: process, timers: process });
     const log = new OfflineWal(machine.settings.walDirectory, platform);
-    const mending = new DatabaseRepair({
+    const repair = new DatabaseRepair({
       memberDirectory: MEMBER_DIRECTORY,
       wal: log,
       platform,
@@ -53,19 +53,19 @@ export class SimRepairs implements Repairs {
     });
     let isFetched = true;
     if (fetch !== null) {
-      const givers = this.#cluster.live().flatMap((other) => (other === node ? [] : [this.#giver(node, other, log)]));
-      isFetched = await mending.fetch(givers, { ...fetch, waitsForPeers: false, isCanceled: () => false });
+      const donors = this.#cluster.live().flatMap((other) => (other === node ? [] : [this.#donor(node, other, log)]));
+      isFetched = await repair.fetch(donors, { ...fetch, waitsForPeers: false, isCanceled: () => false });
     }
     if (process.isEnded) return false;
-    if (disk.exists(`${MEMBER_DIRECTORY}/mended`)) durability.mends(node.id);
-    const isRepaired = isFetched && (await mending.finish());
+    if (disk.exists(`${MEMBER_DIRECTORY}/mended`)) durability.beforeRepair(node.id);
+    const isRepaired = isFetched && (await repair.finish());
     log.close();
     sim.trace.line(node.name, () => (isRepaired ? "has the database of another member" : "gets no other database"));
     sim.count(isRepaired ? "mendings" : "repairsDeclined");
     return isRepaired;
   }
 
-  #giver(node: SimNode, other: SimNode, { identity }: OfflineWal): Donor {
+  #donor(node: SimNode, other: SimNode, { identity }: OfflineWal): Donor {
     const ask = (leastIndex: number, form: DatabaseRequest["form"]): Promise<Answer> =>
       new Promise((resolve) => {
         const isStranger = other.state === "up" && other.member.state.membership.clusterId !== identity.clusterId;
@@ -87,7 +87,7 @@ export class SimRepairs implements Repairs {
   }
 
   /** `done` is called once, in an event of the asking process. */
-  #ask(from: SimNode, to: SimNode, wish: DatabaseRequest, done: (answer: Answer) => void): void {
+  #ask(from: SimNode, to: SimNode, request: DatabaseRequest, done: (answer: Answer) => void): void {
     const { network, sim } = this.#cluster;
     const { process } = from;
     const isOpen = (): boolean => to.state === "up" && !network.isCut(from.id, to.id) && !network.isCut(to.id, from.id);
@@ -100,22 +100,22 @@ export class SimRepairs implements Repairs {
         done(answer);
       });
     };
-    answerAfter(wish.form === null ? ANSWER_MS : TRANSFER_MS, UNREACHABLE);
+    answerAfter(request.form === null ? RESPONSE_TIMEOUT_MS : TRANSFER_MS, UNREACHABLE);
     if (!isOpen()) return;
     const arrive = (): void =>
-      to.requests!.database(wish, (outcome) => {
+      to.requests!.database(request, (outcome) => {
         const answer = answerOf(to, outcome);
-        answerAfter(network.pace.delayMs, isOpen() ? answer : UNREACHABLE);
+        answerAfter(network.conditions.delayMs, isOpen() ? answer : UNREACHABLE);
       });
-    sim.time.after(network.pace.delayMs, arrive, to.process);
+    sim.time.after(network.conditions.delayMs, arrive, to.process);
   }
 }
 
-function answerOf(giver: SimNode, outcome: DatabaseOutcome): Answer {
+function answerOf(donor: SimNode, outcome: DatabaseOutcome): Answer {
   if (outcome.kind !== "given") return outcome;
   if (outcome.snapshot === null) return { kind: "offered" };
   const { path, message } = outcome.snapshot;
-  const bytes = giver.disk.contents(path);
+  const bytes = donor.disk.contents(path);
   outcome.snapshot.release();
   return { kind: "offered", snapshot: { bytes, index: message.snapshot!.metadata.index } };
 }

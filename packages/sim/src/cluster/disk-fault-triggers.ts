@@ -7,7 +7,7 @@ import type { Actor } from "../actor.ts";
 import type { ClusterView } from "./hooks.ts";
 import type { SimNode } from "./node.ts";
 
-export class DiskMoments implements Actor {
+export class DiskFaultTriggers implements Actor {
   readonly #cluster: ClusterView;
 
   constructor(cluster: ClusterView) {
@@ -19,15 +19,15 @@ export class DiskMoments implements Actor {
     const { sim } = this.#cluster;
     /** The size of the manifest that the start has just cut at its last whole edit; 0 if there is none. */
     let uncutBytes = 0;
-    node.calls.watch((call, path, error) => {
+    node.diskCalls.watch((call, path, error) => {
       if (error !== null) return;
       if (call === "truncate" && path.endsWith("/manifest")) uncutBytes = node.disk.contents(path).length;
       else if (call === "sync" && uncutBytes > 0) {
         if (node.disk.contents(path).length < uncutBytes) sim.count("manifestsTorn");
         uncutBytes = 0;
-      } else if (call === "open" || call === "rename") this.#named(node, call, path);
+      } else if (call === "open" || call === "rename") this.#fileNamed(node, call, path);
       else if (call === "remove" && node.machine.databases.workAt(path) !== null)
-        this.#cluster.moment(node, "file is deleted");
+        this.#cluster.trigger(node, "file is deleted");
     });
   }
 
@@ -37,41 +37,42 @@ export class DiskMoments implements Actor {
     wal.save = (entries, ...rest) => {
       // A disk writes one sector whole, so only a longer save can be torn.
       const sizeBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
-      if (sizeBytes > SECTOR_BYTES) this.#cluster.moment(node, "long save begins");
+      if (sizeBytes > SECTOR_BYTES) this.#cluster.trigger(node, "long save begins");
       save(entries, ...rest);
     };
     const mark = wal.saveSnapshotMark.bind(wal);
     wal.saveSnapshotMark = (...all) => {
-      this.#tell(node, "marks", "mark is written");
+      this.#record(node, "marks", "mark is written");
       mark(...all);
     };
     const replace = wal.replaceWithSnapshot.bind(wal);
     wal.replaceWithSnapshot = (...all) => {
-      this.#tell(node, "installations", "snapshot is installed");
+      this.#record(node, "installations", "snapshot is installed");
       replace(...all);
     };
-    node.calls.watch((call, path) => {
-      if (call === "sync" && path.endsWith("/manifest")) this.#cluster.moment(node, "database commits");
+    node.diskCalls.watch((call, path) => {
+      if (call === "sync" && path.endsWith("/manifest")) this.#cluster.trigger(node, "database commits");
     });
   }
 
   /** A file is created or renamed. */
-  #named(node: SimNode, call: SimDiskCall, path: string): void {
-    const isTidying = node.machine.databases.workAt(path) === "tidying";
+  #fileNamed(node: SimNode, call: SimDiskCall, path: string): void {
+    const isCollectingGarbage = node.machine.databases.workAt(path) === "tidying";
     if (path.endsWith(".rev")) {
-      if (isTidying) this.#tell(node, "rewrites", "file is rewritten");
+      if (isCollectingGarbage) this.#record(node, "rewrites", "file is rewritten");
       else this.#cluster.sim.count("revisionFiles");
-    } else if (path.endsWith(".broken")) this.#tell(node, "logsTorn", "torn log is cut");
+    } else if (path.endsWith(".broken")) this.#record(node, "logsTorn", "torn log is cut");
     else if (call !== "rename") return;
-    else if (path.endsWith("/manifest.new") && isTidying) this.#tell(node, "manifestsReplaced", "manifest is replaced");
-    else if (path.endsWith(".wal")) this.#tell(node, "segmentsRecycled", "segment is recycled");
-    else if (path.endsWith("/index.tmp")) this.#tell(node, "checkpoints", "checkpoint is written");
-    else if (path.endsWith("/mending")) this.#cluster.moment(node, "whole database is fetched");
+    else if (path.endsWith("/manifest.new") && isCollectingGarbage)
+      this.#record(node, "manifestsReplaced", "manifest is replaced");
+    else if (path.endsWith(".wal")) this.#record(node, "segmentsRecycled", "segment is recycled");
+    else if (path.endsWith("/index.tmp")) this.#record(node, "checkpoints", "checkpoint is written");
+    else if (path.endsWith("/mending")) this.#cluster.trigger(node, "whole database is fetched");
   }
 
-  #tell(node: SimNode, count: string, moment: string): void {
+  #record(node: SimNode, count: string, moment: string): void {
     this.#cluster.sim.count(count);
     this.#cluster.sim.coverage.reach(moment);
-    this.#cluster.moment(node, moment);
+    this.#cluster.trigger(node, moment);
   }
 }

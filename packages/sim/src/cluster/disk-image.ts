@@ -21,7 +21,7 @@ export function imageOf(disk: SimDisk): DiskImage {
 }
 
 /** Durably replaces what the disk has. No process may run on it. */
-export function putBack(disk: SimDisk, image: DiskImage): void {
+export function restoreImage(disk: SimDisk, image: DiskImage): void {
   const present = [...imageOf(disk).keys()];
   withoutFaults(disk, () => {
     for (const path of present.reverse()) disk.remove(path);

@@ -12,18 +12,18 @@ export type CallFault = (call: SimDiskCall, path: string) => Error | null;
 /** `error` is what the call is about to fail with. */
 export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
-export class DiskCalls {
+export class DiskInterceptor {
   readonly #sim: SimRun;
   readonly #faults = new Set<CallFault>();
   #watchers: CallWatcher[] = [];
-  #isCutOff = false;
+  #isAborted = false;
   #isUnwatched = false;
 
   constructor({ disk }: SimulatedMachine, sim: SimRun) {
     this.#sim = sim;
     disk.onCall = (call, path) => {
       if (this.#isUnwatched) return null;
-      if (this.#isCutOff) return new ProcessEnded();
+      if (this.#isAborted) return new ProcessEnded();
       const isRead = call === "read" || call === "readDirectory" || (call === "open" && disk.exists(path));
       if (isRead || !`${path}/`.startsWith(`${MEMBER_DIRECTORY}/`)) return null;
       let error: Error | null = null;
@@ -60,10 +60,10 @@ export class DiskCalls {
   }
 
   /** The process ends in the midst of its work. Whatever its code still asks of the disk in this event fails with the returned error. */
-  cutOff(): ProcessEnded {
-    this.#isCutOff = true;
+  abortProcess(): ProcessEnded {
+    this.#isAborted = true;
     this.#sim.time.after(0, () => {
-      this.#isCutOff = false;
+      this.#isAborted = false;
     });
     return new ProcessEnded();
   }

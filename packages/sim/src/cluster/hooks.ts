@@ -5,7 +5,7 @@ import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /**
- * Hooks hear of members and of observers. `ran`, `sent` and `applying` are called very often. None of these may end a process: it may
+ * Hooks hear of members and of observers. `afterEvent`, `sent` and `applying` are called very often. None of these may end a process: it may
  * be in the midst of its work.
  */
 export interface ClusterHooks {
@@ -14,20 +14,20 @@ export interface ClusterHooks {
   /** The member is built and about to start. */
   started?(node: SimNode): void;
   /** An event of the started member is over. */
-  ran?(node: SimNode): void;
+  afterEvent?(node: SimNode): void;
   /** The message, which is borrowed, leaves its member. */
   sent?(node: SimNode, message: Message): void;
   /** The member is handed a committed entry, which it applies in this or a later turn. If `isFirst`, no member was before. */
   applying?(node: SimNode, entry: Entry, isFirst: boolean): void;
-  /** Something has just happened at which a fault may hurt most; see {@link ClusterView.moment}. */
-  moment?(node: SimNode, name: string): void;
+  /** Something has just happened at which a fault may hurt most; see {@link ClusterView.trigger}. */
+  trigger?(node: SimNode, name: string): void;
   ended?(node: SimNode, process: SimProcess): void;
 }
 
 export type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<ClusterHooks[Name]>[] };
 
 export function noListeners(): Listeners {
-  return { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
+  return { opening: [], started: [], afterEvent: [], sent: [], applying: [], trigger: [], ended: [] };
 }
 
 /** Returns the function that takes the hooks away. */
@@ -56,6 +56,6 @@ export interface ClusterView {
   /** Returns the function that takes the hooks away. */
   listen(hooks: ClusterHooks): () => void;
   /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */
-  moment(node: SimNode, name: string): void;
+  trigger(node: SimNode, name: string): void;
   nameOf(id: NodeId): string;
 }

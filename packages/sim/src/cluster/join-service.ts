@@ -16,7 +16,7 @@ export function joinServiceAt(
   client?: JoinServiceOptions["client"],
 ): JoinService {
   // The join service is an asynchronous function, which goes on in the microtasks after an event.
-  const thenGoOn =
+  const thenContinue =
     <Outcome>(done: (outcome: Outcome) => void) =>
     (outcome: Outcome): void => {
       time.wantMicrotasks();
@@ -31,12 +31,12 @@ export function joinServiceAt(
     admitObserver: absent,
     host: {
       ...host,
-      add: (added, done) => host.add(added, thenGoOn(done)),
-      reshape: (change, done) => host.reshape(change, thenGoOn(done)),
+      add: (added, done) => host.add(added, thenContinue(done)),
+      reshape: (change, done) => host.reshape(change, thenContinue(done)),
     },
     client: client ?? {
       members: () =>
-        new Promise((resolve) => process.after(2 * config.network.delayMs, () => thenGoOn(resolve)(NOT_STARTED))),
+        new Promise((resolve) => process.after(2 * config.network.delayMs, () => thenContinue(resolve)(NOT_STARTED))),
     },
     clock: process,
     log: silentLog,

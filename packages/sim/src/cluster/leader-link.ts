@@ -19,7 +19,7 @@ export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: Sim
   const ask = <Outcome>(
     urls: readonly string[],
     done: (outcome: Outcome | Failed) => void,
-    question: (requests: PeerRequests, answer: (outcome: Outcome | Failed) => void) => void,
+    request: (requests: PeerRequests, answer: (outcome: Outcome | Failed) => void) => void,
   ): void => {
     let isDone = false;
     const end = (outcome: Outcome | Failed): void =>
@@ -34,10 +34,11 @@ export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: Sim
     const asked = cluster.nodes.find((node) => node.state === "up" && urls.includes(peerUrlOf(node.name)));
     if (asked === undefined) return broken();
     const { process: askedProcess, requests } = asked;
-    const answer = (outcome: Outcome | Failed): void => network.convey(asked.id, asker.id, () => end(outcome), broken);
+    const answer = (outcome: Outcome | Failed): void =>
+      network.carryRequest(asked.id, asker.id, () => end(outcome), broken);
     const arrive = (): void =>
-      askedProcess.deliver(() => (asked.state === "up" ? question(requests!, answer) : broken()));
-    network.convey(asker.id, asked.id, arrive, broken);
+      askedProcess.deliver(() => (asked.state === "up" ? request(requests!, answer) : broken()));
+    network.carryRequest(asker.id, asked.id, arrive, broken);
   };
   return {
     leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader, answer) => renewInOrder(leader, ids, answer)),

@@ -13,11 +13,11 @@ import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quora
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import type { Prng } from "../engine/prng.ts";
-import type { NetworkPace } from "../engine/run-config.ts";
+import type { NetworkConditions } from "../engine/run-config.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
-import { type Carrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
+import { type MessageCarrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */
@@ -33,15 +33,15 @@ interface Link {
   held: (() => void)[];
   lastArrivalMs: number;
   /** Each of these sends the last message of one kind again. */
-  readonly echoes: Map<number, () => void>;
+  readonly replays: Map<number, () => void>;
 }
 
 /** How soon the sender of a snapshot notices that the receiver's process has ended. */
 const BROKEN_CONNECTION_MS = 50;
 export const SNAPSHOT_BYTES_PER_MS = 10_000;
 
-export class SimNetwork implements Carrier {
-  readonly pace: NetworkPace;
+export class SimNetwork implements MessageCarrier {
+  readonly conditions: NetworkConditions;
   /** No message that was made late arrives after this time. */
   lastLateArrivalMs = 0;
   readonly #cluster: ClusterView;
@@ -55,7 +55,7 @@ export class SimNetwork implements Carrier {
     this.#cluster = cluster;
     this.#sim = cluster.sim;
     this.#rng = cluster.sim.prngs.get("network");
-    this.pace = { ...cluster.sim.config.network };
+    this.conditions = { ...cluster.sim.config.network };
     cluster.listen(this);
   }
 
@@ -93,7 +93,7 @@ export class SimNetwork implements Carrier {
   }
 
   /** Loses messages from `from` to `to`, although the connection seems to stand, until the returned function is called. */
-  swallow(from: NodeId, to: NodeId, what: "swallowsAll" | "swallowsEntries"): () => void {
+  blackHole(from: NodeId, to: NodeId, what: "swallowsAll" | "swallowsEntries"): () => void {
     const link = this.#link(from, to);
     link[what]++;
     return () => {
@@ -111,10 +111,10 @@ export class SimNetwork implements Carrier {
   }
 
   /** The connection breaks, `to` notices, and some of the last messages of `from` come once more, however old they are. */
-  echo(from: NodeId, to: NodeId): void {
-    const { echoes, rng } = this.#link(from, to);
+  replayOldMessages(from: NodeId, to: NodeId): void {
+    const { replays, rng } = this.#link(from, to);
     this.#listening(to)?.unreachable(from);
-    for (const travel of echoes.values()) if (rng.oneIn(2)) travel();
+    for (const travel of replays.values()) if (rng.oneIn(2)) travel();
   }
 
   /** The member dials all that it can reach. */
@@ -124,7 +124,7 @@ export class SimNetwork implements Carrier {
 
   /** No more messages are lost or late, and no snapshot breaks off. */
   heal(): void {
-    Object.assign(this.pace, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });
+    Object.assign(this.conditions, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });
   }
 
   /**
@@ -137,7 +137,7 @@ export class SimNetwork implements Carrier {
     const believed = this.#rng.oneIn(10) ? (this.#rng.pickIfAny(ids) ?? id) : id;
     for (const other of ids) {
       if (other === believed || this.isCut(other, id) || this.isCut(id, other) || this.#rng.oneIn(3)) continue;
-      this.#sim.time.after(this.pace.delayMs, () => this.#listening(other)?.gone(believed));
+      this.#sim.time.after(this.conditions.delayMs, () => this.#listening(other)?.gone(believed));
     }
   }
 
@@ -145,10 +145,10 @@ export class SimNetwork implements Carrier {
   carry(from: SimEndpoint, message: Message): void {
     for (const listener of this.#cluster.on.sent) listener(from.node, message);
     const to = from.machineOf(message.to);
-    const { pace } = this;
+    const { conditions } = this;
     const link = this.#link(from.id, to);
     const isSwallowed = link.swallowsAll > 0 || (link.swallowsEntries > 0 && message.entries.length > 0);
-    const isLost = isSwallowed || link.cuts > 0 || link.rng.oneIn(pace.lostOneIn);
+    const isLost = isSwallowed || link.cuts > 0 || link.rng.oneIn(conditions.lostOneIn);
     this.#sim.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
     if (isLost) {
       if (!isSwallowed && link.rng.oneIn(3)) from.unreachable(to);
@@ -158,22 +158,22 @@ export class SimNetwork implements Carrier {
     const travel = (): void => this.#travel(from, to, bytes, link);
     travel();
     if (message.type === MessageType.Prop) return;
-    link.echoes.set(4 * message.type + 2 * Number(message.reject) + Number(message.context.length > 0), travel);
-    if (link.rng.oneIn(pace.doubledOneIn)) travel();
+    link.replays.set(4 * message.type + 2 * Number(message.reject) + Number(message.context.length > 0), travel);
+    if (link.rng.oneIn(conditions.duplicatedOneIn)) travel();
   }
 
   /** Carries a request or an answer that is no message of raft. If it is lost, `broken` is sometimes called instead of `arrive`. */
-  convey(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
-    const { pace } = this;
+  carryRequest(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
+    const { conditions } = this;
     const link = this.#link(from, to);
     const rng = this.#sim.prngs.get("requests between members");
-    const lateMs = rng.oneIn(pace.lateOneIn) ? rng.between(0, pace.lateMs) : 0;
+    const lateMs = rng.oneIn(conditions.lateOneIn) ? rng.between(0, conditions.lateMs) : 0;
     const end = (): void => {
       if (link.stalls > 0) link.held.push(end);
-      else if (link.cuts + link.swallowsAll === 0 && !rng.oneIn(pace.lostOneIn)) arrive();
+      else if (link.cuts + link.swallowsAll === 0 && !rng.oneIn(conditions.lostOneIn)) arrive();
       else if (rng.oneIn(2)) broken();
     };
-    this.#sim.time.after(pace.delayMs * rng.between(0.5, 1.5) + lateMs, end);
+    this.#sim.time.after(conditions.delayMs * rng.between(0.5, 1.5) + lateMs, end);
   }
 
   /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
@@ -189,8 +189,8 @@ export class SimNetwork implements Carrier {
     const to = from.machineOf(snapshot.message.to);
     for (const listener of this.#cluster.on.sent) listener(from.node, snapshot.message);
     trace.line(from.node.name, () => `sends ${this.#describe(snapshot.message)}, ${snapshot.sizeBytes} bytes`);
-    const isBroken = this.#rng.oneIn(this.pace.snapshotBrokenOneIn);
-    const tookMs = this.pace.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
+    const isBroken = this.#rng.oneIn(this.conditions.snapshotBrokenOneIn);
+    const tookMs = this.conditions.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
     const bytes = encodeMessage(snapshot.message);
     time.after(tookMs, () => {
       // The file is read as late as possible, which shows whether its owner removes it too early.
@@ -200,7 +200,7 @@ export class SimNetwork implements Carrier {
       const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
       const isWhole = !isBroken && !this.isCut(from.id, to) && file.length === snapshot.sizeBytes;
       const isMeant = target?.memberId === snapshot.message.to;
-      if (!isMeant || !target.accepts(from) || !isWhole || !store(target.node.disk, path, file)) {
+      if (!isMeant || !target.accepts(from) || !isWhole || !writeDurably(target.node.disk, path, file)) {
         trace.line(from.node.name, () => "loses the snapshot on its way");
         from.snapshotEnded(snapshot, "failed");
         return;
@@ -210,16 +210,16 @@ export class SimNetwork implements Carrier {
         if (!isAnswered) from.snapshotEnded(snapshot, status);
         isAnswered = true;
       };
-      this.#cluster.moment(target.node, "snapshot arrives");
+      this.#cluster.trigger(target.node, "snapshot arrives");
       target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), path, (error) => {
         trace.line(target.node.name, () => `takes the snapshot: ${error?.message ?? "done"}`);
         answer(error === null ? "finished" : "failed");
       });
       // A leader whose connection breaks while the receiver is at work sends the same file again.
-      if (this.pace.snapshotBrokenOneIn > 0 && this.#rng.oneIn(2)) {
-        time.after(this.#rng.between(0, 2 * target.node.pace.storageMs), () => {
+      if (this.conditions.snapshotBrokenOneIn > 0 && this.#rng.oneIn(2)) {
+        time.after(this.#rng.between(0, 2 * target.node.timing.storageMs), () => {
           const again = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
-          if (this.#listening(to) !== target || !store(target.node.disk, again, file)) return;
+          if (this.#listening(to) !== target || !writeDurably(target.node.disk, again, file)) return;
           target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), again, () => {});
         });
       }
@@ -234,18 +234,18 @@ export class SimNetwork implements Carrier {
   }
 
   #travel(from: SimEndpoint, to: NodeId, bytes: Uint8Array, link: Link): void {
-    const { pace } = this;
+    const { conditions } = this;
     const { time, trace, config } = this.#sim;
     const { rng } = link;
-    let arrivalMs = time.nowMs + pace.delayMs * (1 + pace.jitter * rng.between(-1, 1));
-    if (rng.oneIn(pace.lateOneIn)) {
-      arrivalMs += rng.between(0, pace.lateMs);
+    let arrivalMs = time.nowMs + conditions.delayMs * (1 + conditions.jitter * rng.between(-1, 1));
+    if (rng.oneIn(conditions.lateOneIn)) {
+      arrivalMs += rng.between(0, conditions.lateMs);
       const lateMs = arrivalMs - time.nowMs;
       if (lateMs > config.electionMs)
         trace.line(from.node.name, () => `a message for ${this.#cluster.nameOf(to)} takes ${lateMs.toFixed(0)} ms`);
       this.lastLateArrivalMs = Math.max(this.lastLateArrivalMs, arrivalMs);
     }
-    if (!rng.oneIn(pace.overtakenOneIn)) {
+    if (!rng.oneIn(conditions.reorderedOneIn)) {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
       link.lastArrivalMs = arrivalMs;
     }
@@ -281,7 +281,7 @@ export class SimNetwork implements Carrier {
         stalls: 0,
         held: [],
         lastArrivalMs: 0,
-        echoes: new Map(),
+        replays: new Map(),
       };
       links.set(to, link);
     }
@@ -304,7 +304,7 @@ export class SimNetwork implements Carrier {
 }
 
 /** Writes a file. False if the disk fails. */
-export function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
+export function writeDurably(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
   try {
     const file = disk.open(path, "create");
     file.write(bytes, 0, bytes.length, 0);

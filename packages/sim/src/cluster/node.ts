@@ -21,10 +21,10 @@ import {
 } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
-import type { MachinePace } from "../engine/run-config.ts";
+import type { MachineTiming } from "../engine/run-config.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { makeDurably } from "../recovery/file-operations.ts";
-import { DiskCalls } from "./disk-interceptor.ts";
+import { DiskInterceptor } from "./disk-interceptor.ts";
 import { type MachineClock, SimProcess } from "./process.ts";
 
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
@@ -53,7 +53,7 @@ export interface Repairs {
   repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean>;
 }
 
-export interface SimNodeOwner {
+export interface SimNodeListener {
   readonly sim: SimRun;
   /** The owner starts each member after {@link started}, when it sees fit. Default: the node does, in the next event. */
   readonly startsMembers?: true;
@@ -68,7 +68,7 @@ export interface SimNodeOwner {
   /** The supervisor wants the process to exit. */
   exited(node: SimNode, exit: Exit): void;
   started(node: SimNode): void;
-  ran(node: SimNode): void;
+  afterEvent(node: SimNode): void;
   ended(node: SimNode): void;
 }
 
@@ -77,8 +77,8 @@ export class SimNode {
   readonly id: NodeId;
   readonly isObserver: boolean;
   readonly machine: SimulatedMachine;
-  readonly calls: DiskCalls;
-  readonly pace: MachinePace;
+  readonly diskCalls: DiskInterceptor;
+  readonly timing: MachineTiming;
   readonly clock: MachineClock;
   state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
   /** Answers what other members ask the running member; null until it is up for the first time. */
@@ -94,18 +94,18 @@ export class SimNode {
   historyId: bigint | null = null;
   /** Of the latest start. */
   host: NodeHost;
-  readonly #owner: SimNodeOwner;
+  readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
 
-  constructor(owner: SimNodeOwner, name: string, identity: Bootstrap) {
+  constructor(owner: SimNodeListener, name: string, identity: Bootstrap) {
     const { config, prngs } = owner.sim;
     const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = config;
-    this.#owner = owner;
+    this.#listener = owner;
     this.name = name;
     this.id = identity.memberId;
     this.isObserver = identity.kind === "observer";
     this.#identity = identity;
-    this.pace = { ...config.machine };
+    this.timing = { ...config.machine };
     this.clock = { rate: 1 + clockDrift * prngs.get(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
     this.process = this.#newProcess();
     this.process.end();
@@ -119,7 +119,7 @@ export class SimNode {
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
-    this.calls = new DiskCalls(this.machine, owner.sim);
+    this.diskCalls = new DiskInterceptor(this.machine, owner.sim);
     this.host = owner.hostOf(this);
   }
 
@@ -137,7 +137,7 @@ export class SimNode {
   }
 
   start(): void {
-    this.host = this.#owner.hostOf(this);
+    this.host = this.#listener.hostOf(this);
     this.#begin();
     this.host.run();
   }
@@ -149,7 +149,7 @@ export class SimNode {
   }
 
   #begin(): void {
-    const owner = this.#owner;
+    const owner = this.#listener;
     const process = this.#newProcess();
     this.state = "opening";
     this.process = process;
@@ -204,7 +204,7 @@ export class SimNode {
 
   /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
   async open(memberOwner: NonNullable<ProcessPlatform["callbacks"]>): Promise<void> {
-    const owner = this.#owner;
+    const owner = this.#listener;
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
     this.#makeSnapshotDirectory();
@@ -220,10 +220,10 @@ export class SimNode {
       memberOptions: {
         serverVersion: this.serverVersion,
         identity: { historyId: this.historyId, process: 0n },
-        applyBudget: owner.sim.config.applyPace,
+        applyBudget: owner.sim.config.applyBudget,
         snapshotHoldMs: owner.sim.config.snapshotHoldMs,
         watchLimits: owner.sim.config.watchLimits,
-        streamLimits: owner.sim.config.lineLimits,
+        streamLimits: owner.sim.config.streamLimits,
       },
       opened: (parts) => owner.opened(this, parts),
     });
@@ -237,17 +237,17 @@ export class SimNode {
   #end(): void {
     this.process.end();
     this.state = "down";
-    this.calls.ended();
-    this.#owner.ended(this);
+    this.diskCalls.ended();
+    this.#listener.ended(this);
   }
 
   #newProcess(): SimProcess {
-    const { sim } = this.#owner;
-    const ran = (): void => {
+    const { sim } = this.#listener;
+    const afterEvent = (): void => {
       if (this.state === "opening") sim.time.wantMicrotasks();
-      else if (!process.isEnded) this.#owner.ran(this);
+      else if (!process.isEnded) this.#listener.afterEvent(this);
     };
-    const process = new SimProcess(sim.time, sim.prngs.get(`process of ${this.name}`), this, ran);
+    const process = new SimProcess(sim.time, sim.prngs.get(`process of ${this.name}`), this, afterEvent);
     return process;
   }
 }
@@ -257,6 +257,6 @@ export function peerUrlOf(name: string): string {
 }
 
 /** Whether rot has touched a file that one of the node's databases still has. */
-export function hasRottenDatabase(node: SimNode): boolean {
+export function hasCorruptDatabase(node: SimNode): boolean {
   return node.disk.paths("damaged").some((path) => path.startsWith(`${MEMBER_DIRECTORY}/db`));
 }

@@ -3,11 +3,11 @@ import { test } from "node:test";
 import type { PeerNetworkCallbacks } from "@quorate/member";
 import { Message, MessageType } from "@quorate/raft";
 import type { SimNode } from "./node.ts";
-import { type Carrier, SimEndpoint } from "./peer-endpoint.ts";
+import { type MessageCarrier, SimEndpoint } from "./peer-endpoint.ts";
 
 function endpointOf(id: bigint, owner: Partial<PeerNetworkCallbacks>): SimEndpoint {
   const node = { id, process: { deliver: (run: () => void) => run() } };
-  return new SimEndpoint({} as Carrier, node as SimNode, owner as PeerNetworkCallbacks);
+  return new SimEndpoint({} as MessageCarrier, node as SimNode, owner as PeerNetworkCallbacks);
 }
 
 test("the snapshot file of a removed sender is passed to the member, which alone deletes such files", () => {

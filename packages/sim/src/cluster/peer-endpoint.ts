@@ -23,7 +23,7 @@ import { peerUrlOf, type SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /** What an endpoint needs of the network. */
-export interface Carrier {
+export interface MessageCarrier {
   carry(from: SimEndpoint, message: Message): void;
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void;
   snapshotForm(): "bbolt" | "files";
@@ -52,8 +52,8 @@ export class SimEndpoint implements PeerNetwork {
   readonly node: SimNode;
   readonly process: SimProcess;
   isStopped = false;
-  readonly #network: Carrier;
-  readonly #owner: PeerNetworkCallbacks;
+  readonly #network: MessageCarrier;
+  readonly #listener: PeerNetworkCallbacks;
   /** The members this one sends to, and since when the link is active; null while nothing has come through. */
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
@@ -63,13 +63,13 @@ export class SimEndpoint implements PeerNetwork {
   #outbox: Message[] = [];
   #connectsAtMs = 0;
 
-  constructor(network: Carrier, node: SimNode, owner: PeerNetworkCallbacks, routing: Routing | null = null) {
+  constructor(network: MessageCarrier, node: SimNode, owner: PeerNetworkCallbacks, routing: Routing | null = null) {
     this.#routing = routing;
     this.#network = network;
     this.id = node.id;
     this.node = node;
     this.process = node.process;
-    this.#owner = owner;
+    this.#listener = owner;
   }
 
   get memberId(): NodeId {
@@ -155,10 +155,10 @@ export class SimEndpoint implements PeerNetwork {
   receive(from: SimEndpoint, message: Message): void {
     if (message.to !== this.memberId) return from.unreachable(this.id);
     const sender = from.memberId;
-    this.#tell(() => {
+    this.#deliver(() => {
       // What counts is the member that sent this, not `message.from`: it may have forwarded the message for another.
-      if (this.#owner.isRemoved(sender)) {
-        from.#tell(() => from.#owner.removedFromCluster(this.memberId));
+      if (this.#listener.isRemoved(sender)) {
+        from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
         return;
       }
       // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
@@ -166,27 +166,29 @@ export class SimEndpoint implements PeerNetwork {
       this.#connectAll();
       if (this.#peers.get(sender) === null) this.#peers.set(sender, this.process.monotonicMs());
       try {
-        this.#owner.step(message);
+        this.#listener.step(message);
       } catch (error) {
         if (error instanceof FollowerAhead) this.#routing?.followerAhead(message.from);
-        if (!isRefusal(error)) throw error;
+        if (!isRejection(error)) throw error;
       }
     }, from.id);
   }
 
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
-    this.#tell(() => {
-      if (this.#owner.isRemoved(from.memberId)) from.#tell(() => from.#owner.removedFromCluster(this.memberId));
+    this.#deliver(() => {
+      if (this.#listener.isRemoved(from.memberId))
+        from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
       // The file is on the disk already, as when the sender is removed during a transfer. The member rejects and deletes it.
-      this.#owner.receiveSnapshot(message, path, done);
+      this.#listener.receiveSnapshot(message, path, done);
     });
   }
 
   /** The transport dials each peer again and again, and so hears of its own removal without having sent a message. */
   dial(target: SimEndpoint): void {
     if (!this.#peers.has(target.memberId) || !target.accepts(this)) return;
-    target.#tell(() => {
-      if (target.#owner.isRemoved(this.memberId)) this.#tell(() => this.#owner.removedFromCluster(target.memberId));
+    target.#deliver(() => {
+      if (target.#listener.isRemoved(this.memberId))
+        this.#deliver(() => this.#listener.removedFromCluster(target.memberId));
     });
   }
 
@@ -194,19 +196,19 @@ export class SimEndpoint implements PeerNetwork {
     const id = this.#memberAt(machine);
     if (!this.#peers.has(id)) return;
     this.connectionBroke(machine);
-    this.#tell(() => this.#owner.peerGone(id));
+    this.#deliver(() => this.#listener.peerGone(id));
   }
 
   unreachable(machine: NodeId): void {
     const id = this.#memberAt(machine);
     this.connectionBroke(machine);
-    this.#tell(() => this.#owner.reportUnreachable(id));
+    this.#deliver(() => this.#listener.reportUnreachable(id));
   }
 
   snapshotEnded(snapshot: OutgoingSnapshot, status: "finished" | "failed"): void {
-    this.#tell(() => {
+    this.#deliver(() => {
       snapshot.release();
-      this.#owner.reportSnapshot(snapshot.message.to, status);
+      this.#listener.reportSnapshot(snapshot.message.to, status);
     });
   }
 
@@ -223,13 +225,13 @@ export class SimEndpoint implements PeerNetwork {
   #sendSnapshot(message: Message): void {
     const send = (error: Error | null, snapshot: OutgoingSnapshot | null): void => {
       if (this.isStopped) snapshot?.release();
-      else if (error !== null || snapshot === null) this.#owner.reportSnapshot(message.to, "failed");
+      else if (error !== null || snapshot === null) this.#listener.reportSnapshot(message.to, "failed");
       else this.#network.carrySnapshot(this, snapshot);
     };
-    this.#owner.openSnapshot(message, send, this.#network.snapshotForm());
+    this.#listener.openSnapshot(message, send, this.#network.snapshotForm());
   }
 
-  #tell(what: () => void, source: NodeId | "transport" = "transport"): void {
+  #deliver(what: () => void, source: NodeId | "transport" = "transport"): void {
     this.process.deliver(() => {
       if (!this.isStopped) what();
     }, source);
@@ -242,7 +244,7 @@ function lowerCased(headers: Record<string, string>): Record<string, string> {
 }
 
 /** Whether the error is one with which a PeerNetworkOwner may refuse a message. */
-function isRefusal(error: unknown): boolean {
+function isRejection(error: unknown): boolean {
   return (
     error instanceof MalformedMessage ||
     error instanceof LocalMessageFromPeer ||

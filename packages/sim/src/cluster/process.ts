@@ -6,7 +6,7 @@
  *   running ──suspend──▶ suspended ──resume──▶ running        any ──end──▶ ended
  */
 import { BrokenInvariant, type Clock, type Random, type Timer, type Timers } from "@quorate/platform";
-import type { MachinePace } from "../engine/run-config.ts";
+import type { MachineTiming } from "../engine/run-config.ts";
 import type { SimEvent, SimTime, Suspendable } from "../engine/simulated-time.ts";
 
 export interface MachineClock {
@@ -31,9 +31,9 @@ export const LONGEST_WRITE_MS = 3000;
 export class SimProcess implements Clock, Timers, Suspendable {
   readonly #time: SimTime;
   readonly #random: Random;
-  readonly #pace: MachinePace;
+  readonly #timing: MachineTiming;
   readonly #clock: MachineClock;
-  readonly ran: () => void;
+  readonly afterEvent: () => void;
   #isEnded = false;
   #isSuspended = false;
   #held: SimEvent[] = [];
@@ -44,13 +44,18 @@ export class SimProcess implements Clock, Timers, Suspendable {
   /** The world's time that the monotonic clock has missed. */
   #missedMs = 0;
 
-  /** `ran` is called after each event of the process. */
-  constructor(time: SimTime, random: Random, machine: { pace: MachinePace; clock: MachineClock }, ran: () => void) {
+  /** `afterEvent` is called after each event of the process. */
+  constructor(
+    time: SimTime,
+    random: Random,
+    machine: { timing: MachineTiming; clock: MachineClock },
+    afterEvent: () => void,
+  ) {
     this.#time = time;
     this.#random = random;
-    this.#pace = machine.pace;
+    this.#timing = machine.timing;
     this.#clock = machine.clock;
-    this.ran = ran;
+    this.afterEvent = afterEvent;
   }
 
   get isEnded(): boolean {
@@ -87,13 +92,13 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   nextTurn(run: () => void): void {
-    this.#time.after((this.#random.below(1000) / 1000) * this.#pace.turnMs, run, this);
+    this.#time.after((this.#random.below(1000) / 1000) * this.#timing.turnMs, run, this);
   }
 
   /** Calls `run` when a durable write that begins now would end. Writes to different files may end in any order. */
   diskDone(run: () => void): void {
     if (this.#hungWrites !== null) this.#hungWrites.push(run);
-    else this.#time.after(this.#takes(this.#pace.diskMs), run, this);
+    else this.#time.after(this.#drawDurationMs(this.#timing.diskMs), run, this);
   }
 
   /** No durable write that begins from here on ends before the returned function is called. */
@@ -109,7 +114,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
   /** Calls `run` when a step of the storage that begins now would end. Its threads may overtake each other. */
   storageDone(run: () => void): void {
     if (this.#hungSteps !== null) this.#hungSteps.push(run);
-    else this.#time.after(this.#takes(this.#pace.storageMs), run, this);
+    else this.#time.after(this.#drawDurationMs(this.#timing.storageMs), run, this);
   }
 
   /** As {@link hangDisk}, for the steps of the storage. */
@@ -162,8 +167,8 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   /** Draws a duration between a third of `middleMs` and three times as much, mostly below it, or a stall. */
-  #takes(middleMs: number): number {
-    const { stallOneIn } = this.#pace;
+  #drawDurationMs(middleMs: number): number {
+    const { stallOneIn } = this.#timing;
     const isStalled = stallOneIn > 0 && this.#random.below(stallOneIn) === 0;
     const factor = 0.3 + (this.#random.below(1000) / 1000) ** 3 * 2.7;
     return Math.min(LONGEST_WRITE_MS, middleMs * factor * (isStalled ? 100 : 1));

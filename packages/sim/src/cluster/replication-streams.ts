@@ -16,7 +16,7 @@ import {
 import { NO_NODE } from "@quorate/raft";
 import type { Prng } from "../engine/prng.ts";
 import type { ClusterView } from "./hooks.ts";
-import { type SimNetwork, SNAPSHOT_BYTES_PER_MS, store } from "./network.ts";
+import { type SimNetwork, SNAPSHOT_BYTES_PER_MS, writeDurably } from "./network.ts";
 import { CHECKPOINT_PATH, peerUrlOf, type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
@@ -26,7 +26,7 @@ interface End {
 }
 
 /** One direction of a connection. */
-interface Way {
+interface Direction {
   readonly from: End;
   readonly to: End;
   /** These deliveries are still on the network, the oldest first. */
@@ -36,10 +36,10 @@ interface Way {
 }
 
 interface Connection {
-  readonly there: Way;
-  readonly back: Way;
-  readonly ofObserver: MemoryReplicationStream;
-  readonly ofMember: MemoryReplicationStream;
+  readonly outbound: Direction;
+  readonly inbound: Direction;
+  readonly observerSide: MemoryReplicationStream;
+  readonly memberSide: MemoryReplicationStream;
 }
 
 /** A path that takes only small packets blocks a line that has more than this to send. */
@@ -50,7 +50,7 @@ const BREAKS_ONE_IN = [20, 200, 2000];
 const FETCH_MS = 15_000;
 const UNKNOWN_HOST: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
-export class SimLines {
+export class SimReplicationStreams {
   /** The peer URLs that each observer's flags name: those of the members at its last start. */
   readonly #seeds = new Map<SimNode, readonly string[]>();
   readonly #memberUrls: () => readonly string[];
@@ -92,15 +92,15 @@ export class SimLines {
   /** Breaks the lines between these two, as a router does that forgets its connections. */
   cut(observer: SimNode, member: SimNode): void {
     for (const each of this.#connections) {
-      if (each.there.from.node === observer && each.there.to.node === member) this.#break(each);
+      if (each.outbound.from.node === observer && each.outbound.to.node === member) this.#break(each);
     }
   }
 
   /** What the process has sent may still arrive. */
   ended(_node: SimNode, process: SimProcess): void {
     for (const each of this.#connections) {
-      if (each.there.from.process !== process && each.there.to.process !== process) continue;
-      this.#cluster.sim.time.after(this.#rng.between(0, 2 * this.#network.pace.delayMs), () => this.#break(each));
+      if (each.outbound.from.process !== process && each.outbound.to.process !== process) continue;
+      this.#cluster.sim.time.after(this.#rng.between(0, 2 * this.#network.conditions.delayMs), () => this.#break(each));
     }
   }
 
@@ -112,71 +112,71 @@ export class SimLines {
   #dial(observer: End, urls: readonly string[], owner: ReplicationStreamListener): ReplicationStream {
     const member = this.#listenerAt(urls);
     if (member === null) return this.#refused(observer, owner);
-    const there: Way = { from: observer, to: member, sent: [], arrived: [] };
-    const back: Way = { from: member, to: observer, sent: [], arrived: [] };
-    const { ofObserver, ofMember } = MemoryReplicationStream.pair(
-      (arrive) => this.#send(connection, there, arrive),
-      (arrive) => this.#send(connection, back, arrive),
+    const outbound: Direction = { from: observer, to: member, sent: [], arrived: [] };
+    const inbound: Direction = { from: member, to: observer, sent: [], arrived: [] };
+    const { ofObserver: observerSide, ofMember: memberSide } = MemoryReplicationStream.pair(
+      (arrive) => this.#send(connection, outbound, arrive),
+      (arrive) => this.#send(connection, inbound, arrive),
     );
-    const connection: Connection = { there, back, ofObserver, ofMember };
+    const connection: Connection = { outbound, inbound, observerSide, memberSide };
     this.#connections.add(connection);
-    ofObserver.owner = owner;
-    this.#send(connection, there, () => {
+    observerSide.owner = owner;
+    this.#send(connection, outbound, () => {
       const { observerStreams: feeds } = member.node.member;
-      if (feeds.canAccept) ofMember.owner = feeds.accept(ofMember);
-      else ofMember.close();
+      if (feeds.canAccept) memberSide.owner = feeds.accept(memberSide);
+      else memberSide.close();
     });
-    return ofObserver;
+    return observerSide;
   }
 
   /** A machine without the process refuses the connection, and one without power says nothing. */
   #refused({ process }: End, owner: ReplicationStreamListener): ReplicationStream {
     if (this.#rng.oneIn(4)) return UNKNOWN_HOST;
-    const refusal = process.after(2 * this.#network.pace.delayMs, () => owner.closed("connection refused"));
+    const refusal = process.after(2 * this.#network.conditions.delayMs, () => owner.closed("connection refused"));
     return { ...UNKNOWN_HOST, close: () => refusal.cancel() };
   }
 
-  #send(connection: Connection, way: Way, arrive: () => void): void {
+  #send(connection: Connection, direction: Direction, arrive: () => void): void {
     if (!this.#connections.has(connection)) return;
     const { time, config } = this.#cluster.sim;
-    const { pace } = this.#network;
+    const { conditions: pace } = this.#network;
     const rng = this.#rng;
     let delayMs = pace.delayMs * (1 + pace.jitter * rng.between(-1, 1));
     if (rng.oneIn(pace.lostOneIn)) delayMs += rng.between(0, 2 * config.heartbeatMs);
     if (rng.oneIn(pace.lateOneIn)) delayMs += rng.between(0, pace.lateMs);
-    if (way.sent.push({ dueMs: time.nowMs + delayMs, arrive }) === 1)
-      time.after(delayMs, () => this.#pass(connection, way));
+    if (direction.sent.push({ dueMs: time.nowMs + delayMs, arrive }) === 1)
+      time.after(delayMs, () => this.#pass(connection, direction));
   }
 
   /** The oldest of what is on this way is due. */
-  #pass(connection: Connection, way: Way): void {
+  #pass(connection: Connection, direction: Direction): void {
     if (!this.#connections.has(connection)) return;
     const { time, config } = this.#cluster.sim;
-    const { from, to, sent, arrived } = way;
-    const { waitingBytes } = way === connection.there ? connection.ofObserver : connection.ofMember;
+    const { from, to, sent, arrived } = direction;
+    const { waitingBytes } = direction === connection.outbound ? connection.observerSide : connection.memberSide;
     if (this.#network.isBlocked(from.node.id, to.node.id, waitingBytes > SMALL_BYTES)) {
       if (this.#rng.oneIn(this.#breaksOneIn)) this.#break(connection);
-      else time.after(config.heartbeatMs / 2, () => this.#pass(connection, way));
+      else time.after(config.heartbeatMs / 2, () => this.#pass(connection, direction));
       return;
     }
     while (sent.length > 0 && sent[0]!.dueMs <= time.nowMs) {
       arrived.push(sent.shift()!.arrive);
       to.process.deliver(() => arrived.shift()?.(), from.node.id);
     }
-    if (sent.length > 0) time.at(sent[0]!.dueMs, () => this.#pass(connection, way));
+    if (sent.length > 0) time.at(sent[0]!.dueMs, () => this.#pass(connection, direction));
   }
 
   #break(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
     const { sim } = this.#cluster;
-    const { there, back, ofObserver, ofMember } = connection;
-    if (ofObserver.owner !== null && ofMember.owner !== null) {
+    const { outbound, inbound, observerSide, memberSide } = connection;
+    if (observerSide.owner !== null && memberSide.owner !== null) {
       sim.count("linesBroken");
-      sim.trace.detail(there.from.node.name, () => `loses its line to ${there.to.node.name}`);
+      sim.trace.detail(outbound.from.node.name, () => `loses its line to ${outbound.to.node.name}`);
     }
     for (const [{ to, arrived }, line] of [
-      [there, ofMember],
-      [back, ofObserver],
+      [outbound, memberSide],
+      [inbound, observerSide],
     ] as const) {
       if (this.#rng.oneIn(4)) continue;
       to.process.after(this.#rng.between(0, this.#rng.pick([0, 0, sim.config.electionMs])), () => {
@@ -213,36 +213,37 @@ export class SimLines {
       });
     const fail = (why: string): void => end(() => new Error(why));
     const limit = process.after(FETCH_MS, () => fail("the request timed out"));
-    const giver = this.#listenerAt(urls);
+    const donor = this.#listenerAt(urls);
     const broken = (): void => fail("the connection has broken");
-    if (giver === null) {
+    if (donor === null) {
       fail("connection refused");
       return () => {};
     }
-    sim.trace.line(node.name, () => `asks ${giver.node.name} for its database`);
-    const { disk } = giver.node;
+    sim.trace.line(node.name, () => `asks ${donor.node.name} for its database`);
+    const { disk } = donor.node;
     const checkpoint = leastIndex === 1 && disk.exists(CHECKPOINT_PATH) ? disk.contents(CHECKPOINT_PATH) : undefined;
     const ask = (): void =>
-      giver.node.requests!.database({ memberId: NO_NODE, leastIndex, form: network.snapshotForm() }, (outcome) => {
-        if (outcome.kind !== "given") return network.convey(giver.node.id, node.id, () => fail(outcome.kind), broken);
+      donor.node.requests!.database({ memberId: NO_NODE, leastIndex, form: network.snapshotForm() }, (outcome) => {
+        if (outcome.kind !== "given")
+          return network.carryRequest(donor.node.id, node.id, () => fail(outcome.kind), broken);
         const snapshot = outcome.snapshot!;
-        giver.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
+        donor.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
           // The file is read as late as possible, which shows whether its owner removes it too early.
-          const bytes = giver.node.disk.contents(snapshot.path);
+          const bytes = donor.node.disk.contents(snapshot.path);
           snapshot.release();
           const save = (): FetchedDatabase | Error => {
             const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#fetchCount}`;
-            if (!store(node.disk, path, bytes)) return new Error("its disk fails");
+            if (!writeDurably(node.disk, path, bytes)) return new Error("its disk fails");
             sim.count("databasesFetched");
             if (checkpoint !== undefined) sim.count("checkpointsFetched");
-            this.#cluster.moment(node, "snapshot arrives");
+            this.#cluster.trigger(node, "snapshot arrives");
             return { path, metadata: snapshot.message.snapshot!.metadata, checkpoint };
           };
-          if (this.#rng.oneIn(network.pace.snapshotBrokenOneIn)) broken();
-          else network.convey(giver.node.id, node.id, () => end(save), broken);
+          if (this.#rng.oneIn(network.conditions.snapshotBrokenOneIn)) broken();
+          else network.carryRequest(donor.node.id, node.id, () => end(save), broken);
         });
       });
-    network.convey(node.id, giver.node.id, () => giver.process.deliver(ask), broken);
+    network.carryRequest(node.id, donor.node.id, () => donor.process.deliver(ask), broken);
     return () => fail("the transfer was given up");
   }
 }

@@ -10,7 +10,7 @@ import type { SimProcess } from "./process.ts";
 
 export class ServiceManager implements Actor {
   readonly #cluster: ClusterView;
-  readonly #excused = new WeakMap<SimProcess, (error: unknown) => boolean>();
+  readonly #allowedFailures = new WeakMap<SimProcess, (error: unknown) => boolean>();
   /** Errors that have been excused. A supervisor may exit with one after it has tried a remedy. */
   readonly #accepted = new Set<unknown>();
 
@@ -34,7 +34,7 @@ export class ServiceManager implements Actor {
     this.#cluster.sim.trace.line(node.name, () => "IS STOPPED");
     const { process } = node;
     node.stop((error) => {
-      if (error !== null) this.judge(node, "members stop cleanly", error, process);
+      if (error !== null) this.checkFailure(node, "members stop cleanly", error, process);
       else stopped?.();
       this.startLater(node, downMs);
     });
@@ -50,9 +50,9 @@ export class ServiceManager implements Actor {
   }
 
   /** Allows the node's present process to fail, or to refuse its start, with an error that `isExpected` accepts. */
-  excuse(node: SimNode, isExpected: (error: unknown) => boolean): void {
-    const before = this.#excused.get(node.process);
-    this.#excused.set(node.process, (error) => isExpected(error) || before?.(error) === true);
+  allowFailure(node: SimNode, isExpected: (error: unknown) => boolean): void {
+    const before = this.#allowedFailures.get(node.process);
+    this.#allowedFailures.set(node.process, (error) => isExpected(error) || before?.(error) === true);
   }
 
   heal(): void {
@@ -62,7 +62,7 @@ export class ServiceManager implements Actor {
     });
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     node.host.poll();
   }
 
@@ -78,7 +78,7 @@ export class ServiceManager implements Actor {
   /** The node's process has failed, or could not open its member. Throws a Violation unless that is excused. */
   #failed(node: SimNode, rule: string, error: unknown): void {
     const { trace, prngs, config } = this.#cluster.sim;
-    this.judge(node, rule, error);
+    this.checkFailure(node, rule, error);
     trace.line(node.name, () => `ENDS: ${error}`);
     node.kill();
     this.startLater(node, prngs.get("supervisor").between(0.1, 3) * config.electionMs);
@@ -87,15 +87,15 @@ export class ServiceManager implements Actor {
   /** An event has thrown, which ends the process that it belongs to. Throws the error on unless that is excused. */
   uncaught(error: unknown): void {
     const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.sim.time.process);
-    if (node === undefined || this.#excused.get(node.process)?.(error) !== true) throw error;
+    if (node === undefined || this.#allowedFailures.get(node.process)?.(error) !== true) throw error;
     this.#failed(node, "nothing is thrown", error);
   }
 
   /** Throws a Violation unless the error is excused. */
-  judge(node: SimNode, rule: string, error: unknown, process: SimProcess = node.process): void {
-    if (this.#accepted.has(error) || this.#excused.get(process)?.(error) === true)
+  checkFailure(node: SimNode, rule: string, error: unknown, process: SimProcess = node.process): void {
+    if (this.#accepted.has(error) || this.#allowedFailures.get(process)?.(error) === true)
       return void this.#accepted.add(error);
-    throw this.#cluster.sim.verdict.broken("no-failure", rule, `${node.name}: ${error}`, { cause: error });
+    throw this.#cluster.sim.verdict.violate("no-failure", rule, `${node.name}: ${error}`, { cause: error });
   }
 
   #start(node: SimNode): void {

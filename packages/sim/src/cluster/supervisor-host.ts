@@ -34,7 +34,7 @@ import { corruptionMessage } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/platform";
 import { filesOn, makeDurably, writeFile } from "../recovery/file-operations.ts";
-import { type NodeHost, type Repairs, type SimNode, type SimNodeOwner, SNAPSHOT_DIRECTORY } from "./node.ts";
+import { type NodeHost, type Repairs, type SimNode, type SimNodeListener, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /** What a host needs beyond its node where machines change their identity (lifecycle/machine.ts). */
@@ -60,7 +60,7 @@ const DECLINED: Outcome = { kind: "declined" };
 export class SimHost implements Host, NodeHost {
   isInterrupted = false;
   readonly #node: SimNode;
-  readonly #owner: SimNodeOwner;
+  readonly #listener: SimNodeListener;
   readonly #repairs: Repairs;
   readonly #environment: HostEnvironment;
   readonly #supervisor: Supervisor;
@@ -75,14 +75,14 @@ export class SimHost implements Host, NodeHost {
 
   constructor(
     node: SimNode,
-    owner: SimNodeOwner,
+    owner: SimNodeListener,
     repairs: Repairs,
     environment: HostEnvironment = fixedIdentity(node),
   ) {
     this.#environment = environment;
     this.#supervisor = new Supervisor(this, environment.admission);
     this.#node = node;
-    this.#owner = owner;
+    this.#listener = owner;
     this.#repairs = repairs;
     this.#process = node.process;
   }
@@ -104,7 +104,7 @@ export class SimHost implements Host, NodeHost {
     this.#process = node.process;
     if (node.isObserver && !node.disk.exists(observerFilePath(DATA)))
       writeFile(node.disk, observerFilePath(DATA), new Uint8Array(0));
-    this.#watch(this.#supervisor.run().then((exit) => this.#owner.exited(node, exit)));
+    this.#watch(this.#supervisor.run().then((exit) => this.#listener.exited(node, exit)));
   }
 
   stop(): void {
@@ -116,10 +116,10 @@ export class SimHost implements Host, NodeHost {
     const { isRemoved, failure } = node.machine;
     if (isRemoved) return this.#endServing({ kind: "removed" });
     if (failure !== null) {
-      this.#owner.failed(node, "members do not fail by themselves", failure);
+      this.#listener.failed(node, "members do not fail by themselves", failure);
       this.#hasFailed = true;
       const interruption = interruptionOf(failure, node.isObserver);
-      if (interruption === null) this.#owner.exited(node, { kind: "failed", error: failure });
+      if (interruption === null) this.#listener.exited(node, { kind: "failed", error: failure });
       else this.#endServing(interruption);
       return;
     }
@@ -129,7 +129,7 @@ export class SimHost implements Host, NodeHost {
     serving.isChecking = true;
     this.#process.after(CHECK_EVERY_MS, () => {
       serving.isChecking = false;
-      this.#owner.sim.time.wantMicrotasks();
+      this.#listener.sim.time.wantMicrotasks();
       if (this.#serving === serving) this.#watch(serving.monitor.check());
     });
   }
@@ -141,7 +141,7 @@ export class SimHost implements Host, NodeHost {
   }
 
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
-    const { time, trace, coverage } = this.#owner.sim;
+    const { time, trace, coverage } = this.#listener.sim;
     this.isInterrupted = false;
     if (action.kind !== "open" && action.kind !== "serve") {
       trace.line(this.#node.name, () => `is told by its supervisor: ${action.kind}`);
@@ -237,10 +237,10 @@ export class SimHost implements Host, NodeHost {
     return new Promise((resolve) => {
       process.deliver(() => {
         const rule = kind === "close" ? "members stop cleanly" : "members start over what they stored";
-        this.#owner.failed(this.#node, rule, error);
+        this.#listener.failed(this.#node, rule, error);
         throwIfBroken(error);
         this.#hasFailed = true;
-        this.#owner.sim.time.wantMicrotasks();
+        this.#listener.sim.time.wantMicrotasks();
         resolve(kind === "repair" ? DECLINED : { kind: "failed", error });
       });
     });
@@ -257,7 +257,7 @@ export class SimHost implements Host, NodeHost {
         whileOpen((platform) => writeMarker(DATA, "corrupt", corruptionMessage(error), platform)),
       corruptionCleared: () => whileOpen((platform) => removeMarker(DATA, "corrupt", platform)),
     });
-    this.#owner.sim.time.wantMicrotasks();
+    this.#listener.sim.time.wantMicrotasks();
     if (!process.isEnded) recallCorruption(node.member, DATA, node.disk);
   }
 
@@ -269,7 +269,7 @@ export class SimHost implements Host, NodeHost {
       offered: () => void (this.#serving?.monitor === monitor && this.interrupt({ kind: "repairOffered" })),
     });
     monitor.backOff(repairDelayMs);
-    if (repairDelayMs > 0) this.#owner.sim.count("repairBackoffs");
+    if (repairDelayMs > 0) this.#listener.sim.count("repairBackoffs");
     return new Promise((end) => {
       this.#serving = { monitor, end, isChecking: false };
     });
@@ -277,14 +277,14 @@ export class SimHost implements Host, NodeHost {
 
   #endServing(interruption: Interruption): void {
     this.isInterrupted = true;
-    this.#owner.sim.time.wantMicrotasks();
+    this.#listener.sim.time.wantMicrotasks();
     this.#abortClose?.();
     this.#serving?.end({ kind: "interrupted", interruption, hasServed: this.#node.machine.isReady });
     this.#serving = null;
   }
 
   async #close(): Promise<void> {
-    const { time } = this.#owner.sim;
+    const { time } = this.#listener.sim;
     if (!this.#hasFailed) {
       const error = await new Promise<Error | null>((resolve) => {
         this.#abortClose = () => resolve(null);
@@ -308,14 +308,14 @@ export class SimHost implements Host, NodeHost {
 
   /** No fault strikes here: corruption may be found in an oracle's hook, in which a process must not end. */
   #onMarkers(work: (platform: MarkerDeps) => void): void {
-    this.#node.calls.unwatched(() => work({ disk: this.disk, log: silentLog }));
+    this.#node.diskCalls.unwatched(() => work({ disk: this.disk, log: silentLog }));
   }
 
   #watch(work: Promise<void>): void {
-    const { verdict } = this.#owner.sim;
+    const { verdict } = this.#listener.sim;
     work.catch((cause: unknown) => {
       if (verdict.violation !== null) return;
-      verdict.broken("no-failure", "a supervisor keeps its invariants", `${this.#node.name}: ${cause}`, { cause });
+      verdict.violate("no-failure", "a supervisor keeps its invariants", `${this.#node.name}: ${cause}`, { cause });
     });
   }
 }
@@ -326,7 +326,7 @@ function fixedIdentity(node: SimNode): HostEnvironment {
     admission: "flags",
     buildFromEtcd: null,
     switchCluster: () => null,
-    onFiles: (work) => node.calls.unwatched(() => work(filesOn(node.disk))),
+    onFiles: (work) => node.diskCalls.unwatched(() => work(filesOn(node.disk))),
     readmission: {
       mode: "flags",
       isAwaited: async () => false,

@@ -15,15 +15,15 @@ export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifec
 export type FaultProfile = (typeof SEED_PROFILES)[number] | "lifecycle";
 
 /** How the links behave; "one in" 0 means never. */
-export interface NetworkPace {
+export interface NetworkConditions {
   /** The mean time that a message takes. */
   delayMs: number;
   /** How far that varies: 0.5 is from half of it to one and a half times. */
   jitter: number;
   lostOneIn: number;
-  doubledOneIn: number;
+  duplicatedOneIn: number;
   /** One in this many messages may arrive before earlier ones of its link. */
-  overtakenOneIn: number;
+  reorderedOneIn: number;
   /** One in this many messages takes up to `lateMs` instead of the ordinary time. */
   lateOneIn: number;
   lateMs: number;
@@ -31,7 +31,7 @@ export interface NetworkPace {
 }
 
 /** How fast a machine's disk and storage are. Faults change it while the machine runs. */
-export interface MachinePace {
+export interface MachineTiming {
   /** What has arrived waits up to this long for the next turn of the loop. On a busy machine much gathers meanwhile. */
   turnMs: number;
   /** A durable write takes between a third of this and three times as long. */
@@ -55,20 +55,20 @@ export interface RunConfig {
   /** The size at which the storage seals a file. A record takes 30 to 100 bytes. */
   readonly fileBytes: number;
   /** What members apply in one turn, in entries and keys. */
-  readonly applyPace: number;
+  readonly applyBudget: number;
   /** How long a leader keeps the entries behind a snapshot. With the usual time a follower needs one snapshot a world at most. */
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
   /** Undefined: those of real members. */
-  readonly lineLimits: ReplicationStreamLimits | undefined;
-  readonly network: Readonly<NetworkPace>;
-  readonly machine: Readonly<MachinePace>;
+  readonly streamLimits: ReplicationStreamLimits | undefined;
+  readonly network: Readonly<NetworkConditions>;
+  readonly machine: Readonly<MachineTiming>;
   /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
   readonly clockDrift: number;
 }
 
 /** A window holds eight frames. */
-const TINY_LINES: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
+const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
   const parameter = prngs.parameter.bind(prngs);
@@ -78,7 +78,7 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
   const electionTicks = parameter("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
   // Hundreds of leases at once need members that send and apply many entries at a time.
-  const isRoomy = profile === "leases" && parameter("roomy", [true, false, false]);
+  const hasLargeBatches = profile === "leases" && parameter("roomy", [true, false, false]);
   // Members whose clocks, disks and links are all alike do the same at the same time, such as standing for election.
   const isLockstep = isAboutRaft && parameter("lockstep", [true, false, false, false, false, false]);
   const isUnreliable = !isLockstep && parameter("unreliable", [true, true, false]);
@@ -104,7 +104,7 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
       compactionBatchLimit: parameter("compaction batch", [3, 3, 1000]),
       compactionSleepMs: parameter("compaction sleep", [10, 50, 50]),
     },
-    raftLimits: isRoomy
+    raftLimits: hasLargeBatches
       ? {}
       : parameter<Partial<RaftLimits>>("raft limits", [
           {},
@@ -115,23 +115,23 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
     segmentBytes: parameter("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: parameter("file", [512, 2048, 16_384]),
     snapshotHoldMs: profile === "storage" ? electionMs : 30_000,
-    applyPace: isRoomy ? 4096 : parameter("apply pace", [1, 1, 2, 5, 4096]),
+    applyBudget: hasLargeBatches ? 4096 : parameter("apply pace", [1, 1, 2, 5, 4096]),
     watchLimits: parameter<WatchLimits>("watch limits", [
       {},
       { backlogBytes: 2048, fragmentBytes: 150 },
       { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
     ]),
-    lineLimits: parameter<ReplicationStreamLimits | undefined>("line limits", [
+    streamLimits: parameter<ReplicationStreamLimits | undefined>("line limits", [
       undefined,
       { windowBytes: 16_384, confirmedBytes: 512, frameBytes: 4096 },
-      ...(isRoomy ? [] : [TINY_LINES, { ...TINY_LINES, frameBytes: 1 }]),
+      ...(hasLargeBatches ? [] : [TINY_STREAMS, { ...TINY_STREAMS, frameBytes: 1 }]),
     ]),
     network: {
       delayMs: isLockstep ? heartbeatMs / 4 : parameter("delay", [0.5, 5, heartbeatMs / 4]),
       jitter: isLockstep ? 0 : 0.5,
       lostOneIn: oneIn("lost", [0, 20, 100]),
-      doubledOneIn: oneIn("doubled", [0, 20, 100]),
-      overtakenOneIn: oneIn("overtaken", [0, 3, 20]),
+      duplicatedOneIn: oneIn("doubled", [0, 20, 100]),
+      reorderedOneIn: oneIn("overtaken", [0, 3, 20]),
       // A late message holds up those behind it, so very late ones are rare.
       lateOneIn: oneIn("late", [0, 40 * lateTimeouts, 200 * lateTimeouts]),
       lateMs: electionMs * lateTimeouts,
@@ -160,7 +160,7 @@ function extremeOf(usual: RunConfig): RunConfig {
     memberCount: 3,
     settings: { ...usual.settings, snapshotCount: 1, snapshotCatchupEntries: 1, flushIntervalMs: 1 },
     raftLimits: { maxSizePerMessageBytes: 400, maxInflightMessages: 1 },
-    applyPace: 1,
+    applyBudget: 1,
     network: { ...usual.network, delayMs: 5 },
     machine: { ...usual.machine, turnMs: 4, diskMs: 20, storageMs: 0.5 },
   };
@@ -184,21 +184,31 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
     raftLimits: {},
     segmentBytes: 16 * 1024,
     fileBytes: 16_384,
-    applyPace: 4096,
+    applyBudget: 4096,
     network: { ...usual.network, ...reliable, delayMs, jitter: 0.2 },
     machine: { ...usual.machine, stallOneIn: 0 },
   };
 }
 
 /** How far apart the writes of each of several clients may be without the log falling ever further behind. */
-export function paceMsOf({ heartbeatMs, raftLimits, network, machine }: RunConfig): number {
+export function writeIntervalMsOf({ heartbeatMs, raftLimits, network, machine }: RunConfig): number {
   const roundTripMs = 2 * network.delayMs + machine.diskMs;
   return Math.max(heartbeatMs, raftLimits.maxInflightMessages === 1 ? 10 * roundTripMs : 0);
 }
 
 /** Describes the scenario in a few lines. */
 export function describeRunConfig(config: RunConfig): string {
-  const { profile, memberCount, settings, raftLimits, applyPace, network, machine, clockDrift, fileBytes } = config;
+  const {
+    profile,
+    memberCount,
+    settings,
+    raftLimits,
+    applyBudget: applyPace,
+    network,
+    machine,
+    clockDrift,
+    fileBytes,
+  } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
     `theme ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,

@@ -69,17 +69,17 @@ export function formatRunSpec({ seed, hasObservers, isLifecycle, seconds, branch
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
   if (only === null) return `${name}${length}${turns}`;
-  const steps = [...only].map(([actor, numbers]) => [actor, ...runsOf(numbers)].join("."));
+  const steps = [...only].map(([actor, numbers]) => [actor, ...rangesOf(numbers)].join("."));
   return `${name}${length}${turns}@${steps.join(",")}`;
 }
 
 function parseSteps(text: string): StepNumbers | null {
   const only = new Map<string, number[]>();
   for (const part of text === "" ? [] : text.split(",")) {
-    const [, actor, runs] = STEPS.exec(part) ?? [];
-    if (actor === undefined || runs === undefined) return null;
+    const [, actor, ranges] = STEPS.exec(part) ?? [];
+    if (actor === undefined || ranges === undefined) return null;
     const numbers = new Set(only.get(actor));
-    for (const [, first, last = first] of runs.matchAll(/(\d+)(?:-(\d+))?/g)) {
+    for (const [, first, last = first] of ranges.matchAll(/(\d+)(?:-(\d+))?/g)) {
       if (Number(last) > STEP_MAX) return null;
       for (let number = Number(first); number <= Number(last); number++) numbers.add(number);
     }
@@ -92,11 +92,11 @@ function parseSteps(text: string): StepNumbers | null {
 }
 
 /** 1, 2, 3, 7 becomes "1-3", "7". */
-function runsOf(numbers: readonly number[]): string[] {
-  const runs: string[] = [];
+function rangesOf(numbers: readonly number[]): string[] {
+  const ranges: string[] = [];
   for (let start = 0, end = 0; start < numbers.length; start = ++end) {
     while (numbers[end + 1] === numbers[end]! + 1) end++;
-    runs.push(end === start ? `${numbers[start]}` : `${numbers[start]}-${numbers[end]}`);
+    ranges.push(end === start ? `${numbers[start]}` : `${numbers[start]}-${numbers[end]}`);
   }
-  return runs;
+  return ranges;
 }

@@ -24,7 +24,7 @@ export interface Suspendable {
   /** Keeps an event that came while the process was suspended until it goes on. */
   hold(event: SimEvent): void;
   /** One of its events is over. */
-  ran(): void;
+  afterEvent(): void;
 }
 
 export class SimTime {
@@ -62,7 +62,7 @@ export class SimTime {
       }
       this.process = event.process;
       event.run();
-      event.process?.ran();
+      event.process?.afterEvent();
       return true;
     }
     return false;

@@ -27,7 +27,7 @@ export interface Step {
 }
 
 /** Steps are this many times as far apart in a calm as in a storm. */
-const CALM_FACTOR = 12;
+const LOW_LOAD_FACTOR = 12;
 
 export class SimRun {
   readonly time: SimTime;
@@ -42,13 +42,13 @@ export class SimRun {
   phase: Phase = "faults";
   /** Stands for the history ID that members and observers store. Only life-cycle worlds run the code that keeps it. */
   historyId = 1n;
-  #weather: "storm" | "calm" | "still" = "storm";
-  #isHushed = false;
+  #load: "storm" | "calm" | "still" = "storm";
+  #areActorsPaused = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
   readonly #spec: RunSpec;
 
-  /** `before` is for {@link handOver}. */
+  /** `before` is for {@link forNextCluster}. */
   constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
     this.#spec = spec;
     this.time = before?.time ?? new SimTime();
@@ -63,28 +63,28 @@ export class SimRun {
     this.#only = spec.only && new Map([...spec.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
     for (const { atMs, seed } of before === null ? spec.branches : [])
       this.time.after(atMs, () => this.prngs.branch(seed));
-    this.#changeWeatherLater();
+    this.#changeLoadLater();
   }
 
   get hasObservers(): boolean {
     return this.#spec.hasObservers;
   }
 
-  get isStorm(): boolean {
-    return this.#weather === "storm" && this.phase === "faults";
+  get isHighLoad(): boolean {
+    return this.#load === "storm" && this.phase === "faults";
   }
 
   /** Stops this world for its cluster's actors. Returns the world of the cluster that takes its place, with a phase and weather of its own. */
-  handOver(): SimRun {
+  forNextCluster(): SimRun {
     this.phase = "stopped";
     return new SimRun(this.#spec, null, this);
   }
 
   /** Makes the world still until the returned function is called. */
-  hush(): () => void {
-    this.#isHushed = true;
+  pauseActors(): () => void {
+    this.#areActorsPaused = true;
     return () => {
-      this.#isHushed = false;
+      this.#areActorsPaused = false;
     };
   }
 
@@ -100,8 +100,8 @@ export class SimRun {
     const timing = this.prngs.get(`timing of ${actor}`);
     const tick = (): void => {
       if (this.phase === "stopped") return;
-      const isStill = (this.#weather === "still" || this.#isHushed) && this.phase === "faults";
-      const rng = (this.isStorm || timing.oneIn(CALM_FACTOR)) && !isStill ? this.step(actor) : null;
+      const isIdle = (this.#load === "still" || this.#areActorsPaused) && this.phase === "faults";
+      const rng = (this.isHighLoad || timing.oneIn(LOW_LOAD_FACTOR)) && !isIdle ? this.step(actor) : null;
       if (rng === null || act(rng) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
     };
     this.time.after(timing.between(0, 2 * meanMs), tick);
@@ -116,12 +116,12 @@ export class SimRun {
     return this.prngs.forStep(actor, number);
   }
 
-  #changeWeatherLater(): void {
+  #changeLoadLater(): void {
     const rng = this.prngs.get("weather");
-    const timeouts = rng.between(3, this.#weather === "calm" ? 25 : 15);
+    const timeouts = rng.between(3, this.#load === "calm" ? 25 : 15);
     this.time.after(timeouts * this.config.electionMs, () => {
-      this.#weather = this.#weather === "storm" ? rng.pick(["calm", "still"]) : "storm";
-      this.#changeWeatherLater();
+      this.#load = this.#load === "storm" ? rng.pick(["calm", "still"]) : "storm";
+      this.#changeLoadLater();
     });
   }
 }

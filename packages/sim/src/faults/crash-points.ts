@@ -1,5 +1,5 @@
 /**
- * Ends processes between two calls of their disks. The nemesis aims at running members. {@link Cuts} aims at what is over before a
+ * Ends processes between two calls of their disks. The nemesis aims at running members. {@link CrashPoints} aims at what is over before a
  * blind fault could come: starts, the very first included, long saves, rewrites, mendings, and the installation of a snapshot.
  */
 import type { SimDiskCall } from "@quorate/wal/testing";
@@ -10,7 +10,7 @@ import type { Prng } from "../engine/prng.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /** Where a process ends: `later` calls after the next one that fits the pattern, which is matched with {@link describeCall}. */
-interface Cut {
+interface CrashPoint {
   readonly pattern: RegExp;
   readonly later: number;
   readonly how: "crash" | "kill";
@@ -33,7 +33,7 @@ const PATTERNS: readonly RegExp[] = [
 ];
 
 /** These are hit so many times less often than starts, within so many calls. */
-const BRIEF_MOMENTS = new Map([
+const BRIEF_TRIGGERS = new Map([
   ["long save begins", { rarity: 10, calls: 1 }],
   ["file is deleted", { rarity: 4, calls: 2 }],
   ["file is rewritten", { rarity: 2, calls: 10 }],
@@ -42,24 +42,24 @@ const BRIEF_MOMENTS = new Map([
 /** A fault that waits for a call gives up after this time. */
 export const AWAITS_CALL_MS = 10_000;
 
-export const CUT_FAULTS: readonly Fault[] = [
+export const CRASH_POINT_FAULTS: readonly Fault[] = [
   {
     name: "cutShort",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs: downMs, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs: downMs, undoLater } = context;
       const later = rng.pick([0, 0, 1, rng.below(4), rng.below(12), rng.below(12)]);
       const how = rng.oneIn(3) ? "kill" : "crash";
       undoLater(arm(cluster, victim, { pattern: rng.pick(PATTERNS), later, how, downMs }), AWAITS_CALL_MS);
-      if (how === "kill" || rng.oneIn(4)) failPowerAfterNextStart(strike);
+      if (how === "kill" || rng.oneIn(4)) failPowerAfterNextStart(context);
     },
   },
   {
     // What a killed process has not synced is there for the next one, which must not rely on it.
     name: "killThenCrash",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, victim, rng, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, undoLater } = context;
       const [pattern, later] = rng.pick<[RegExp, number]>([
         [/^rename .*manifest/, 1],
         [/^rename /, 1],
@@ -67,7 +67,7 @@ export const CUT_FAULTS: readonly Fault[] = [
         [/^(sync|writeDurably) /, 0],
       ]);
       undoLater(arm(cluster, victim, { pattern, later, how: "kill", downMs: rng.between(0, 200) }), AWAITS_CALL_MS);
-      failPowerAfterNextStart(strike);
+      failPowerAfterNextStart(context);
     },
   },
 ];
@@ -94,7 +94,7 @@ export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLat
   }, 2 * AWAITS_CALL_MS);
 }
 
-export class Cuts implements Actor {
+export class CrashPoints implements Actor {
   readonly #cluster: Cluster;
   /** One in so many starts and installations is hit; 0: none. */
   readonly #firstStartsOneIn: number;
@@ -119,22 +119,22 @@ export class Cuts implements Actor {
     if (rng !== null) this.#arm(node, rng, rng.below(isFirst ? rng.pick([8, 35]) : 10));
   }
 
-  moment(node: SimNode, name: string): void {
-    const brief = BRIEF_MOMENTS.get(name);
+  trigger(node: SimNode, name: string): void {
+    const brief = BRIEF_TRIGGERS.get(name);
     if (brief !== undefined) {
       const rng = this.#step("moments", brief.rarity * this.#startsOneIn);
       if (rng !== null) this.#arm(node, rng, rng.below(brief.calls));
       return;
     }
-    const isMending = name === "whole database is fetched";
-    if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
+    const isRepair = name === "whole database is fetched";
+    if (!isRepair && name !== "snapshot is installed" && name !== "snapshot arrives") return;
     // The last step of an installation is the rarest and the most delicate.
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
-    const rng = this.#step("installations", isMending ? 2 : oneIn);
+    const rng = this.#step("installations", isRepair ? 2 : oneIn);
     if (rng === null) return;
     const { sim, serviceManager } = this.#cluster;
     const { electionMs } = sim.config;
-    if (isMending || rng.oneIn(2)) this.#arm(node, rng, rng.pick([1, rng.below(4), rng.below(30)]));
+    if (isRepair || rng.oneIn(2)) this.#arm(node, rng, rng.pick([1, rng.below(4), rng.below(30)]));
     // The leader's log goes on meanwhile.
     else if (name === "snapshot arrives") sim.time.after(rng.between(0, electionMs), node.process.hangStorage());
     else {
@@ -161,10 +161,10 @@ export function describeCall(node: SimNode, call: SimDiskCall, path: string): st
 }
 
 /** Lays the cut for the node's present process, and returns the function that takes it away. */
-function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
+function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: CrashPoint): () => void {
   const { process } = node;
   let left: number | null = null;
-  const disarm = node.calls.intercept((call, path) => {
+  const disarm = node.diskCalls.intercept((call, path) => {
     const text = describeCall(node, call, path);
     if (left === null && pattern.test(text)) left = later;
     if (left === null || left-- > 0 || sim.phase !== "faults") return null;
@@ -177,7 +177,7 @@ function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, 
       process.deliver(() => serviceManager.end(node, how, downMs));
       return null;
     }
-    const error = node.calls.cutOff();
+    const error = node.diskCalls.abortProcess();
     serviceManager.end(node, how, downMs);
     return error;
   });

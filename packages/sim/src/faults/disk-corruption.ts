@@ -7,7 +7,7 @@ import { CompareResult, CompareTarget } from "@quorate/api";
 import { TxnRequest } from "@quorate/api/messages";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SECTOR_BYTES } from "@quorate/wal/testing";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /** A byte of a file, and what it is changed to. */
@@ -23,71 +23,71 @@ const MANIFEST = /^db[^/]*\/manifest$/;
 /** No start can do without a manifest's first edit, which begins here (mvcc/src/storage/manifest.ts). */
 const FIRST_EDIT_AT = 4100;
 const STAMP_BYTES = 12;
-const LOG_DAMAGE = ["WalCorrupt", "WalVersion"];
+const WAL_ERRORS = ["WalCorrupt", "WalVersion"];
 
-export const ROT_FAULTS: readonly Fault[] = [
+export const CORRUPTION_FAULTS: readonly Fault[] = [
   {
     name: "rottenDatabase",
     profiles: ["storage"],
-    inject(strike) {
-      const { victim, rng } = strike;
+    inject(context) {
+      const { victim, rng } = context;
       const pattern = rng.oneIn(4) ? MANIFEST : REVISION_FILE;
-      if (!hasRottenDatabase(victim) && !writeOff(strike)) return false;
-      const isUnderEntry =
-        pattern === REVISION_FILE && strike.cluster.sim.prngs.parameter("rot under an entry", [true, false]);
-      return isUnderEntry ? rotUnderEntry(strike) : rotFiles(strike, pattern);
+      if (!hasCorruptDatabase(victim) && !writeOff(context)) return false;
+      const isDuringApply =
+        pattern === REVISION_FILE && context.cluster.sim.prngs.parameter("rot under an entry", [true, false]);
+      return isDuringApply ? corruptDuringApply(context) : corruptFiles(context, pattern);
     },
   },
   {
     name: "rottenLog",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, victim, rng } = strike;
+    inject(context) {
+      const { cluster, victim, rng } = context;
       // A replacement keeps the operator busy for long.
-      if (!rng.oneIn(3) || !writeOff(strike)) return false;
+      if (!rng.oneIn(3) || !writeOff(context)) return false;
       const isReplaced = (error: unknown): boolean => {
-        if (!LOG_DAMAGE.includes((error as { kind: string }).kind)) return false;
+        if (!WAL_ERRORS.includes((error as { kind: string }).kind)) return false;
         cluster.sim.count("logsRefused");
         cluster.sim.time.after(0, () => cluster.operator.replace(victim));
         return true;
       };
       cluster.listen({
         opening(node) {
-          if (node === victim) cluster.serviceManager.excuse(node, isReplaced);
+          if (node === victim) cluster.serviceManager.allowFailure(node, isReplaced);
         },
       });
-      return rotFiles(strike, /\.wal$/);
+      return corruptFiles(context, /\.wal$/);
     },
   },
   {
     // The file is a cache, so this may strike any member.
     name: "rottenCheckpoint",
     profiles: ["storage"],
-    inject: (strike) => rotFiles(strike, /^index$/),
+    inject: (context) => corruptFiles(context, /^index$/),
   },
   {
     // The start is refused, or the log has all that it had: durability.ts sees to that.
     name: "misreadLog",
     profiles: ["storage"],
-    inject(strike) {
-      const flipOf = (): Flip | null => randomFlip(strike, randomSegment(strike));
-      forNextStart(strike, flipOf, LOG_DAMAGE, () => {});
+    inject(context) {
+      const flipOf = (): Flip | null => randomFlip(context, randomSegment(context));
+      forNextStart(context, flipOf, WAL_ERRORS, () => {});
     },
   },
   {
     name: "newerFormat",
     profiles: [],
-    inject(strike) {
-      const { cluster, victim } = strike;
+    inject(context) {
+      const { cluster, victim } = context;
       const flipOf = (): Flip | null => {
         const [path] = pathsOf(victim, /^db[^/]*\/version$/);
-        if (path === undefined || hasRottenDatabase(victim)) return null;
+        if (path === undefined || hasCorruptDatabase(victim)) return null;
         const bytes = victim.disk.contents(path);
         const at = bytes.length - 2;
         return { path, at, from: bytes[at]!, to: bytes[at]! + 1 };
       };
-      forNextStart(strike, flipOf, ["StorageVersion"], () => {
-        throw cluster.sim.verdict.broken(
+      forNextStart(context, flipOf, ["StorageVersion"], () => {
+        throw cluster.sim.verdict.violate(
           "versions",
           "a database of a newer format is refused",
           `${victim.name} starts`,
@@ -102,7 +102,7 @@ export const ROT_FAULTS: readonly Fault[] = [
       const path = `${victim.machine.settings.walDirectory}/lost+found`;
       if (victim.state !== "up" || victim.disk.exists(path)) return false;
       cluster.sim.trace.line(victim.name, () => `GETS ${path}`);
-      victim.calls.unwatched(() => victim.disk.makeDirectory(path));
+      victim.diskCalls.unwatched(() => victim.disk.makeDirectory(path));
       return true;
     },
   },
@@ -114,41 +114,41 @@ function writeOff({ cluster, victim }: FaultContext): boolean {
   const { profile, electionMs } = sim.config;
   if (victim.state !== "up" || (profile !== "storage" && profile !== "everything") || !operator.writeOff(victim))
     return false;
-  const look = (): void => {
-    const isRotten = victim.disk.paths("damaged").some((path) => !path.endsWith("/index"));
-    if (isRotten && sim.phase === "faults") sim.time.after(electionMs, look);
+  const poll = (): void => {
+    const isCorrupt = victim.disk.paths("damaged").some((path) => !path.endsWith("/index"));
+    if (isCorrupt && sim.phase === "faults") sim.time.after(electionMs, poll);
     else operator.keep(victim);
   };
-  sim.time.after(0, look);
+  sim.time.after(0, poll);
   return true;
 }
 
 /** Rots files whose paths fit, and may end the member as well, so that its next start meets the rot. False if there are none. */
-function rotFiles(strike: FaultContext, pattern: RegExp): boolean {
-  const { cluster, victim, rng, lastsMs } = strike;
+function corruptFiles(context: FaultContext, pattern: RegExp): boolean {
+  const { cluster, victim, rng, lastsMs } = context;
   if (pathsOf(victim, pattern).length === 0) return false;
   if (rng.oneIn(3)) cluster.serviceManager.end(victim, rng.pick(["crash", "kill"]), lastsMs);
   for (let left = rng.pick([1, 1, 3]); left > 0; left--) {
-    const flip = randomFlip(strike, rng.pickIfAny(pathsOf(victim, pattern)));
-    if (flip !== null) change(strike, flip);
+    const flip = randomFlip(context, rng.pickIfAny(pathsOf(victim, pattern)));
+    if (flip !== null) change(context, flip);
   }
   return true;
 }
 
 /** Needs a leader, and a member whose older records have left its memory. The nemesis strikes with it in worlds that are otherwise calm. */
-export const ROT_UNDER_ENTRY: Fault = {
+export const CORRUPTION_DURING_APPLY: Fault = {
   name: "rotUnderEntry",
   profiles: ["storage"],
-  inject: (strike) => strike.cluster.leader() !== null && writeOff(strike) && rotUnderEntry(strike),
+  inject: (context) => context.cluster.leader() !== null && writeOff(context) && corruptDuringApply(context),
 };
 
 /** Rots every revision file, and writes by a transaction that reads all values. The victim meets the rot while it applies that entry. */
-function rotUnderEntry(strike: FaultContext): boolean {
-  const { cluster, victim } = strike;
+function corruptDuringApply(context: FaultContext): boolean {
+  const { cluster, victim } = context;
   const paths = pathsOf(victim, REVISION_FILE);
   for (const path of paths) {
-    const flip = randomFlip(strike, path);
-    if (flip !== null) change(strike, flip);
+    const flip = randomFlip(context, path);
+    if (flip !== null) change(context, flip);
   }
   const everything = Buffer.of(0);
   const put = [{ requestPut: { key: Buffer.from("rot"), value: everything } }];
@@ -167,13 +167,13 @@ function rotUnderEntry(strike: FaultContext): boolean {
 }
 
 /** The victim loses power, and its database rots so that it cannot be opened. False if the cluster cannot do without it. */
-export function ruinDatabase(strike: FaultContext): boolean {
-  const { cluster, victim } = strike;
-  if (!writeOff(strike)) return false;
+export function destroyDatabase(context: FaultContext): boolean {
+  const { cluster, victim } = context;
+  if (!writeOff(context)) return false;
   cluster.serviceManager.end(victim, "crash", 0);
   for (const path of pathsOf(victim, MANIFEST)) {
     const from = victim.disk.contents(path)[FIRST_EDIT_AT];
-    if (from !== undefined) change(strike, { path, at: FIRST_EDIT_AT, from, to: from ^ 1 });
+    if (from !== undefined) change(context, { path, at: FIRST_EDIT_AT, from, to: from ^ 1 });
   }
   return true;
 }
@@ -183,12 +183,12 @@ export function ruinDatabase(strike: FaultContext): boolean {
  * `accepted` is called. Then the byte is as before, as when a cable was loose, so the start after it shows that a refusal breaks nothing.
  */
 function forNextStart(
-  strike: FaultContext,
+  context: FaultContext,
   flipOf: () => Flip | null,
   kinds: readonly string[],
   accepted: () => void,
 ): void {
-  const { cluster, victim, lastsMs, undoLater } = strike;
+  const { cluster, victim, lastsMs, undoLater } = context;
   const { sim, serviceManager } = cluster;
   const { disk } = victim;
   let flip: Flip | null = null;
@@ -198,7 +198,7 @@ function forNextStart(
     const { path, at, from, to } = flip;
     flip = null;
     if (!disk.exists(path)) return;
-    if (victim.calls.unwatched(() => disk.contents(path))[at] === to) disk.damage(path, at, Uint8Array.of(from));
+    if (victim.diskCalls.unwatched(() => disk.contents(path))[at] === to) disk.damage(path, at, Uint8Array.of(from));
     disk.forgetDamage(path);
   };
   const end = cluster.listen({
@@ -209,11 +209,11 @@ function forNextStart(
       // Putting the byte back would bring it onto the medium alone, ahead of the write that it belongs to.
       if (flip !== null && !disk.isSynced(flip.path)) flip = null;
       if (flip === null) return;
-      change(strike, flip);
-      serviceManager.excuse(node, (error) => {
-        const isRefusal = kinds.includes((error as { kind: string }).kind);
-        if (isRefusal) sim.count("startsRefused");
-        return isRefusal;
+      change(context, flip);
+      serviceManager.allowFailure(node, (error) => {
+        const isRejection = kinds.includes((error as { kind: string }).kind);
+        if (isRejection) sim.count("startsRefused");
+        return isRejection;
       });
     },
     started(node) {
@@ -246,11 +246,11 @@ function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | 
   if (path === null) return null;
   const bytes = victim.disk.contents(path);
   const end = path.endsWith(".wal") ? writtenBytesOf(victim, path) || bytes.length : bytes.length;
-  const places: number[] = [];
-  for (let at = 0; at < end; at++) if (bytes[at] !== 0) places.push(at);
-  if (places.length === 0) return null;
-  const place = rng.pick(rng.oneIn(2) ? places : places.slice(path.endsWith(".wal") ? -150 : -30));
-  const at = Math.min(place + rng.below(2), bytes.length - 1);
+  const offsets: number[] = [];
+  for (let at = 0; at < end; at++) if (bytes[at] !== 0) offsets.push(at);
+  if (offsets.length === 0) return null;
+  const offset = rng.pick(rng.oneIn(2) ? offsets : offsets.slice(path.endsWith(".wal") ? -150 : -30));
+  const at = Math.min(offset + rng.below(2), bytes.length - 1);
   const mask = rng.oneIn(2) ? 1 << rng.below(8) : 1 + rng.below(255);
   return { path, at, from: bytes[at]!, to: bytes[at]! ^ mask };
 }

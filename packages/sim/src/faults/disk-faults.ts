@@ -1,7 +1,7 @@
 /** Faults of disks: they are slow, hang, fail to write or sync, and fill up. crash-points.ts and disk-corruption.ts have the others. */
 import { systemError } from "@quorate/wal/testing";
-import { AWAITS_CALL_MS, CUT_FAULTS, describeCall, failPowerAfterNextStart } from "./crash-points.ts";
-import { ROT_FAULTS } from "./disk-corruption.ts";
+import { AWAITS_CALL_MS, CRASH_POINT_FAULTS, describeCall, failPowerAfterNextStart } from "./crash-points.ts";
+import { CORRUPTION_FAULTS } from "./disk-corruption.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /** The call with which a disk begins to fail. The log is written far more often than the rest, and would nearly always be first. */
@@ -20,8 +20,8 @@ const FIRST_FAILURES: readonly RegExp[] = [
 const COPIES = /^write .*(\.rev, tidying|manifest\.new, tidying|\/outgoing-|\/index\.tmp)/;
 
 export const DISK_FAULTS: readonly Fault[] = [
-  ...CUT_FAULTS,
-  ...ROT_FAULTS,
+  ...CRASH_POINT_FAULTS,
+  ...CORRUPTION_FAULTS,
   {
     name: "slowDisk",
     profiles: ["elections", "members", "storage"],
@@ -29,8 +29,8 @@ export const DISK_FAULTS: readonly Fault[] = [
       const { machine } = cluster.sim.config;
       const factor = 10 + rng.below(190);
       cluster.sim.trace.line(victim.name, () => `DISK ${factor} TIMES SLOWER`);
-      Object.assign(victim.pace, { diskMs: machine.diskMs * factor, storageMs: machine.storageMs * factor });
-      undoLater(() => Object.assign(victim.pace, { diskMs: machine.diskMs, storageMs: machine.storageMs }));
+      Object.assign(victim.timing, { diskMs: machine.diskMs * factor, storageMs: machine.storageMs * factor });
+      undoLater(() => Object.assign(victim.timing, { diskMs: machine.diskMs, storageMs: machine.storageMs }));
     },
   },
   {
@@ -55,14 +55,14 @@ export const DISK_FAULTS: readonly Fault[] = [
   {
     name: "failedSync",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs } = context;
       const { sim, serviceManager } = cluster;
       const first = rng.pick(FIRST_FAILURES);
       const failsForMs = rng.oneIn(4) ? lastsMs : 0;
       let untilMs: number | null = null;
-      inEveryProcess(strike, AWAITS_CALL_MS, () =>
-        victim.calls.intercept((call, path) => {
+      inEveryProcess(context, AWAITS_CALL_MS, () =>
+        victim.diskCalls.intercept((call, path) => {
           if (!/^(write|sync)/.test(call)) return null;
           if (untilMs === null ? !first.test(describeCall(victim, call, path)) : sim.time.nowMs >= untilMs) return null;
           untilMs ??= sim.time.nowMs + failsForMs;
@@ -70,19 +70,19 @@ export const DISK_FAULTS: readonly Fault[] = [
           sim.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
           sim.count("callsFailed");
           sim.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
-          serviceManager.excuse(victim, (thrown) => tells(thrown, error.message));
+          serviceManager.allowFailure(victim, (thrown) => mentions(thrown, error.message));
           return error;
         }),
       );
       // The bytes of a failed sync are read from memory, until the power fails.
-      if (!rng.oneIn(3)) failPowerAfterNextStart(strike);
+      if (!rng.oneIn(3)) failPowerAfterNextStart(context);
     },
   },
   {
     name: "fullDisk",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs, undoLater } = context;
       const { sim, serviceManager } = cluster;
       const { disk } = victim;
       if (Number.isFinite(disk.capacityBytes)) return false;
@@ -90,8 +90,8 @@ export const DISK_FAULTS: readonly Fault[] = [
       const leftBytes = rng.below(rng.pick([1, 2000, 200_000, 1_000_000]));
       sim.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
-      const isFull = (error: unknown): boolean => tells(error, "ENOSPC: simulated");
-      inEveryProcess(strike, lastsMs, () => serviceManager.excuse(victim, isFull));
+      const isFull = (error: unknown): boolean => mentions(error, "ENOSPC: simulated");
+      inEveryProcess(context, lastsMs, () => serviceManager.allowFailure(victim, isFull));
       undoLater(() => {
         sim.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
         disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -104,7 +104,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: "noRoomForCopy",
     profiles: ["storage"],
     inject({ cluster, victim, undoLater }) {
-      const disarm = victim.calls.intercept((call, path) => {
+      const disarm = victim.diskCalls.intercept((call, path) => {
         if (!COPIES.test(describeCall(victim, call, path))) return null;
         disarm();
         cluster.sim.trace.line(victim.name, () => `DISK HAS NO ROOM for ${path}`);
@@ -131,6 +131,6 @@ function inEveryProcess({ cluster, victim, undoLater }: FaultContext, forMs: num
 }
 
 /** Whether the error or one of its causes has this text. An error that comes from another thread keeps nothing else. */
-function tells(error: unknown, text: string): boolean {
-  return error instanceof Error && (error.message.includes(text) || tells(error.cause, text));
+function mentions(error: unknown, text: string): boolean {
+  return error instanceof Error && (error.message.includes(text) || mentions(error.cause, text));
 }

@@ -10,7 +10,7 @@ export interface Fault {
   /** The worlds of these themes have it often. Others have it seldom or never. */
   readonly profiles: readonly FaultProfile[];
   /** Every world of those themes has it. */
-  readonly isStaple?: true;
+  readonly isAlwaysEnabled?: true;
   /** Returns false if it could not strike here and now. */
   inject(inject: FaultContext): unknown;
 }
@@ -30,7 +30,7 @@ export interface FaultContext {
   /** Calls `run` after this time, unless everything has healed or a truce has begun by then. */
   later(afterMs: number, run: () => void): void;
   /** Keeps the nemesis from striking for so long. */
-  holdFire(forMs: number): void;
+  blockNewFaults(forMs: number): void;
   /** Undoes all faults and calms network and disks. Nothing strikes, and nothing heals, until the returned function is called. */
-  truce(): () => void;
+  suspendFaults(): () => void;
 }

@@ -24,9 +24,9 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 };
 
 /** Each start reads the whole database, which grows, so a long world has a bad machine only at first. */
-const BAD_FOR_MS = 20_000;
+const FLAKY_FOR_MS = 20_000;
 
-export class BadMachine implements Actor {
+export class FlakyMachine implements Actor {
   readonly #cluster: Cluster;
   readonly #undos = new Set<() => void>();
 
@@ -36,23 +36,23 @@ export class BadMachine implements Actor {
     this.#cluster = cluster;
     const choices = profile === "storage" ? [100, 200, 400] : profile === "everything" ? [0, 400] : [0];
     const everyMs = sim.config.isExtreme ? 0 : sim.prngs.parameter("bad machine fails every", choices);
-    if (everyMs > 0) sim.every("machine", everyMs, (rng) => sim.time.nowMs < BAD_FOR_MS && this.#strike(rng));
+    if (everyMs > 0) sim.every("machine", everyMs, (rng) => sim.time.nowMs < FLAKY_FOR_MS && this.#inject(rng));
   }
 
   heal(): void {
     for (const undo of this.#undos) undo();
   }
 
-  #strike(rng: Prng): void {
+  #inject(rng: Prng): void {
     const cluster = this.#cluster;
     const { sim } = cluster;
     const fault = rng.weighted(DISK_FAULTS, ({ name }) => WEIGHTS[name] ?? 0)!;
     const victim = cluster.live()[0];
     if (sim.phase !== "faults" || victim?.state !== "up") return;
-    if (fault.inject(this.#strikeAt(victim, rng)) !== false) sim.count(fault.name);
+    if (fault.inject(this.#contextFor(victim, rng)) !== false) sim.count(fault.name);
   }
 
-  #strikeAt(victim: SimNode, rng: Prng): FaultContext {
+  #contextFor(victim: SimNode, rng: Prng): FaultContext {
     const cluster = this.#cluster;
     const { time } = cluster.sim;
     const lastsMs = rng.between(0, rng.pick([20, 20, 20, 300, 4 * cluster.sim.config.electionMs]));
@@ -66,6 +66,6 @@ export class BadMachine implements Actor {
     const later = (afterMs: number, run: () => void): void => {
       time.after(afterMs, () => cluster.sim.phase === "faults" && run());
     };
-    return { cluster, victim, rng, lastsMs, undoLater, later, holdFire: () => {}, truce: () => () => {} };
+    return { cluster, victim, rng, lastsMs, undoLater, later, blockNewFaults: () => {}, suspendFaults: () => () => {} };
   }
 }

@@ -11,9 +11,9 @@ export const LEADER_FAULTS: readonly Fault[] = [
     // The others elect a successor without waiting for a timeout, while the leader's clients still reach it.
     name: "seemsGone",
     profiles: ["leases"],
-    inject(strike) {
-      const { cluster, rng, undoLater } = strike;
-      const [leader, others] = leaderOf(strike);
+    inject(context) {
+      const { cluster, rng, undoLater } = context;
+      const [leader, others] = leaderOf(context);
       if (leader === null) return false;
       const { process } = leader;
       const pauseMs = rng.pick([0, 1, 1]) * rng.between(1000, 4000);
@@ -37,14 +37,14 @@ export const LEADER_FAULTS: readonly Fault[] = [
     // The leader drops all proposals, its own too, until it gives the transfer up.
     name: "vainTransfer",
     profiles: ["leases"],
-    inject(strike) {
-      const { cluster, rng, undoLater } = strike;
+    inject(context) {
+      const { cluster, rng, undoLater } = context;
       const { trace, config } = cluster.sim;
-      const [leader, others] = leaderOf(strike);
+      const [leader, others] = leaderOf(context);
       if (leader === null) return false;
       const to = rng.pick(others);
       trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}, which does not hear it`);
-      undoLater(cluster.network.swallow(leader.id, to.id, "swallowsAll"), 1.2 * config.electionMs);
+      undoLater(cluster.network.blackHole(leader.id, to.id, "swallowsAll"), 1.2 * config.electionMs);
       const path = "/etcdserverpb.Maintenance/MoveLeader";
       cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, config.electionMs, () => {});
       return true;

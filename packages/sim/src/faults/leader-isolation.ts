@@ -10,35 +10,35 @@
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
-import { SIEGE } from "./majority-liveness.ts";
+import { MAJORITY_LIVENESS } from "./majority-liveness.ts";
 
 /** A coup is given up if the others have elected nobody within so many election timeouts. */
-const PATIENCE_TIMEOUTS = 8;
+const DEADLINE_TIMEOUTS = 8;
 
-export const COUP: Fault = {
+export const LEADER_ISOLATION: Fault = {
   name: "coup",
   profiles: ["elections", "reads"],
-  isStaple: true,
-  inject(strike) {
-    const leader = strike.cluster.leader();
-    if (leader === null || strike.cluster.served().length < 3) return false;
-    overthrow(strike, leader, 3);
+  isAlwaysEnabled: true,
+  inject(context) {
+    const leader = context.cluster.leader();
+    if (leader === null || context.cluster.runningMembers().length < 3) return false;
+    isolateLeader(context, leader, 3);
     return true;
   },
 };
 
 /** `left` is how many more coups may follow from this one. */
-function overthrow(strike: FaultContext, leader: SimNode, left: number): void {
-  const { cluster, rng, later } = strike;
+function isolateLeader(context: FaultContext, leader: SimNode, left: number): void {
+  const { cluster, rng, later } = context;
   const { network, electionMs } = cluster.sim.config;
   const ending = rng.pick(["siege", "next", "return", "return"] as const);
   // Other faults would mostly cut the story short.
-  if (!rng.oneIn(4)) strike.holdFire((ending === "siege" ? 8 : 4) * electionMs);
+  if (!rng.oneIn(4)) context.blockNewFaults((ending === "siege" ? 8 : 4) * electionMs);
   // Before a siege the leader is to step down by itself, without having heard of a later term.
   const hasRead = ending !== "siege" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
-  const links = new Undos(strike);
-  const machine = new Undos(strike);
+  const links = new Undos(context);
+  const machine = new Undos(context);
   cluster.sim.trace.line(
     leader.name,
     () => `COUP: ${hasRead ? "what the others say is held back" : "it hears nobody"}, and nobody hears it`,
@@ -46,14 +46,15 @@ function overthrow(strike: FaultContext, leader: SimNode, left: number): void {
   if (hasRead) probeRead(cluster, leader);
   for (const { id } of others)
     links.add(hasRead ? cluster.network.stall(id, leader.id) : cluster.network.cut(id, leader.id));
-  later(hasRead ? 2 * network.delayMs + leader.pace.turnMs : 0, () => {
+  later(hasRead ? 2 * network.delayMs + leader.timing.turnMs : 0, () => {
     for (const { id } of others) links.add(cluster.network.cut(leader.id, id));
-    if (rng.oneIn(3)) slowDown(strike, leader);
-    write(strike, leader, rng.pick([0, 1, 3, 30]));
-    if (ending !== "siege" && rng.oneIn(2)) later(rng.between(0, electionMs / 2), () => pause(strike, leader, machine));
+    if (rng.oneIn(3)) slowDown(context, leader);
+    write(context, leader, rng.pick([0, 1, 3, 30]));
+    if (ending !== "siege" && rng.oneIn(2))
+      later(rng.between(0, electionMs / 2), () => pause(context, leader, machine));
   });
 
-  const comeBack = (): void => {
+  const reconnect = (): void => {
     cluster.sim.trace.line(leader.name, () => "COMES BACK");
     probeRead(cluster, leader);
     probe(cluster, leader, () => {});
@@ -62,42 +63,42 @@ function overthrow(strike: FaultContext, leader: SimNode, left: number): void {
     later(rng.between(0, electionMs / 2), () => second.run());
     later(electionMs * rng.between(1, 2), () => {
       const next = cluster.leader();
-      if (next !== null && left > 0 && rng.oneIn(2)) overthrow(strike, next, left - 1);
+      if (next !== null && left > 0 && rng.oneIn(2)) isolateLeader(context, next, left - 1);
     });
   };
-  const waiting = new Undos(strike);
-  let vainElections = ending === "siege" ? rng.below(3) : 0;
+  const waiting = new Undos(context);
+  let failedElections = ending === "siege" ? rng.below(3) : 0;
   let lastTerm = 0;
   waiting.add(
     cluster.listen({
-      moment(node, name) {
+      trigger(node, name) {
         if (node === leader || name !== (ending === "siege" ? "asks for votes" : "elected")) return;
         if (node.raft.term === lastTerm) return;
         lastTerm = node.raft.term;
-        if (vainElections-- > 0) loseVotes(strike, node, electionMs / 2);
-        else later(0, () => waiting.run() && goOn(node));
+        if (failedElections-- > 0) loseVotes(context, node, electionMs / 2);
+        else later(0, () => waiting.run() && proceed(node));
       },
     }),
   );
-  later(PATIENCE_TIMEOUTS * electionMs, () => waiting.run() && comeBack());
+  later(DEADLINE_TIMEOUTS * electionMs, () => waiting.run() && reconnect());
 
-  function goOn(successor: SimNode): void {
+  function proceed(successor: SimNode): void {
     if (ending === "siege") {
-      loseVotes(strike, successor, electionMs);
-      later(electionMs, () => SIEGE.inject({ ...strike, victim: successor }) || comeBack());
+      loseVotes(context, successor, electionMs);
+      later(electionMs, () => MAJORITY_LIVENESS.inject({ ...context, victim: successor }) || reconnect());
     } else if (ending === "next" && left > 0) {
-      overthrow(strike, successor, left - 1);
-      later(rng.between(0, 3 * electionMs), comeBack);
+      isolateLeader(context, successor, left - 1);
+      later(rng.between(0, 3 * electionMs), reconnect);
     } else {
-      write(strike, successor, rng.pick([0, 3]));
-      later(electionMs * rng.between(0.1, rng.pick([1, 4])), comeBack);
+      write(context, successor, rng.pick([0, 3]));
+      later(electionMs * rng.between(0.1, rng.pick([1, 4])), reconnect);
     }
   }
 }
 
 function loseVotes({ cluster, undoLater }: FaultContext, candidate: SimNode, forMs: number): void {
   cluster.sim.trace.line(candidate.name, () => "ITS VOTES GET LOST");
-  for (const { id } of cluster.live()) undoLater(cluster.network.swallow(id, candidate.id, "swallowsAll"), forMs);
+  for (const { id } of cluster.live()) undoLater(cluster.network.blackHole(id, candidate.id, "swallowsAll"), forMs);
 }
 
 /** Sends the writes a little apart, so that they reach the log one by one. */
@@ -113,11 +114,11 @@ function pause({ cluster }: FaultContext, { name, process }: SimNode, undos: Und
   undos.add(() => process.resume());
 }
 
-function slowDown({ cluster, rng, undoLater }: FaultContext, { name, pace }: SimNode): void {
+function slowDown({ cluster, rng, undoLater }: FaultContext, { name, timing: pace }: SimNode): void {
   const { electionMs, machine } = cluster.sim.config;
   cluster.sim.trace.line(name, () => "DISK IS SLOW");
   pace.diskMs = electionMs * rng.between(0.5, 4);
-  undoLater(() => Object.assign(pace, { diskMs: machine.diskMs }), PATIENCE_TIMEOUTS * electionMs);
+  undoLater(() => Object.assign(pace, { diskMs: machine.diskMs }), DEADLINE_TIMEOUTS * electionMs);
 }
 
 /** Things to undo together, and at the latest when everything heals. */
@@ -126,7 +127,7 @@ class Undos {
   readonly #undos: (() => void)[] = [];
 
   constructor({ cluster, undoLater }: FaultContext) {
-    undoLater(() => this.run(), 3 * PATIENCE_TIMEOUTS * cluster.sim.config.electionMs);
+    undoLater(() => this.run(), 3 * DEADLINE_TIMEOUTS * cluster.sim.config.electionMs);
   }
 
   add(undo: () => void): void {

@@ -20,30 +20,30 @@ import type { FaultContext } from "./fault.ts";
 import { leaderOf } from "./leader-faults.ts";
 import type { Nemesis } from "./nemesis.ts";
 
-/** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `unhush`. */
-interface Plot extends FaultContext {
+/** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `resumeActors`. */
+interface LeaseScenario extends FaultContext {
   readonly leader: SimNode;
   /** The leader is asked to hand over to this member. */
   readonly follower: SimNode;
   readonly leaseId: bigint;
-  unhush(): void;
+  resumeActors(): void;
   end(): void;
 }
 
 /** A plot is given up if it has waited for a leader, or for members to catch up, for so many election timeouts. */
-const PATIENCE_TIMEOUTS = 8;
+const DEADLINE_TIMEOUTS = 8;
 /** Other faults have so many election timeouts between two handovers. */
-const REST_TIMEOUTS = 4;
+const GAP_TIMEOUTS = 4;
 /** A leader notices within this time that a lease has expired, or that a checkpoint is due. */
 const NOTICED_WITHIN_MS = 600;
 
-export class LeasePlots implements Actor {
+export class LeaseScenarios implements Actor {
   readonly #cluster: Cluster;
   readonly #nemesis: Nemesis;
   readonly #calls: LeaseCalls;
   /** The choices of the last fault; null if the world has none, or has had it. */
-  #lastDice: Prng | null = null;
-  #restsUntilMs = 0;
+  #lastRng: Prng | null = null;
+  #nextHandoverMs = 0;
 
   constructor(cluster: Cluster, nemesis: Nemesis, oracles: LeaseOracles) {
     const { sim } = cluster;
@@ -53,38 +53,38 @@ export class LeasePlots implements Actor {
     this.#calls = new LeaseCalls("loyal", cluster, oracles);
     if (config.profile !== "leases" || config.memberCount < 3) return;
     const hasLateFounder = prngs.parameter("late founder", [true, true, false, false, false]);
-    const lateDice = hasLateFounder && config.settings.leaseCheckpointMs !== null ? sim.step("late") : null;
-    if (lateDice !== null) {
-      const strike = (it: FaultContext): void => this.#restartWithoutFounder(it);
-      sim.time.after(0, () => nemesis.strikeNow({ name: "lateFounder", profiles: [], inject: strike }, lateDice));
+    const lateRng = hasLateFounder && config.settings.leaseCheckpointMs !== null ? sim.step("late") : null;
+    if (lateRng !== null) {
+      const context = (it: FaultContext): void => this.#restartWithoutFounder(it);
+      sim.time.after(0, () => nemesis.injectNow({ name: "lateFounder", profiles: [], inject: context }, lateRng));
     }
     if (!prngs.parameter("lease plots", [true, true, false, false, false])) return;
-    this.#lastDice = sim.step("last");
+    this.#lastRng = sim.step("last");
     sim.every("handovers", config.electionMs, (rng) => {
-      if (sim.time.nowMs < this.#restsUntilMs) return;
-      const strike = (it: FaultContext): void => this.#prepare(it, (plot) => this.#handOver(plot));
-      nemesis.strikeNow({ name: "deafHandover", profiles: [], inject: strike }, rng);
+      if (sim.time.nowMs < this.#nextHandoverMs) return;
+      const context = (it: FaultContext): void => this.#prepare(it, (scenario) => this.#handOver(scenario));
+      nemesis.injectNow({ name: "deafHandover", profiles: [], inject: context }, rng);
     });
   }
 
   /** The first question tells this actor that the time of the faults is over. The last fault's truce delays the healing from then on. */
   delaysHealing(): boolean {
-    if (this.#lastDice === null) return false;
-    const strike = (it: FaultContext): void => {
-      this.#lastDice = null;
+    if (this.#lastRng === null) return false;
+    const context = (it: FaultContext): void => {
+      this.#lastRng = null;
       this.#prepare(it, dropRevocation);
     };
-    this.#nemesis.strikeNow({ name: "lastFault", profiles: [], inject: strike }, this.#lastDice);
+    this.#nemesis.injectNow({ name: "lastFault", profiles: [], inject: context }, this.#lastRng);
     return true;
   }
 
   /** A new cluster runs at version 3.0.0 until its leader has heard from every founder. */
-  #restartWithoutFounder({ cluster, victim, later, truce }: FaultContext): void {
+  #restartWithoutFounder({ cluster, victim, later, suspendFaults }: FaultContext): void {
     const { time, trace, config } = cluster.sim;
     const { electionMs, heartbeatMs, settings } = config;
     const others = cluster.live().filter((node) => node !== victim);
     const ends = [
-      truce(),
+      suspendFaults(),
       ...others.flatMap(({ id }) => [cluster.network.cut(id, victim.id), cluster.network.cut(victim.id, id)]),
     ];
     const end = (): void => {
@@ -92,7 +92,7 @@ export class LeasePlots implements Actor {
     };
     const withLeader = (
       run: (leader: SimNode) => void,
-      untilMs = time.nowMs + PATIENCE_TIMEOUTS * electionMs,
+      untilMs = time.nowMs + DEADLINE_TIMEOUTS * electionMs,
     ): void => {
       const leader = cluster.leader();
       if (leader?.member.state.lessor.isPrimary) run(leader);
@@ -113,48 +113,48 @@ export class LeasePlots implements Actor {
       this.#calls.grant(leader, 0n, 5, (id) => {
         if (id === null) return end();
         // A member that lags would apply the checkpoint only after its start.
-        ends.push(cluster.sim.hush());
+        ends.push(cluster.sim.pauseActors());
         later(settings.leaseCheckpointMs! + NOTICED_WITHIN_MS, () => restart(id));
       }),
     );
   }
 
-  #prepare(strike: FaultContext, goOn: (plot: Plot) => void): void {
+  #prepare(context: FaultContext, proceed: (scenario: LeaseScenario) => void): void {
     const { sim } = this.#cluster;
     const { electionMs } = sim.config;
     // The truce also keeps wall clocks from being set back: a member cannot notice a pause that neither of its clocks shows.
-    const endTruce = strike.truce();
-    const unhush = sim.hush();
+    const resumeFaults = context.suspendFaults();
+    const resumeActors = sim.pauseActors();
     const end = (): void => {
-      unhush();
-      endTruce();
-      this.#restsUntilMs = sim.time.nowMs + REST_TIMEOUTS * electionMs;
+      resumeActors();
+      resumeFaults();
+      this.#nextHandoverMs = sim.time.nowMs + GAP_TIMEOUTS * electionMs;
     };
-    const untilMs = sim.time.nowMs + PATIENCE_TIMEOUTS * electionMs;
-    const wait = (): void => (sim.time.nowMs > untilMs ? end() : strike.later(electionMs / 2, grant));
+    const untilMs = sim.time.nowMs + DEADLINE_TIMEOUTS * electionMs;
+    const wait = (): void => (sim.time.nowMs > untilMs ? end() : context.later(electionMs / 2, grant));
     const grant = (): void => {
-      const [leader, others] = leaderOf(strike);
+      const [leader, others] = leaderOf(context);
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
       // The follower answers the grant before the leader has applied it.
-      const follower = strike.rng.pick(others);
+      const follower = context.rng.pick(others);
       sim.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
-      strike.undoLater(leader.process.hangDisk(), electionMs / 2);
+      context.undoLater(leader.process.hangDisk(), electionMs / 2);
       this.#calls.grant(follower, 0n, 1, (leaseId) => {
         if (leaseId === null) wait();
-        else goOn({ ...strike, leader, follower, leaseId, unhush, end });
+        else proceed({ ...context, leader, follower, leaseId, resumeActors, end });
       });
     };
     wait();
   }
 
-  #handOver(plot: Plot): void {
-    const { cluster, rng, later, leader, follower, leaseId } = plot;
+  #handOver(scenario: LeaseScenario): void {
+    const { cluster, rng, later, leader, follower, leaseId } = scenario;
     const { electionMs, heartbeatMs } = cluster.sim.config;
     let stage: "leads" | "is deaf" | "over" = "leads";
     const end = (): void => {
       stage = "over";
       stopWaiting();
-      plot.end();
+      scenario.end();
     };
     const renew = (): void => {
       if (stage === "over" || leader.state !== "up" || !leader.member.consensus.isLeader) return;
@@ -165,27 +165,27 @@ export class LeasePlots implements Actor {
       sent: (node, { type }) => {
         if (stage !== "leads" || node !== leader || type !== MessageType.TimeoutNow) return;
         stage = "is deaf";
-        later(0, () => later(this.#deafen(plot) + electionMs / 2, end));
+        later(0, () => later(this.#stallInbound(scenario) + electionMs / 2, end));
       },
     });
-    this.#calls.hangUp();
+    this.#calls.closeStream();
     renew();
     later(electionMs * rng.between(0.5, 1), () => {
       cluster.sim.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${follower.name}`);
-      askToHandOver(plot);
+      askToHandOver(scenario);
       later(electionMs, () => stage === "leads" && end());
     });
   }
 
   /** Returns for how long the leader hears nothing (ms). */
-  #deafen({ cluster, rng, later, undoLater, leader, unhush }: Plot): number {
+  #stallInbound({ cluster, rng, later, undoLater, leader, resumeActors }: LeaseScenario): number {
     const { trace, config } = cluster.sim;
     const { process } = leader;
     const pauseMs = rng.oneIn(4) || process.isSuspended ? 0 : config.electionMs * rng.between(2, 3);
-    const deafMs = pauseMs + config.electionMs * (pauseMs > 0 ? rng.between(0, 1) : 2);
-    unhush();
-    trace.line(leader.name, () => `HEARS NOTHING for ${deafMs.toFixed(0)} ms`);
-    for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), deafMs);
+    const stalledMs = pauseMs + config.electionMs * (pauseMs > 0 ? rng.between(0, 1) : 2);
+    resumeActors();
+    trace.line(leader.name, () => `HEARS NOTHING for ${stalledMs.toFixed(0)} ms`);
+    for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), stalledMs);
     if (pauseMs > 0) {
       trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms, with its clock`);
       process.suspend(true);
@@ -197,13 +197,13 @@ export class LeasePlots implements Actor {
       cluster.sim.count("deafLeadersReplaced");
       this.#calls.grant(successor, 0n, 1, (id) => id !== null && this.#calls.timeToLive(leader, id));
     });
-    return deafMs;
+    return stalledMs;
   }
 }
 
 /** A leader drops all proposals, its own too, until it gives a transfer up. It is asked again until it has noticed the expiry. */
-function dropRevocation(plot: Plot): void {
-  const { cluster, later, undoLater, leader, follower, leaseId, end } = plot;
+function dropRevocation(scenario: LeaseScenario): void {
+  const { cluster, later, undoLater, leader, follower, leaseId, end } = scenario;
   const { electionMs, heartbeatMs } = cluster.sim.config;
   // The leader has begun to count at some time before its disk came back.
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
@@ -211,18 +211,18 @@ function dropRevocation(plot: Plot): void {
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
   const loseTimeoutNow: ClusterHooks = {
     sent(node, { type, to }) {
-      if (type === MessageType.TimeoutNow) undoLater(cluster.network.swallow(node.id, to, "swallowsAll"), 0);
+      if (type === MessageType.TimeoutNow) undoLater(cluster.network.blackHole(node.id, to, "swallowsAll"), 0);
     },
   };
   later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
     cluster.sim.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
     undoLater(cluster.listen(loseTimeoutNow), lastsMs);
-    for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(plot));
+    for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(scenario));
     later(lastsMs, end);
   });
 }
 
-function askToHandOver({ cluster, leader, follower }: Plot): void {
+function askToHandOver({ cluster, leader, follower }: LeaseScenario): void {
   const path = "/etcdserverpb.Maintenance/MoveLeader";
   const { electionMs } = cluster.sim.config;
   cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: follower.id }, electionMs, () => {});

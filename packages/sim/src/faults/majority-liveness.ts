@@ -23,36 +23,36 @@ const SERVES_WITHIN_TIMEOUTS = 40;
 /** The leader is watched for so many election timeouts before the minority comes back, and for as many after it. */
 const HOLDS_TIMEOUTS = 3;
 
-export const SIEGE: Fault = {
+export const MAJORITY_LIVENESS: Fault = {
   name: "siege",
   profiles: ["elections"],
-  isStaple: true,
-  inject(strike) {
-    const { cluster, victim, rng } = strike;
+  isAlwaysEnabled: true,
+  inject(context) {
+    const { cluster, victim, rng } = context;
     const voters = votersOf(cluster);
     if (voters === null) return false;
     const running = voters.filter((node) => node.state === "up");
     const majority = new Set<SimNode>();
     // The victim and the leader are the last to be chosen.
-    const lots = new Map(
+    const ranks = new Map(
       running.map((node) => [node, rng.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
     );
-    for (const node of running.sort((a, b) => lots.get(a)! - lots.get(b)!))
+    for (const node of running.sort((a, b) => ranks.get(a)! - ranks.get(b)!))
       if (majority.size <= voters.length / 2) majority.add(node);
     if (majority.size <= voters.length / 2 || voters.length < 2) return false;
-    new Siege(strike, [...majority]).begin();
+    new MajorityLivenessCheck(context, [...majority]).begin();
     return true;
   },
 };
 
-class Siege {
+class MajorityLivenessCheck {
   readonly #cluster: Cluster;
   readonly #rng: Prng;
   readonly #majority: readonly SimNode[];
   readonly #minority: readonly SimNode[];
   readonly #config: string;
   readonly #sinceMs: number;
-  readonly #mends: (() => void)[] = [];
+  readonly #undos: (() => void)[] = [];
   readonly #ends: (() => void)[];
   readonly #probing = new Set<SimNode>();
   #hasServed = false;
@@ -60,18 +60,18 @@ class Siege {
   /** The leader whose disk hangs, if that is the kind of this siege. */
   #hung: SimNode | null = null;
   /** Whether the minority can neither send nor receive. */
-  #isSealed = false;
+  #isFullyPartitioned = false;
 
-  constructor({ cluster, rng, truce }: FaultContext, majority: readonly SimNode[]) {
+  constructor({ cluster, rng, suspendFaults }: FaultContext, majority: readonly SimNode[]) {
     this.#cluster = cluster;
     this.#rng = rng;
     this.#majority = majority;
     this.#minority = cluster.live().filter((node) => !majority.includes(node));
     this.#config = configOf(majority[0]!);
     this.#sinceMs = cluster.sim.time.nowMs;
-    this.#ends = [truce(), cluster.listen(this)];
+    this.#ends = [suspendFaults(), cluster.listen(this)];
     // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
-    if (!rng.oneIn(4)) this.#ends.push(cluster.sim.hush());
+    if (!rng.oneIn(4)) this.#ends.push(cluster.sim.pauseActors());
   }
 
   begin(): void {
@@ -83,11 +83,11 @@ class Siege {
     if (leader !== null && this.#minority.includes(leader) && rng.oneIn(4)) {
       sim.trace.line(leader.name, () => "DISK HANGS");
       this.#hung = leader;
-      this.#mends.push(leader.process.hangDisk());
+      this.#undos.push(leader.process.hangDisk());
     } else {
       // Without pre-votes a member that is half cut off may depose one leader after the other.
-      this.#isSealed = sim.config.settings.preVote === false || rng.oneIn(2);
-      this.#cutOff(this.#minority, this.#isSealed);
+      this.#isFullyPartitioned = sim.config.settings.preVote === false || rng.oneIn(2);
+      this.#partition(this.#minority, this.#isFullyPartitioned);
     }
     this.#everyHeartbeat(() => this.#serve());
   }
@@ -105,14 +105,14 @@ class Siege {
     if (type === MessageType.TimeoutNow) this.#isDisturbed = true;
   }
 
-  /** Calls `look` once a heartbeat until it returns true, unless the siege is disturbed first. */
-  #everyHeartbeat(look: () => boolean): void {
+  /** Calls `poll` once a heartbeat until it returns true, unless the siege is disturbed first. */
+  #everyHeartbeat(poll: () => boolean): void {
     const { time, config } = this.#cluster.sim;
     time.after(config.heartbeatMs, () => {
-      const isSound = (node: SimNode): boolean =>
+      const isIntact = (node: SimNode): boolean =>
         node.state === "up" && configOf(node) === this.#config && node.member.state.corruption.text === null;
-      if (this.#isDisturbed || !this.#majority.every(isSound)) this.#end();
-      else if (!look()) this.#everyHeartbeat(look);
+      if (this.#isDisturbed || !this.#majority.every(isIntact)) this.#end();
+      else if (!poll()) this.#everyHeartbeat(poll);
     });
   }
 
@@ -136,21 +136,23 @@ class Siege {
     for (const node of this.#majority) {
       if (this.#probing.has(node)) continue;
       this.#probing.add(node);
-      probe(this.#cluster, node, (isTaken) => {
+      probe(this.#cluster, node, (isAccepted) => {
         this.#probing.delete(node);
-        this.#hasServed ||= isTaken;
+        this.#hasServed ||= isAccepted;
       });
     }
     return false;
   }
 
-  #cutOff(minority: readonly SimNode[], isSealed: boolean): void {
+  #partition(minority: readonly SimNode[], isFullyPartitioned: boolean): void {
     const { network, sim } = this.#cluster;
     for (const outside of minority) {
       for (const other of this.#cluster.live().filter((node) => node !== outside)) {
-        const ways = isSealed ? "both" : this.#rng.pick(["both", "both", "out", "in", "none", "none"] as const);
-        if (ways === "both" || ways === "out") this.#mends.push(network.cut(outside.id, other.id));
-        if (ways === "both" || ways === "in") this.#mends.push(network.cut(other.id, outside.id));
+        const ways = isFullyPartitioned
+          ? "both"
+          : this.#rng.pick(["both", "both", "out", "in", "none", "none"] as const);
+        if (ways === "both" || ways === "out") this.#undos.push(network.cut(outside.id, other.id));
+        if (ways === "both" || ways === "in") this.#undos.push(network.cut(other.id, outside.id));
         if (ways !== "none") sim.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
       }
     }
@@ -162,16 +164,16 @@ class Siege {
     // A member that has another configuration may be the only voter that it knows of.
     const leads = (node: SimNode): boolean =>
       node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
-    if (this.#isSealed && this.#minority.some(leads))
+    if (this.#isFullyPartitioned && this.#minority.some(leads))
       throw this.#broken("stable-leader", "a leader without a majority steps down");
-    this.#mend();
+    this.#heal();
     if (sim.config.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
-    else this.#gather();
+    else this.#awaitStableLeader();
     return true;
   }
 
   /** Waits until all voters have followed one leader for an election timeout. */
-  #gather(): void {
+  #awaitStableLeader(): void {
     const { time, config } = this.#cluster.sim;
     let steady = { term: 0, sinceMs: 0 };
     this.#everyHeartbeat(() => {
@@ -185,7 +187,7 @@ class Siege {
         const followers = voters.filter((node) => node !== leader);
         const size = Math.floor((voters.length - 1) / 2);
         const first = this.#rng.below(followers.length - size + 1);
-        this.#cutOff(followers.slice(first, first + size), false);
+        this.#partition(followers.slice(first, first + size), false);
         this.#hold(leader, term);
       } else if (this.#passed(SERVES_WITHIN_TIMEOUTS)) this.#end();
       else return false;
@@ -195,13 +197,13 @@ class Siege {
 
   #hold(leader: SimNode, term: number): void {
     const { sim } = this.#cluster;
-    const mendMs = sim.time.nowMs + HOLDS_TIMEOUTS * sim.config.electionMs;
+    const healMs = sim.time.nowMs + HOLDS_TIMEOUTS * sim.config.electionMs;
     this.#everyHeartbeat(() => {
       if (leader.raft.term !== term || leader.raft.role !== Role.Leader) {
         throw this.#broken("stable-leader", "a minority does not depose a leader that has a majority");
       }
-      if (sim.time.nowMs > mendMs) this.#mend();
-      if (sim.time.nowMs < mendMs + HOLDS_TIMEOUTS * sim.config.electionMs) return false;
+      if (sim.time.nowMs > healMs) this.#heal();
+      if (sim.time.nowMs < healMs + HOLDS_TIMEOUTS * sim.config.electionMs) return false;
       sim.count("siegesHeld");
       this.#end();
       return true;
@@ -215,16 +217,16 @@ class Siege {
   }
 
   #broken(oracle: Oracle, rule: string): Error {
-    return this.#cluster.sim.verdict.broken(oracle, rule, this.#cluster.describe());
+    return this.#cluster.sim.verdict.violate(oracle, rule, this.#cluster.describe());
   }
 
-  #mend(): void {
-    if (this.#mends.length > 0) this.#cluster.sim.trace.line("", () => "THE SIEGE IS LIFTED");
-    for (const mend of this.#mends.splice(0)) mend();
+  #heal(): void {
+    if (this.#undos.length > 0) this.#cluster.sim.trace.line("", () => "THE SIEGE IS LIFTED");
+    for (const undo of this.#undos.splice(0)) undo();
   }
 
   #end(): void {
-    this.#mend();
+    this.#heal();
     for (const end of this.#ends) end();
   }
 }
@@ -233,7 +235,7 @@ const CUTS = { both: "from", out: "cannot reach", in: "does not hear" };
 
 /** The machines of the voters; null unless all running members agree on who votes. */
 function votersOf(cluster: Cluster): SimNode[] | null {
-  const [first, ...others] = cluster.served();
+  const [first, ...others] = cluster.runningMembers();
   if (first === undefined || others.some((node) => configOf(node) !== configOf(first))) return null;
   const { voters } = first.raft.status().config;
   const nodes = cluster.live().filter((node) => voters.includes(node.id));

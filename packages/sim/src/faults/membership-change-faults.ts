@@ -10,20 +10,20 @@ import type { Fault, FaultContext } from "./fault.ts";
 const HEALTHY_AFTER_MS = 5000;
 
 export const CHANGE_FAULTS: readonly Fault[] = [
-  { name: "changeInDoubt", profiles: ["members"], isStaple: true, inject: changeInDoubt },
+  { name: "changeInDoubt", profiles: ["members"], isAlwaysEnabled: true, inject: changeInDoubt },
   { name: "changeWhileDown", profiles: ["members", "elections", "storage"], inject: changeWhileDown },
   {
     // The successor lacks the leader's last entries, and the request is repeated until the leader misses its quorum.
     name: "moveInDoubt",
     profiles: ["members", "elections"],
-    inject(strike) {
-      const { cluster, rng, later } = strike;
+    inject(context) {
+      const { cluster, rng, later } = context;
       const { requests } = cluster.operator;
       const { electionMs } = cluster.sim.config;
       const leader = cluster.leader();
       const successor = rng.pickIfAny(cluster.live().filter((node) => node !== leader));
       if (leader?.machine.isReady !== true || successor === null) return false;
-      cutOff({ ...strike, lastsMs: 3 * electionMs }, leader);
+      partition({ ...context, lastsMs: 3 * electionMs }, leader);
       const move = (to: SimNode, at: SimNode | null): void => {
         if (at?.state === "up") requests.moveLeader(at, to.id);
       };
@@ -34,28 +34,28 @@ export const CHANGE_FAULTS: readonly Fault[] = [
   },
 ];
 
-function changeInDoubt(strike: FaultContext): boolean {
-  const { cluster, rng, later, undoLater } = strike;
+function changeInDoubt(context: FaultContext): boolean {
+  const { cluster, rng, later, undoLater } = context;
   const { operator, sim, serviceManager } = cluster;
   const { electionMs, network, profile } = sim.config;
   const { members } = operator.history.latest;
   const leader = cluster.leader();
-  if (leader?.machine.isReady !== true || !operator.isFree || profile === "recovery") return false;
+  if (leader?.machine.isReady !== true || !operator.allowsChanges || profile === "recovery") return false;
   const isPromotion = members.length === 1 || members.some((each) => each.isLearner);
   if (isPromotion) {
     if (members.length === 1) operator.requests.add(leader, operator.newName(), true);
     later(electionMs / 4, () => operator.promoteLearners());
   } else {
     operator.requests.remove(leader, rng.oneIn(2) ? leader.id : rng.pick(members).id);
-    if (rng.oneIn(3)) return cutOff(strike, leader);
+    if (rng.oneIn(3)) return partition(context, leader);
   }
   // The leader is the first to know of the commit, and may stay the only one.
   const stopListening = cluster.listen({
-    moment: (node, name) => {
+    trigger: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;
       sim.time.after(0, stopListening);
-      const lastsMs = strike.lastsMs + 2 * electionMs;
-      if (rng.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
+      const lastsMs = context.lastsMs + 2 * electionMs;
+      if (rng.oneIn(2)) partition({ ...context, lastsMs }, node);
       else later(rng.between(0, 4 * network.delayMs), () => serviceManager.end(node, "crash", lastsMs));
     },
   });
@@ -68,7 +68,7 @@ function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext)
   const { operator, serviceManager, sim } = cluster;
   const { settings, profile, electionMs } = sim.config;
   if (settings.strictReconfigCheck !== true || profile === "recovery") return false;
-  if (rng.oneIn(3) && operator.isFree && operator.writeOff(victim)) {
+  if (rng.oneIn(3) && operator.allowsChanges && operator.writeOff(victim)) {
     operator.replace(victim);
     return true;
   }
@@ -76,30 +76,30 @@ function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext)
     const sinceMs = at.member.network.activeSinceMs(other.id);
     return sinceMs !== null && at.process.monotonicMs() - sinceMs > HEALTHY_AFTER_MS;
   };
-  const look = (left: number): void => {
+  const poll = (left: number): void => {
     const voters = operator.requests.reachable().filter((node) => node !== victim && !node.member.isLearner);
     const at = voters.find((node) => voters.some((other) => isSteady(node, other)));
-    if (at === undefined || !operator.isFree || votersOf(operator.history.latest).length !== 3) {
-      if (left > 0) later(HEALTHY_AFTER_MS / 10, () => look(left - 1));
+    if (at === undefined || !operator.allowsChanges || votersOf(operator.history.latest).length !== 3) {
+      if (left > 0) later(HEALTHY_AFTER_MS / 10, () => poll(left - 1));
       return;
     }
     serviceManager.end(victim, "crash", lastsMs + electionMs);
     operator.requests.add(at, operator.newName(), false);
   };
-  look(20);
+  poll(20);
   return true;
 }
 
-function cutOff({ cluster, lastsMs, undoLater }: FaultContext, node: SimNode): boolean {
+function partition({ cluster, lastsMs, undoLater }: FaultContext, node: SimNode): boolean {
   const { network, sim } = cluster;
   if (sim.phase !== "faults") return false;
   sim.trace.line("", () => `CUT: ${node.name} from all`);
-  const mends = cluster
+  const undos = cluster
     .live()
     .flatMap(({ id }) => (id === node.id ? [] : [network.cut(node.id, id), network.cut(id, node.id)]));
   undoLater(() => {
     sim.trace.line("", () => `MENDED: ${node.name} from all`);
-    for (const mend of mends) mend();
+    for (const undo of undos) undo();
   }, lastsMs);
   return true;
 }

@@ -12,10 +12,10 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /** A plot yields what it waits for. */
-type Plot = Generator<() => boolean, void>;
+type MembershipScenario = Generator<() => boolean, void>;
 
 /** A plot is given up when it has waited this long for one thing. */
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 /** The strict check counts a connection after 5 s, by a clock that may be slow. */
 const STEADY_AFTER_MS = 6200;
 /** A removed member ends a second after it has learnt of its removal, and a leader misses its quorum within two election timeouts. */
@@ -36,7 +36,7 @@ const REMOVALS = [
 ] as const;
 
 /** The fault that strikes when this world begins; null if it has none. */
-export function openingOf({ prngs, config }: SimRun): Fault | null {
+export function initialScenarioOf({ prngs, config }: SimRun): Fault | null {
   if (config.profile !== "members") return null;
   if (config.settings.strictReconfigCheck !== true) {
     return prngs.parameter("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
@@ -45,32 +45,32 @@ export function openingOf({ prngs, config }: SimRun): Fault | null {
   return isSteady ? faultOf(steady) : null;
 }
 
-function faultOf(plotOf: (strike: FaultContext) => Plot): Fault {
-  const strike = (strike: FaultContext): void => {
-    const { time, config } = strike.cluster.sim;
-    const ends = [strike.truce(), strike.cluster.sim.hush()];
-    const plot = plotOf(strike);
+function faultOf(scenarioOf: (context: FaultContext) => MembershipScenario): Fault {
+  const context = (context: FaultContext): void => {
+    const { time, config } = context.cluster.sim;
+    const ends = [context.suspendFaults(), context.cluster.sim.pauseActors()];
+    const scenario = scenarioOf(context);
     const wait = (isDue: () => boolean, untilMs: number): void => {
       if (isDue()) {
-        const next = plot.next();
-        if (!next.done) return wait(next.value, time.nowMs + PATIENCE_MS);
+        const next = scenario.next();
+        if (!next.done) return wait(next.value, time.nowMs + TIMEOUT_MS);
       } else if (time.nowMs < untilMs) {
         time.after(config.heartbeatMs, () => wait(isDue, untilMs));
         return;
       }
-      plot.return();
+      scenario.return();
       for (const end of ends) end();
     };
     wait(() => true, 0);
   };
-  return { name: `${plotOf.name}Opening`, profiles: [], inject: strike };
+  return { name: `${scenarioOf.name}Opening`, profiles: [], inject: context };
 }
 
 /** One of three voters fails after a quiet time. The strict check has to refuse a fourth, and to allow a replacement. */
-function* steady({ cluster, rng, lastsMs }: FaultContext): Plot {
+function* steady({ cluster, rng, lastsMs }: FaultContext): MembershipScenario {
   const { operator, serviceManager, sim } = cluster;
   yield () => isSettled(cluster);
-  yield passing(sim, STEADY_AFTER_MS);
+  yield elapsed(sim, STEADY_AFTER_MS);
   const victim = rng.pick(cluster.nodes);
   const at = rng.pickIfAny(operator.requests.reachable().filter((node) => node !== victim));
   if (at === null) return;
@@ -81,8 +81,8 @@ function* steady({ cluster, rng, lastsMs }: FaultContext): Plot {
 }
 
 /** The cluster shrinks to one voter, and then goes back and forth between one and two, with a mishap at each of those changes. */
-function* smallest(strike: FaultContext): Plot {
-  const { cluster, rng } = strike;
+function* smallest(context: FaultContext): MembershipScenario {
+  const { cluster, rng } = context;
   const { history, requests } = cluster.operator;
   let growth = rng.below(GROWTHS.length);
   let removal = rng.below(REMOVALS.length);
@@ -91,9 +91,9 @@ function* smallest(strike: FaultContext): Plot {
     const leader = cluster.leader()!;
     const before = history.latest;
     const learner = before.members.find((each) => each.isLearner);
-    if (before.members.length === 1) yield* grow(strike, leader, GROWTHS[growth++ % GROWTHS.length]!);
+    if (before.members.length === 1) yield* grow(context, leader, GROWTHS[growth++ % GROWTHS.length]!);
     else if (before.members.length === 2 && learner === undefined)
-      yield* shrink(strike, leader, REMOVALS[removal++ % REMOVALS.length]!);
+      yield* shrink(context, leader, REMOVALS[removal++ % REMOVALS.length]!);
     else {
       requests.remove(leader, (learner ?? rng.pick(before.members.filter(({ id }) => id !== leader.id))).id);
       yield () => history.latest !== before;
@@ -102,30 +102,30 @@ function* smallest(strike: FaultContext): Plot {
 }
 
 /** The only voter gets a learner, and then a second voter, of which the learner is not told. */
-function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): Plot {
+function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): MembershipScenario {
   const { operator } = cluster;
   const { history, requests } = operator;
   // A member that joins asks the others in the order of their URLs. These names put the youngest first, which knows least.
   const newName = (): string => `l${100 - ++operator.nameCount}`;
   const isLeftEmpty = growth === "empty";
-  const mends: (() => void)[] = [];
+  const undos: (() => void)[] = [];
   const stopListening = cluster.listen({
-    moment(_node, name) {
-      if (isLeftEmpty && mends.length === 0 && name === "add is committed") mends.push(mute(cluster, leader));
+    trigger(_node, name) {
+      if (isLeftEmpty && undos.length === 0 && name === "add is committed") undos.push(dropOutbound(cluster, leader));
     },
   });
   try {
     const name = newName();
     requests.add(leader, name, true);
-    yield () => cluster.served().some((node) => node.name === name) && (isLeftEmpty || isSettled(cluster));
+    yield () => cluster.runningMembers().some((node) => node.name === name) && (isLeftEmpty || isSettled(cluster));
     if (leader.state !== "up") return;
-    if (!isLeftEmpty) mends.push(mute(cluster, leader));
+    if (!isLeftEmpty) undos.push(dropOutbound(cluster, leader));
     if (growth === "promoted") requests.promote(leader, history.latest.members.at(-1)!.id);
     else requests.add(leader, newName(), false);
-    yield passing(cluster.sim, mishapMsOf(cluster.sim));
+    yield elapsed(cluster.sim, mishapMsOf(cluster.sim));
   } finally {
     stopListening();
-    for (const mend of mends) mend();
+    for (const undo of undos) undo();
   }
 }
 
@@ -134,47 +134,49 @@ function* shrink(
   { cluster, rng, later, undoLater }: FaultContext,
   leader: SimNode,
   { of, mishap }: (typeof REMOVALS)[number],
-): Plot {
+): MembershipScenario {
   const { network, operator, serviceManager, sim } = cluster;
-  const follower = cluster.served().find((node) => node !== leader && operator.history.member(node.id) !== undefined)!;
-  const [goes, stays] = of === "follower" ? [follower, leader] : [leader, follower];
-  const mends = mishap === "unsent" ? [mute(cluster, leader)] : [];
+  const follower = cluster
+    .runningMembers()
+    .find((node) => node !== leader && operator.history.member(node.id) !== undefined)!;
+  const [removed, remaining] = of === "follower" ? [follower, leader] : [leader, follower];
+  const undos = mishap === "unsent" ? [dropOutbound(cluster, leader)] : [];
   let isOver = false;
   const stopListening = cluster.listen({
     sent(node, { entries }) {
       if (mishap !== "untold" || node !== leader || entries.every(({ type }) => type === EntryType.Normal)) return;
       later(0, () => {
-        if (isOver || mends.length > 0) return;
-        mends.push(mute(cluster, leader));
+        if (isOver || undos.length > 0) return;
+        undos.push(dropOutbound(cluster, leader));
         // A write that overtakes the follower's answer makes the leader's log the longer one.
         undoLater(network.stall(follower.id, leader.id), sim.config.heartbeatMs);
         if (leader.state === "up") probe(cluster, leader, () => {});
       });
     },
     applying(node, { type }) {
-      if (mishap !== "forgotten" || node !== stays || type === EntryType.Normal) return;
+      if (mishap !== "forgotten" || node !== remaining || type === EntryType.Normal) return;
       sim.trace.line(node.name, () => "DISK HANGS");
-      mends.push(node.process.hangDisk(), node.process.hangStorage());
+      undos.push(node.process.hangDisk(), node.process.hangStorage());
       later(rng.between(0, sim.config.electionMs), () => serviceManager.end(node, "crash", mishapMsOf(sim)));
     },
   });
   try {
-    operator.requests.remove(leader, goes.id);
-    yield passing(sim, mishapMsOf(sim));
+    operator.requests.remove(leader, removed.id);
+    yield elapsed(sim, mishapMsOf(sim));
   } finally {
     stopListening();
     isOver = true;
-    for (const mend of mends) mend();
+    for (const undo of undos) undo();
   }
 }
 
 /** Loses all that the node sends to the present members, until the returned function is called. */
-function mute({ network, operator, sim }: Cluster, node: SimNode): () => void {
+function dropOutbound({ network, operator, sim }: Cluster, node: SimNode): () => void {
   sim.trace.line("", () => `LOST: all that ${node.name} sends`);
-  const mends = operator.history.latest.members.map(({ id }) => network.swallow(node.id, id, "swallowsAll"));
+  const undos = operator.history.latest.members.map(({ id }) => network.blackHole(node.id, id, "swallowsAll"));
   return () => {
     sim.trace.line("", () => `MENDED: what ${node.name} sends`);
-    for (const mend of mends) mend();
+    for (const undo of undos) undo();
   };
 }
 
@@ -183,13 +185,13 @@ function isSettled(cluster: Cluster): boolean {
   const { history, requests } = cluster.operator;
   const leader = cluster.leader();
   if (leader === null || history.member(leader.id) === undefined) return false;
-  const level = requests
+  const caughtUp = requests
     .reachable()
     .filter(({ raft, member }) => raft.lead === leader.id && member.consensus.appliedIndex === leader.raft.lastIndex);
-  return history.latest.members.every(({ id }) => level.some((node) => node.id === id));
+  return history.latest.members.every(({ id }) => caughtUp.some((node) => node.id === id));
 }
 
-function passing({ time }: SimRun, forMs: number): () => boolean {
+function elapsed({ time }: SimRun, forMs: number): () => boolean {
   const untilMs = time.nowMs + forMs;
   return () => time.nowMs >= untilMs;
 }

@@ -9,39 +9,39 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "split",
     profiles: ["elections", "reads", "members"],
-    inject(strike) {
-      const near = othersOf(strike).filter(() => strike.rng.oneIn(3));
-      const far = othersOf(strike).filter((node) => !near.includes(node));
-      return cut(strike, [strike.victim, ...near], far, "both ways");
+    inject(context) {
+      const near = othersOf(context).filter(() => context.rng.oneIn(3));
+      const far = othersOf(context).filter((node) => !near.includes(node));
+      return cut(context, [context.victim, ...near], far, "both ways");
     },
   },
   {
     name: "isolate",
     profiles: ["elections", "reads", "members", "leases", "recovery"],
-    inject: (strike) => cut(strike, [strike.victim], othersOf(strike), "both ways"),
+    inject: (context) => cut(context, [context.victim], othersOf(context), "both ways"),
   },
   {
     name: "oneWay",
     profiles: ["elections", "reads"],
-    inject(strike) {
-      const others = othersOf(strike).filter(() => !strike.rng.oneIn(4));
-      if (strike.rng.oneIn(2)) return cut(strike, [strike.victim], others, "one way");
-      return cut(strike, others, [strike.victim], "one way");
+    inject(context) {
+      const others = othersOf(context).filter(() => !context.rng.oneIn(4));
+      if (context.rng.oneIn(2)) return cut(context, [context.victim], others, "one way");
+      return cut(context, others, [context.victim], "one way");
     },
   },
   {
     // A path that takes only small packets carries heartbeats and votes, and no entries.
     name: "blackHole",
     profiles: ["elections", "members"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs, undoLater } = context;
       const what = rng.pick(["swallowsAll", "swallowsEntries"] as const);
       const isSender = victim === cluster.leader() || rng.oneIn(4);
-      for (const other of othersOf(strike).filter(() => !rng.oneIn(3))) {
+      for (const other of othersOf(context).filter(() => !rng.oneIn(3))) {
         const [from, to] = isSender ? [victim, other] : [other, victim];
         const lost = what === "swallowsAll" ? "MESSAGES" : "ENTRIES";
         cluster.sim.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
-        undoLater(cluster.network.swallow(from.id, to.id, what));
+        undoLater(cluster.network.blackHole(from.id, to.id, what));
       }
     },
   },
@@ -49,30 +49,30 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     // A follower hears nothing, and the leader does not notice, until the entries that it lacks may be gone from the leader's log.
     name: "straggler",
     profiles: ["elections", "storage"],
-    isStaple: true,
-    inject({ cluster, rng, later, undoLater, holdFire }) {
+    isAlwaysEnabled: true,
+    inject({ cluster, rng, later, undoLater, blockNewFaults }) {
       const leader = cluster.leader();
-      const follower = rng.pickIfAny(cluster.served().filter((node) => node !== leader));
+      const follower = rng.pickIfAny(cluster.runningMembers().filter((node) => node !== leader));
       if (leader === null || follower === null) return false;
       const { electionMs, settings } = cluster.sim.config;
       const forMs = 3 * electionMs + settings.flushIntervalMs!;
       cluster.sim.trace.line(follower.name, () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`);
-      undoLater(cluster.network.swallow(leader.id, follower.id, "swallowsAll"), forMs);
+      undoLater(cluster.network.blackHole(leader.id, follower.id, "swallowsAll"), forMs);
       for (let i = 0; i < 6; i++) later(rng.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
-      if (rng.oneIn(2)) holdFire(forMs);
+      if (rng.oneIn(2)) blockNewFaults(forMs);
       return true;
     },
   },
   {
     name: "flapping",
     profiles: ["elections", "members"],
-    inject(strike) {
-      const { rng, victim, cluster } = strike;
-      const others = othersOf(strike).filter(() => !rng.oneIn(4));
+    inject(context) {
+      const { rng, victim, cluster } = context;
+      const others = othersOf(context).filter(() => !rng.oneIn(4));
       const periodMs = cluster.sim.config.electionMs * rng.between(0.2, 3);
       for (let i = 2 + rng.below(LOSSY_ONE_IN_MAX - 1); i >= 0; i--) {
         const lastsMs = periodMs * rng.between(0.3, 0.9);
-        strike.later(i * periodMs, () => cut({ ...strike, lastsMs }, [victim], others, "both ways"));
+        context.later(i * periodMs, () => cut({ ...context, lastsMs }, [victim], others, "both ways"));
       }
     },
   },
@@ -80,26 +80,26 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     // Late answers may tell a leader that it leads when another has been elected, and must not confirm its reads.
     name: "stall",
     profiles: ["reads", "leases"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs, later, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs, later, undoLater } = context;
       const { trace, config } = cluster.sim;
       trace.line(victim.name, () => `HEARS NOTHING for ${lastsMs.toFixed(0)} ms`);
-      for (const other of othersOf(strike)) {
+      for (const other of othersOf(context)) {
         undoLater(cluster.network.stall(other.id, victim.id), lastsMs * rng.between(0.7, 1.3));
       }
       if (rng.oneIn(4)) return;
-      later(rng.between(0, 2 * config.heartbeatMs), () => cut(strike, [victim], othersOf(strike), "one way"));
+      later(rng.between(0, 2 * config.heartbeatMs), () => cut(context, [victim], othersOf(context), "one way"));
     },
   },
   {
     name: "slowLink",
     profiles: ["elections", "reads", "members"],
-    inject(strike) {
-      const { cluster, victim, rng, undoLater } = strike;
+    inject(context) {
+      const { cluster, victim, rng, undoLater } = context;
       const leader = cluster.leader();
-      const other = leader !== null && leader !== victim ? leader : rng.pickIfAny(othersOf(strike));
+      const other = leader !== null && leader !== victim ? leader : rng.pickIfAny(othersOf(context));
       if (other === null) return false;
-      const forMs = 2 * strike.lastsMs;
+      const forMs = 2 * context.lastsMs;
       cluster.sim.trace.line(victim.name, () => `MESSAGES FOR ${other.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
       undoLater(cluster.network.stall(victim.id, other.id), forMs);
       return true;
@@ -108,14 +108,14 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "echo",
     profiles: ["elections", "reads"],
-    inject(strike) {
-      const { cluster, victim, rng, lastsMs, later } = strike;
+    inject(context) {
+      const { cluster, victim, rng, lastsMs, later } = context;
       cluster.sim.trace.line(victim.name, () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`);
       for (let i = 0; i < 6; i++) {
         later(rng.between(0, lastsMs), () => {
-          for (const other of othersOf(strike)) {
-            cluster.network.echo(other.id, victim.id);
-            cluster.network.echo(victim.id, other.id);
+          for (const other of othersOf(context)) {
+            cluster.network.replayOldMessages(other.id, victim.id);
+            cluster.network.replayOldMessages(victim.id, other.id);
           }
         });
       }
@@ -126,14 +126,14 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     profiles: ["elections", "reads"],
     inject({ cluster, rng, undoLater }) {
       const { network, sim } = cluster;
-      const { lostOneIn, lateOneIn } = network.pace;
+      const { lostOneIn, lateOneIn } = network.conditions;
       if (lostOneIn > 0 && lostOneIn <= LOSSY_ONE_IN_MAX) return false;
       sim.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
-      Object.assign(network.pace, {
+      Object.assign(network.conditions, {
         lostOneIn: 2 + rng.below(LOSSY_ONE_IN_MAX - 1),
         lateOneIn: 2 + rng.below(LOSSY_ONE_IN_MAX - 1),
       });
-      undoLater(() => Object.assign(network.pace, { lostOneIn, lateOneIn }));
+      undoLater(() => Object.assign(network.conditions, { lostOneIn, lateOneIn }));
       return true;
     },
   },
@@ -147,24 +147,24 @@ function othersOf({ cluster, victim, rng }: FaultContext): SimNode[] {
 
 /** Cuts links for as long as the fault lasts. False if there are none. */
 function cut(
-  strike: FaultContext,
+  context: FaultContext,
   from: readonly SimNode[],
   to: readonly SimNode[],
   how: "both ways" | "one way",
 ): boolean {
   if (from.length === 0 || to.length === 0) return false;
-  const { network, sim } = strike.cluster;
+  const { network, sim } = context.cluster;
   const names = (list: readonly SimNode[]): string => list.map((node) => node.name).join(" ");
   const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
   sim.trace.line("", () => `CUT: ${text()}`);
-  const mends = from.flatMap((a) =>
+  const undos = from.flatMap((a) =>
     to.flatMap((b) =>
       how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
     ),
   );
-  strike.undoLater(() => {
+  context.undoLater(() => {
     sim.trace.line("", () => `MENDED: ${text()}`);
-    for (const mend of mends) mend();
-  }, strike.lastsMs);
+    for (const undo of undos) undo();
+  }, context.lastsMs);
   return true;
 }

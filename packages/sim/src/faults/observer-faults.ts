@@ -16,7 +16,7 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     inject({ cluster, victim, rng }) {
       for (const member of cluster.live().filter(() => !rng.oneIn(3))) {
         cluster.sim.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
-        cluster.lines.cut(victim, member);
+        cluster.streams.cut(victim, member);
       }
     },
   },
@@ -26,7 +26,7 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     profiles: [],
     inject({ cluster, victim, rng, undoLater }) {
       const leader = cluster.leader();
-      const next = rng.pickIfAny(cluster.served().filter((node) => node !== leader));
+      const next = rng.pickIfAny(cluster.runningMembers().filter((node) => node !== leader));
       if (leader === null || next === null) return false;
       const forMs = rng.between(0.3, 3) * cluster.sim.config.electionMs;
       cluster.sim.trace.line(victim.name, () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);

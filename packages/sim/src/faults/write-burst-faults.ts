@@ -4,30 +4,30 @@
  */
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { ruinDatabase } from "./disk-corruption.ts";
+import { destroyDatabase } from "./disk-corruption.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 const BURST_WRITES = 16;
 
-export const EXTREME_FAULTS: readonly Fault[] = [
+export const WRITE_BURST_FAULTS: readonly Fault[] = [
   {
     // Consensus stands still while the member is mended, so it is given a database that ends amid its uncommitted entries.
     name: "rotAmidWrites",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster } = strike;
+    inject(context) {
+      const { cluster } = context;
       const { durability, sim } = cluster;
       const { electionMs, network, machine } = sim.config;
-      if (!burst(strike, 2 * (network.delayMs + machine.diskMs))) return false;
+      if (!burst(context, 2 * (network.delayMs + machine.diskMs))) return false;
       const overtakenBy = ({ raft: { committed }, id }: SimNode): SimNode | undefined =>
         cluster.nodes.find((other) => {
           const log = other.id !== id && other.state === "up" ? durability.logOf(other.id) : undefined;
           return log !== undefined && log.commit < committed && committed < log.lastIndex;
         });
-      ambush(strike, overtakenBy, (victim) => {
-        if (!ruinDatabase({ ...strike, victim })) return;
+      whenTriggered(context, overtakenBy, (victim) => {
+        if (!destroyDatabase({ ...context, victim })) return;
         sim.count("rotsAmidWrites");
-        for (const node of cluster.live()) deafen(strike, node, electionMs);
+        for (const node of cluster.live()) stallInbound(context, node, electionMs);
       });
       return true;
     },
@@ -36,18 +36,18 @@ export const EXTREME_FAULTS: readonly Fault[] = [
     // The member's timers stay punctual, so it stands for election amid a batch of entries that it has to apply.
     name: "overload",
     profiles: ["storage"],
-    inject(strike) {
-      const { cluster, rng, undoLater } = strike;
+    inject(context) {
+      const { cluster, rng, undoLater } = context;
       const { trace, config } = cluster.sim;
       const { electionMs, machine } = config;
-      const victim = rng.pickIfAny(cluster.served().filter((node) => node !== cluster.leader()));
-      if (victim === null || !burst(strike, 0)) return false;
+      const victim = rng.pickIfAny(cluster.runningMembers().filter((node) => node !== cluster.leader()));
+      if (victim === null || !burst(context, 0)) return false;
       trace.line(victim.name, () => "IS OVERLOADED");
-      victim.pace.turnMs = electionMs;
-      undoLater(() => Object.assign(victim.pace, { turnMs: machine.turnMs }), 3 * electionMs);
+      victim.timing.turnMs = electionMs;
+      undoLater(() => Object.assign(victim.timing, { turnMs: machine.turnMs }), 3 * electionMs);
       const ifBehind = (node: SimNode): SimNode | undefined =>
         node === victim && node.raft.committed > node.member.consensus.appliedIndex + 5 ? node : undefined;
-      ambush(strike, ifBehind, () => deafen(strike, victim, 2 * electionMs));
+      whenTriggered(context, ifBehind, () => stallInbound(context, victim, 2 * electionMs));
       return true;
     },
   },
@@ -64,25 +64,25 @@ function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean
   return true;
 }
 
-/** Asks `victimAfter` after each event of a member, for two election timeouts. `spring` gets the first victim, in an event of its own. */
-function ambush(
+/** Asks `victimAfter` after each event of a member, for two election timeouts. `fire` gets the first victim, in an event of its own. */
+function whenTriggered(
   { cluster, later, undoLater }: FaultContext,
   victimAfter: (node: SimNode) => SimNode | undefined,
-  spring: (victim: SimNode) => void,
+  fire: (victim: SimNode) => void,
 ): void {
-  let isSprung = false;
+  let hasFired = false;
   const end = cluster.listen({
-    ran(node) {
-      const victim = isSprung ? undefined : victimAfter(node);
+    afterEvent(node) {
+      const victim = hasFired ? undefined : victimAfter(node);
       if (victim === undefined) return;
-      isSprung = true;
-      later(0, () => spring(victim));
+      hasFired = true;
+      later(0, () => fire(victim));
     },
   });
   undoLater(end, 2 * cluster.sim.config.electionMs);
 }
 
-function deafen({ cluster, undoLater }: FaultContext, node: SimNode, forMs: number): void {
+function stallInbound({ cluster, undoLater }: FaultContext, node: SimNode, forMs: number): void {
   cluster.sim.trace.line(node.name, () => `HEARS NOBODY for ${forMs} ms`);
   for (const { id } of cluster.live()) if (id !== node.id) undoLater(cluster.network.stall(id, node.id), forMs);
 }

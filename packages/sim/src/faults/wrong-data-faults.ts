@@ -4,11 +4,11 @@
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import { EntriesForgotten, NO_NODE } from "@quorate/raft";
-import { besideCluster, type Cluster } from "../cluster/cluster.ts";
-import { type DiskImage, imageOf, putBack } from "../cluster/disk-image.ts";
+import { type Cluster, createDetachedNode } from "../cluster/cluster.ts";
+import { type DiskImage, imageOf, restoreImage } from "../cluster/disk-image.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
-import { discover, isRefusedStart, StartCalledOff } from "../operator/cluster-discovery.ts";
+import { discover, isRejectedStart, StartAborted } from "../operator/cluster-discovery.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
@@ -17,16 +17,16 @@ const LOST_DISK_MS = 1500;
 /** An old copy is put back, and is found out or catches up, each within so many election timeouts, or the fault gives up. */
 const OLD_COPY_TIMEOUTS = 10;
 
-export const WRONG_DISK_FAULTS: readonly Fault[] = [
+export const WRONG_DATA_FAULTS: readonly Fault[] = [
   {
     name: "lostDisk",
     profiles: ["members", "storage"],
     inject({ cluster, victim, rng, lastsMs, undoLater }) {
       const { sim, operator, serviceManager } = cluster;
-      if (!operator.isFree || !operator.writeOff(victim)) return false;
+      if (!operator.allowsChanges || !operator.writeOff(victim)) return false;
       serviceManager.end(victim, "crash", rng.between(0, lastsMs));
       sim.trace.line(victim.name, () => "LOSES ITS DISK");
-      putBack(victim.disk, new Map());
+      restoreImage(victim.disk, new Map());
       victim.discover = withOldFlags(cluster, victim, rng);
       undoLater(() => operator.replace(victim), lastsMs + LOST_DISK_MS);
       return true;
@@ -41,9 +41,9 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
       serviceManager.end(victim, "crash", lastsMs + 1);
       sim.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
       const identity: Bootstrap = { kind: "join", memberId: victim.id, clusterId: 0n, members: [], token: "" };
-      const blank = besideCluster(cluster, victim.name, identity, {
+      const blank = createDetachedNode(cluster, victim.name, identity, {
         failed: (_node, _rule, error) => {
-          if (!isRefusedStart(error)) throw error;
+          if (!isRejectedStart(error)) throw error;
           sim.trace.line(victim.name, () => `ENDS: ${error}`);
         },
       });
@@ -55,8 +55,8 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
   {
     name: "oldCopy",
     profiles: ["members"],
-    inject(strike) {
-      const { cluster, victim, lastsMs, later } = strike;
+    inject(context) {
+      const { cluster, victim, lastsMs, later } = context;
       const list = cluster.operator.history.latest;
       // A copy with an earlier list of members might find a majority of that list.
       if (victim.state !== "up" || victim.member.state.backend.flushedIndex < list.index) return false;
@@ -65,13 +65,13 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
       const image = imageOf(victim.disk);
       later(lastsMs, () => {
         const { operator } = cluster;
-        if (victim.state !== "up" || operator.history.latest !== list || !operator.isFree) return;
+        if (victim.state !== "up" || operator.history.latest !== list || !operator.allowsChanges) return;
         if (operator.writeOff(victim)) new OldCopy(cluster, victim, image).begin();
       });
       return true;
     },
   },
-  { name: "otherCluster", profiles: ["members", "elections"], inject: startStranger },
+  { name: "otherCluster", profiles: ["members", "elections"], inject: startForeignMember },
 ];
 
 /**
@@ -89,7 +89,7 @@ class OldCopy {
   /** What the member had when it ended. */
   readonly #lastIndex: number;
   readonly #term: number;
-  #isFoundOut = false;
+  #isDetected = false;
 
   constructor(cluster: Cluster, node: SimNode, image: DiskImage) {
     this.#cluster = cluster;
@@ -110,25 +110,25 @@ class OldCopy {
       node.process !== process || node.state !== "down" || operator.history.latest !== list;
     this.#when(
       () => isMissed() || others.every((each) => this.#isPast(each)),
-      (isSo) => (isSo && !isMissed() ? this.#putBack() : operator.keep(node)),
+      (isSo) => (isSo && !isMissed() ? this.#rollBack() : operator.keep(node)),
     );
   }
 
   opening(node: SimNode): void {
     if (node !== this.#node) return;
-    this.#cluster.serviceManager.excuse(node, (error) => {
-      this.#isFoundOut ||= error instanceof EntriesForgotten;
-      if (this.#isFoundOut) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
+    this.#cluster.serviceManager.allowFailure(node, (error) => {
+      this.#isDetected ||= error instanceof EntriesForgotten;
+      if (this.#isDetected) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
       // No cluster expects a new member at its address, so its supervisor exits.
-      return error instanceof EntriesForgotten || (this.#isFoundOut && `${error}`.includes("as an old copy does"));
+      return error instanceof EntriesForgotten || (this.#isDetected && `${error}`.includes("as an old copy does"));
     });
   }
 
-  #putBack(): void {
+  #rollBack(): void {
     const { sim, operator, serviceManager, durability, invariants } = this.#cluster;
     const node = this.#node;
     sim.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
-    putBack(node.disk, this.#image);
+    restoreImage(node.disk, this.#image);
     durability.forget(node.id);
     invariants.forgetVotesOf(node.id);
     const stopListening = this.#cluster.listen(this);
@@ -137,9 +137,9 @@ class OldCopy {
       () => node.state === "retired" || this.#isPast(node),
       () => {
         stopListening();
-        const isSound = this.#isPast(node);
-        sim.count(isSound ? "oldCopiesCaughtUp" : this.#isFoundOut ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
-        if (isSound) operator.keep(node);
+        const isIntact = this.#isPast(node);
+        sim.count(isIntact ? "oldCopiesCaughtUp" : this.#isDetected ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
+        if (isIntact) operator.keep(node);
         else operator.replace(node);
       },
     );
@@ -156,12 +156,12 @@ class OldCopy {
   #when(condition: () => boolean, done: (isSo: boolean) => void): void {
     const { time, config } = this.#cluster.sim;
     const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * config.electionMs;
-    const look = (): void => {
+    const poll = (): void => {
       const isSo = condition();
       if (isSo || time.nowMs >= untilMs) done(isSo);
-      else time.after(config.heartbeatMs, look);
+      else time.after(config.heartbeatMs, poll);
     };
-    time.after(config.heartbeatMs, look);
+    time.after(config.heartbeatMs, poll);
   }
 }
 
@@ -169,41 +169,41 @@ class OldCopy {
  * For a while the victim's address and id belong to a member of another cluster, as when its machine is started with an empty disk
  * and an --initial-cluster that names it alone. The stranger is none of the cluster's nodes, and must hear nothing from them.
  */
-function startStranger({ cluster, victim, lastsMs, undoLater }: FaultContext): void {
+function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContext): void {
   const { sim, serviceManager } = cluster;
   serviceManager.end(victim, "crash", lastsMs + 1);
   sim.trace.line(victim.name, () => "RUNS WITH THE DATA OF ANOTHER CLUSTER");
   const own = { id: victim.id, peerUrls: [peerUrlOf(victim.name)], isLearner: false, name: "", clientUrls: [] };
   const identity: Bootstrap = { kind: "new", memberId: victim.id, clusterId: 1n, members: [own], token: "" };
-  const judge = (problem: unknown): void => {
+  const validate = (problem: unknown): void => {
     if (problem === null) return;
     const rule = "a member of another cluster takes no message from this one";
-    throw sim.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
+    throw sim.verdict.violate("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
   };
-  const stranger = besideCluster(cluster, `${victim.name}x`, identity, {
-    failed: (_node, _rule, error) => judge(error),
-    ran: ({ machine, raft }) =>
-      judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
+  const foreign = createDetachedNode(cluster, `${victim.name}x`, identity, {
+    failed: (_node, _rule, error) => validate(error),
+    afterEvent: ({ machine, raft }) =>
+      validate(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
   });
-  stranger.start();
-  const stopListening = cluster.listen({ opening: (node) => node === victim && stranger.retire() });
+  foreign.start();
+  const stopListening = cluster.listen({ opening: (node) => node === victim && foreign.retire() });
   undoLater(() => {
     stopListening();
-    stranger.retire();
+    foreign.retire();
   });
 }
 
 /** The first start of a member that has run before, with the flags of a founder or of one that joins. It never succeeds. */
 function withOldFlags(cluster: Cluster, node: SimNode, rng: Prng): NonNullable<SimNode["discover"]> {
   const { sim, operator } = cluster;
-  const founders = operator.history.lists[0]!.members;
+  const initialMembers = operator.history.lists[0]!.members;
   // The ids of a rescued or restored cluster need not follow from the flags of a first start.
-  const isFounder = cluster.ledger.era === 0 && founders.some(({ id }) => id === node.id) && rng.oneIn(2);
+  const isInitialMember = cluster.ledger.era === 0 && initialMembers.some(({ id }) => id === node.id) && rng.oneIn(2);
   return async (stored) => {
-    const members = isFounder ? founders : operator.history.latest.members;
+    const members = isInitialMember ? initialMembers : operator.history.latest.members;
     sim.count("startsWithoutDisk");
-    await discover(cluster, node, { state: isFounder ? "new" : "existing", members }, stored);
+    await discover(cluster, node, { state: isInitialMember ? "new" : "existing", members }, stored);
     sim.count("startsWithoutDiskUnnoticed");
-    throw new StartCalledOff("nobody answered who knows that this member has run");
+    throw new StartAborted("nobody answered who knows that this member has run");
   };
 }

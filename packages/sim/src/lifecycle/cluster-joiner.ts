@@ -35,14 +35,14 @@ export class Joiner {
   flag: string | null = null;
   readonly #fleet: Fleet<JoiningMachine>;
   readonly #machine: JoiningMachine;
-  readonly #founder: Bootstrap;
+  readonly #initialMember: Bootstrap;
   /** Answers handshakes while the machine looks for the others. */
   #listening: { readonly process: SimProcess; readonly status: () => PeerStatus } | null = null;
 
-  constructor(fleet: Fleet<JoiningMachine>, machine: JoiningMachine, founder: Bootstrap) {
+  constructor(fleet: Fleet<JoiningMachine>, machine: JoiningMachine, initialMember: Bootstrap) {
     this.#fleet = fleet;
     this.#machine = machine;
-    this.#founder = founder;
+    this.#initialMember = initialMember;
   }
 
   /** Finds the IDs and the first peers of a member whose WAL has no entries. */
@@ -55,7 +55,7 @@ export class Joiner {
     const entry = planEntry(stored, token);
     if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
     if (entry === "bootstrap") {
-      if (admission === "token" && this.#machine.server === null) return this.#founder;
+      if (admission === "token" && this.#machine.server === null) return this.#initialMember;
       const rng = sim.prngs.get("ids");
       const { memberId, clusterId } = stored ?? { memberId: randomId(rng), clusterId: randomId(rng) };
       const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };
@@ -95,7 +95,7 @@ export class Joiner {
     const { directory, node } = this.#machine;
     const token = readMarker(DATA, "switchRequested", node.disk)!;
     removeMarker(DATA, "switchRequested", directory.files);
-    if (switchProblem(directory.roster, switchRequestIn(token), true) !== null) return null;
+    if (switchProblem(directory.memberCache, switchRequestIn(token), true) !== null) return null;
     return () => {
       directory.joinToken = token;
     };
@@ -103,10 +103,10 @@ export class Joiner {
 
   async announce(isMerged: boolean): Promise<boolean> {
     const { directory, url } = this.#machine;
-    const { clusterId, memberId, members } = directory.roster!;
+    const { clusterId, memberId, members } = directory.memberCache!;
     const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: url, position: "" };
     const isLeftOut = ({ running }: JoiningMachine): boolean | null =>
-      running && (running.newsFor(sender) !== null || running.hearDivergence(sender, isMerged));
+      running && (running.supersessionFor(sender) !== null || running.onDivergence(sender, isMerged));
     const others = members.filter(({ id }) => id !== memberId);
     return !(await Promise.all(others.map(({ peerUrls }) => this.#request(peerUrls, isLeftOut)))).includes(true);
   }
@@ -121,7 +121,7 @@ export class Joiner {
 
   async #issueOwnToken(): Promise<"now" | "later" | "never"> {
     const { directory } = this.#machine;
-    const { roster } = directory;
+    const { memberCache: roster } = directory;
     if (roster === null) return "never";
     const views = await Promise.all(
       roster.members.map(async (member) => {

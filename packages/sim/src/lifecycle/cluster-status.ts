@@ -4,7 +4,7 @@ import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-repl
 import type { Member } from "@quorate/member/testing";
 import { idText } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
-import { Workbench } from "../recovery/offline-tools.ts";
+import { OfflineTools } from "../recovery/offline-tools.ts";
 import { keysOf, openSnapshot } from "../recovery/snapshot-file.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
@@ -16,7 +16,7 @@ export interface Copy extends CopyContents {
 }
 
 /** A directory on a machine that a finding names as the holder of writes. */
-export interface Holding extends Copy {
+export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
   readonly finding: Finding;
 }
@@ -49,8 +49,8 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
 }
 
 /** A finding names a machine by its member's id, or by its peer URL in the title. */
-export async function holdingsOf(deployment: Deployment, findings: readonly Finding[]): Promise<Holding[]> {
-  const holdings: Holding[] = [];
+export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
+  const unmergedCopies: UnmergedCopy[] = [];
   for (const finding of findings.filter(({ kind }) => kind === "unmerged-writes")) {
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
@@ -59,15 +59,16 @@ export async function holdingsOf(deployment: Deployment, findings: readonly Find
       const reads = machine.directory
         .memberDirectories()
         .map((path) => readCopy(deployment, machine, path).catch(unreadable));
-      for (const copy of await Promise.all(reads)) if (copy !== null) holdings.push({ ...copy, machine, finding });
+      for (const copy of await Promise.all(reads))
+        if (copy !== null) unmergedCopies.push({ ...copy, machine, finding });
     }
   }
-  return holdings;
+  return unmergedCopies;
 }
 
 /** Reads the directory as it is at the call. */
 export async function readCopy({ sim }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
-  const copy = await new Workbench(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
+  const copy = await new OfflineTools(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
   return { ...copy, keys: new Set(keysOf(openSnapshot(copy.file).store).map(({ key }) => key)) };
 }
 

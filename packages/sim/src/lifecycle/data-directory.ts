@@ -10,7 +10,7 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/file-operations.ts";
 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
-const ROSTER = `${MEMBER_DIRECTORY}/roster.json`;
+const MEMBER_CACHE = `${MEMBER_DIRECTORY}/roster.json`;
 const UNMERGED = `${DATA}/unmerged.json`;
 /** Stands for the directory of the CA. It is empty on the machine that has bootstrapped the cluster. */
 const JOIN_TOKEN = `${DATA}/join-token`;
@@ -44,12 +44,12 @@ export class DataDirectory {
     return this.#mount !== null;
   }
 
-  get roster(): Roster | null {
-    return decodeRoster(this.#read(ROSTER) ?? "");
+  get memberCache(): Roster | null {
+    return decodeRoster(this.#read(MEMBER_CACHE) ?? "");
   }
 
-  keepRoster(encoded: string): void {
-    this.#write(ROSTER, encoded);
+  saveMemberCache(encoded: string): void {
+    this.#write(MEMBER_CACHE, encoded);
   }
 
   get unmerged(): readonly UnmergedWrites[] {

@@ -1,5 +1,5 @@
 /** A fleet with the machines that a life-cycle world begins with, and their copies. */
-import { foundersOf } from "../cluster/cluster.ts";
+import { initialMembersOf } from "../cluster/cluster.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { Machine } from "./machine.ts";
 import { Fleet } from "./machine-fleet.ts";
@@ -7,12 +7,13 @@ import { Fleet } from "./machine-fleet.ts";
 export class Deployment extends Fleet<Machine> {
   constructor(sim: SimRun) {
     super(sim);
-    for (const [name, identity] of foundersOf(sim.config.memberCount)) this.add(new Machine(this, name, identity));
+    for (const [name, identity] of initialMembersOf(sim.config.memberCount))
+      this.add(new Machine(this, name, identity));
   }
 
   /** Adds a machine at a new address, with a copy of the other's disk as it is now. The caller switches it on. */
   copyOf(original: Machine): Machine {
-    const [name, identity] = [...foundersOf(this.nodes.length + 1)].at(-1)!;
+    const [name, identity] = [...initialMembersOf(this.nodes.length + 1)].at(-1)!;
     const copy = new Machine(this, name, identity);
     this.sim.trace.line(name, () => `GETS A COPY OF THE DISK of ${original.name}`);
     copy.directory.revertTo(original.directory.copy());

@@ -16,7 +16,7 @@ import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
 import type { Writers } from "./write-clients.ts";
 
-export interface Scene {
+export interface IncidentContext {
   readonly deployment: Deployment;
   readonly operator: Operator;
   readonly writers: Writers;
@@ -31,11 +31,11 @@ export interface Incident {
   /** One word, under which it is counted. */
   readonly name: string;
   readonly weight: number;
-  run(scene: Scene): Promise<void>;
+  run(context: IncidentContext): Promise<void>;
 }
 
 export const INCIDENTS: readonly Incident[] = [
-  { name: "rescueBesideMajority", weight: 3, run: rescueBesideMajority },
+  { name: "rescueBesideMajority", weight: 3, run: rescueWhileMajorityRuns },
   { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
   { name: "twoOperators", weight: 2, run: twoOperators },
@@ -56,51 +56,52 @@ export function chooseIncident(rng: Prng): Incident {
 }
 
 /** The machines of a shared secret start at different times, and lose power and their network while they find each other. */
-export async function roughBootstrap(scene: Scene): Promise<void> {
-  const { deployment, rng, machines, pause } = scene;
-  for (const machine of machines) if (rng.oneIn(2)) restart(scene, machine, 3);
+export async function faultyBootstrap(context: IncidentContext): Promise<void> {
+  const { deployment, rng, machines, pause } = context;
+  for (const machine of machines) if (rng.oneIn(2)) restart(context, machine, 3);
   const heal = rng.oneIn(2) ? deployment.partition(machines.slice(0, 1 + rng.below(2))) : null;
   await pause(5);
   heal?.();
   for (let count = rng.below(4); count > 0; count--) {
     await pause(2);
-    restart(scene, rng.pick(machines));
+    restart(context, rng.pick(machines));
   }
 }
 
 /** A rescue on the small side of a partition, with clients on both sides. */
-async function rescueBesideMajority(scene: Scene): Promise<void> {
-  const { deployment, writers, rng, pause } = scene;
-  const [minority, majority] = sidesOf(scene);
+async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> {
+  const { deployment, writers, rng, pause } = context;
+  const [minority, majority] = sidesOf(context);
   const heal = deployment.partition(minority);
-  if (await rescue(scene, minority)) await Promise.all([writers.insist(minority), writers.insist(majority)]);
+  if (await rescue(context, minority))
+    await Promise.all([writers.writeUntilAcknowledged(minority), writers.writeUntilAcknowledged(majority)]);
   await pause(2);
   // Members that have lost power know less of what is committed, and may come back one by one.
   const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
   await pause(2);
-  if (rng.oneIn(3)) restart(scene, rng.pick(minority));
+  if (rng.oneIn(3)) restart(context, rng.pick(minority));
   for (const machine of off) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
 }
 
 /** The majority is lost, and comes back after the rescue. */
-async function rescueOfMinority(scene: Scene): Promise<void> {
-  const [minority, majority] = sidesOf(scene);
+async function rescueOfMinority(context: IncidentContext): Promise<void> {
+  const [minority, majority] = sidesOf(context);
   for (const machine of majority) machine.powerOff();
-  await rescue(scene, minority);
-  await scene.pause(4);
+  await rescue(context, minority);
+  await context.pause(4);
   for (const machine of majority) machine.powerOn();
 }
 
 /** One member starts with --force-new-cluster while the others are off or cut off. They return, whether clients have written to it or not. */
-async function forcedStart(scene: Scene): Promise<void> {
-  const { deployment, writers, rng, machines, pause } = scene;
+async function forcedStart(context: IncidentContext): Promise<void> {
+  const { deployment, writers, rng, machines, pause } = context;
   const [forced, ...others] = machines as [Machine, ...Machine[]];
   // The flag works only once, until a start without it.
   if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
-    restart(scene, forced);
-    await writers.insist([forced]);
+    restart(context, forced);
+    await writers.writeUntilAcknowledged([forced]);
   }
   const areOff = rng.oneIn(2);
   const heal = deployment.partition([forced]);
@@ -112,16 +113,17 @@ async function forcedStart(scene: Scene): Promise<void> {
   deployment.forcedOut = [...earlier, others.map(({ server }) => server!.memberId)];
   deployment.sim.trace.line(forced.name, () => "GETS --force-new-cluster");
   forced.forcesNewCluster = true;
-  restart(scene, forced);
+  restart(context, forced);
   if (rng.oneIn(3)) {
     await deployment.until("a member starts", () => forced.node.state === "up");
-    restart(scene, forced);
+    restart(context, forced);
   }
   await deployment.until("a forced member serves alone", () => forced.serving !== null);
   forced.forcesNewCluster = false;
-  if (writers.isBusy && rng.oneIn(2)) await Promise.all([writers.insist([forced]), areOff || writers.insist(others)]);
+  if (writers.isBusy && rng.oneIn(2))
+    await Promise.all([writers.writeUntilAcknowledged([forced]), areOff || writers.writeUntilAcknowledged(others)]);
   await pause(2);
-  if (rng.oneIn(3)) restart(scene, forced);
+  if (rng.oneIn(3)) restart(context, forced);
   heal();
   if (areOff) for (const machine of others) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
   if (!writers.isBusy) await pause(6);
@@ -139,8 +141,8 @@ async function forcedStart(scene: Scene): Promise<void> {
 }
 
 /** The cluster runs, and some members may be cut off from the machine of the command. */
-async function restoreOfBackup(scene: Scene): Promise<void> {
-  const { deployment, operator, rng, machines, pause } = scene;
+async function restoreOfBackup(context: IncidentContext): Promise<void> {
+  const { deployment, operator, rng, machines, pause } = context;
   const backup = await readCopy(deployment, rng.pick(machines));
   await pause(2);
   const heal = rng.oneIn(2) ? deployment.partition(machines.slice(0, 1 + rng.below(machines.length - 1))) : null;
@@ -150,7 +152,7 @@ async function restoreOfBackup(scene: Scene): Promise<void> {
 }
 
 /** Two restores, at two machines and at about the same time. */
-async function twoOperators({ deployment, operator, rng, machines }: Scene): Promise<void> {
+async function twoOperators({ deployment, operator, rng, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;
   const backup = await readCopy(deployment, rng.pick(machines));
   const restoreAt = async (machine: Machine): Promise<boolean> => {
@@ -159,11 +161,11 @@ async function twoOperators({ deployment, operator, rng, machines }: Scene): Pro
   };
   const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
   if (outcomes.includes(true)) return;
-  throw sim.verdict.broken("liveness", "of two restores at once, one goes on", deployment.describe());
+  throw sim.verdict.violate("liveness", "of two restores at once, one goes on", deployment.describe());
 }
 
 /** All members are stopped, so two restores know nothing of each other. The two clusters may begin in a partition. */
-async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause }: Scene): Promise<void> {
+async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause }: IncidentContext): Promise<void> {
   const backup = await readCopy(deployment, rng.pick(machines));
   for (const machine of machines) machine.powerOff();
   const [one, other] = machines as [Machine, Machine];
@@ -175,18 +177,18 @@ async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause
 }
 
 /** A clone starts at another address while its original runs. With a join token or the shared secret it becomes a new member. */
-async function clonedVm(scene: Scene): Promise<void> {
-  const { deployment, rng, machines, pause } = scene;
+async function clonedVm(context: IncidentContext): Promise<void> {
+  const { deployment, rng, machines, pause } = context;
   const clone = deployment.copyOf(machines[0]!);
   await pause(2);
   if (rng.oneIn(2)) clone.joiner.flag = clone.joiner.issueToken(machines.map(({ url }) => url));
   clone.powerOn();
-  await untilCopyEnds(scene, clone);
+  await untilCopyEnds(context, clone);
 }
 
 /** A copy takes over at a new address while the original is off or cut off. Then the original comes back. */
-async function movedMember(scene: Scene): Promise<void> {
-  const { deployment, writers, rng, machines, pause } = scene;
+async function movedMember(context: IncidentContext): Promise<void> {
+  const { deployment, writers, rng, machines, pause } = context;
   const [original, ...others] = machines as [Machine, ...Machine[]];
   const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
@@ -199,18 +201,18 @@ async function movedMember(scene: Scene): Promise<void> {
   moved.powerOn();
   if (rng.oneIn(2)) {
     await deployment.sleep(rng.between(0, 10 * deployment.sim.config.network.delayMs + 50));
-    restart(scene, rng.pick([moved, ...others]));
+    restart(context, rng.pick([moved, ...others]));
   }
-  await writers.insist([moved]);
+  await writers.writeUntilAcknowledged([moved]);
   await pause(2);
-  if (rng.oneIn(3)) for (const machine of others) restart(scene, machine);
+  if (rng.oneIn(3)) for (const machine of others) restart(context, machine);
   heal();
   if (isOff) original.powerOn();
-  await untilCopyEnds(scene, original);
+  await untilCopyEnds(context, original);
 }
 
 /** All machines get new addresses, and start with --new-addresses. */
-async function movedCluster({ deployment, rng, machines }: Scene): Promise<void> {
+async function movedCluster({ deployment, rng, machines }: IncidentContext): Promise<void> {
   for (const machine of machines) machine.powerOff();
   const moved = machines.map((machine) => deployment.copyOf(machine));
   for (const machine of machines) deployment.scrap(machine);
@@ -221,8 +223,8 @@ async function movedCluster({ deployment, rng, machines }: Scene): Promise<void>
 }
 
 /** Waits until a copy of a member is rejected, and scraps it, or until it has joined as a new member. */
-async function untilCopyEnds({ deployment }: Scene, copy: Machine): Promise<void> {
-  const { memberId } = copy.directory.roster!;
+async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Promise<void> {
+  const { memberId } = copy.directory.memberCache!;
   copy.isCopy = true;
   const isNewMember = (): boolean => copy.serving !== null && copy.serving.memberId !== memberId;
   await deployment.until(
@@ -235,15 +237,15 @@ async function untilCopyEnds({ deployment }: Scene, copy: Machine): Promise<void
 }
 
 /** The VM is off until the others have all that it had, and a leader. Otherwise its vote could lose writes that nobody can prove. */
-async function revertedVm({ deployment, writers, machines, pause }: Scene): Promise<void> {
+async function revertedVm({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const snapshot = victim.directory.copy();
-  await writers.insist([victim]);
+  await writers.writeUntilAcknowledged([victim]);
   await pause(2);
   const { index } = victim.node.member.consensus.lastEntry;
   victim.powerOff();
-  await writers.insist(others);
-  await writers.insist(others);
+  await writers.writeUntilAcknowledged(others);
+  await writers.writeUntilAcknowledged(others);
   await deployment.until("followers catch up", () =>
     others.every(({ node }) => node.member.consensus.appliedIndex >= index),
   );
@@ -251,15 +253,15 @@ async function revertedVm({ deployment, writers, machines, pause }: Scene): Prom
 }
 
 /** Writes are acknowledged while some members lag. Their holders are switched off but for one, which is reverted and elects a leader. */
-async function revertedVmWithLoss(scene: Scene): Promise<void> {
-  const { deployment, writers, rng, machines, pause } = scene;
+async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
+  const { deployment, writers, rng, machines, pause } = context;
   const lagging = machines.filter(({ node }) => !node.member.consensus.isLeader).slice(0, machines.length >> 1);
   const [victim, ...holders] = machines.filter((each) => !lagging.includes(each)) as [Machine, ...Machine[]];
   const snapshot = victim.directory.copy();
   const { term } = victim.node.raft;
   const heal = deployment.partition(lagging);
   // A holder can prove the loss only if it knows a lost write to be committed, which a later entry tells it.
-  for (let count = 0; count < 3; count++) await writers.insist(holders);
+  for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
   // Nor can it if both histories have the same terms.
   if (victim.node.raft.term !== term) return heal();
@@ -271,7 +273,7 @@ async function revertedVmWithLoss(scene: Scene): Promise<void> {
   await deployment.until("a quorum elects a leader", () => victim.serving !== null);
   if (!rng.oneIn(3)) await pause(4);
   for (const machine of holders) {
-    machine.isExcused = (error) => error instanceof HistoryDiverged;
+    machine.isFailureAllowed = (error) => error instanceof HistoryDiverged;
     machine.powerOn();
   }
 }
@@ -280,18 +282,18 @@ async function revertedVmWithLoss(scene: Scene): Promise<void> {
  * A machine is reinstalled, and starts while the others are down. With a shared secret it waits for them. Otherwise it bootstraps a cluster
  * of its own: both sides have to name the split, and `cluster rejoin` has to end it.
  */
-async function reinstalledMachine({ deployment, writers, machines, pause }: Scene): Promise<void> {
+async function reinstalledMachine({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   for (const machine of machines) machine.powerOff();
   deployment.sim.trace.line(victim.name, () => "IS REINSTALLED");
   victim.directory.wipe();
-  victim.cutsLeft = 0;
+  victim.crashesLeft = 0;
   victim.isForeign = deployment.admission === "token";
   victim.powerOn();
   await pause(6);
   for (const machine of others) machine.powerOn();
   if (!victim.isForeign) return;
-  const asked = await writers.insist(others);
+  const asked = await writers.writeUntilAcknowledged(others);
   const namesSplit = ({ serving }: Machine): boolean =>
     serving !== null && status(deployment, serving.member).some(({ kind }) => kind === "split");
   await deployment.until("both sides name a split", () => namesSplit(victim) && namesSplit(asked));
@@ -303,7 +305,7 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Scen
 }
 
 /** All machines lose power. The one that starts first has a corrupt WAL, and has to wait for a leader. */
-async function corruptWal({ deployment, machines, rng, pause }: Scene): Promise<void> {
+async function corruptWal({ deployment, machines, rng, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const { disk } = victim.node;
   const { walDirectory } = victim.directory.paths;
@@ -318,7 +320,7 @@ async function corruptWal({ deployment, machines, rng, pause }: Scene): Promise<
     );
   }
   deployment.sim.trace.line(victim.name, () => "HAS A CORRUPT WAL");
-  victim.isExcused = isCorruption;
+  victim.isFailureAllowed = isCorruption;
   victim.powerOn();
   await pause(4);
   for (const machine of others) machine.powerOn();
@@ -331,7 +333,7 @@ const ETCD_FILES = [
 ];
 
 /** A member starts on etcd's directory. Each file there has its own name as contents, and stands for the data that the member had. */
-async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
+async function etcdDirectory({ deployment, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;
   const victim = machines[0]!;
   const { node, directory } = victim;
@@ -348,7 +350,7 @@ async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
   directory.revertTo(etcd);
   sim.trace.line(victim.name, () => "HAS THE DIRECTORY OF ETCD");
   victim.buildFromEtcd = (built) => copyDirectory(data, MEMBER_DIRECTORY, disk, built);
-  victim.cutsLeft += 4;
+  victim.crashesLeft += 4;
   victim.powerOn();
   await deployment.until("a member starts on etcd's directory", () => victim.serving !== null);
   victim.buildFromEtcd = null;
@@ -357,17 +359,17 @@ async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
     disk.paths().some((path) => path.startsWith(`${DATA}/aside/`) && `${Buffer.from(disk.contents(path))}` === name);
   const wrong = ETCD_FILES.filter((name) => !isKept(name));
   if (wrong.length > 0)
-    throw sim.verdict.broken("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
+    throw sim.verdict.violate("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
 }
 
 /** Less than half of the machines, and the others. */
-function sidesOf({ machines, rng }: Scene): [Machine[], Machine[]] {
+function sidesOf({ machines, rng }: IncidentContext): [Machine[], Machine[]] {
   const count = 1 + rng.below(machines.length >> 1);
   return [machines.slice(0, count), machines.slice(count)];
 }
 
 /** Waits until the survivors have noticed that they have no quorum, and runs the command at the one with the best WAL. */
-async function rescue({ deployment, operator, rng }: Scene, survivors: readonly Machine[]): Promise<boolean> {
+async function rescue({ deployment, operator, rng }: IncidentContext, survivors: readonly Machine[]): Promise<boolean> {
   await deployment.sleep(deployment.sim.config.electionMs);
   await deployment.until("a minority loses its leader", () =>
     survivors.every(({ running }) => running?.report().leader === null),
@@ -383,12 +385,12 @@ async function rescue({ deployment, operator, rng }: Scene, survivors: readonly 
 function revert(machine: Machine, snapshot: SimDisk): void {
   machine.sim.trace.line(machine.name, () => "IS REVERTED");
   machine.directory.revertTo(snapshot);
-  machine.isExcused = (error) => error instanceof EntriesForgotten;
+  machine.isFailureAllowed = (error) => error instanceof EntriesForgotten;
   machine.powerOn();
 }
 
 /** The process ends, and starts again within so many election timeouts. */
-function restart({ deployment, rng }: Scene, { node }: Machine, timeouts = 1): void {
+function restart({ deployment, rng }: IncidentContext, { node }: Machine, timeouts = 1): void {
   const downMs = rng.between(0, timeouts * deployment.sim.config.electionMs);
   deployment.serviceManager.end(node, rng.pick(["crash", "kill"]), downMs);
 }

@@ -8,37 +8,37 @@
 import type { Actor } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Deployment } from "./deployment.ts";
-import { chooseIncident, roughBootstrap, type Scene } from "./incidents.ts";
+import { chooseIncident, faultyBootstrap, type IncidentContext } from "./incidents.ts";
 import { Operator } from "./operator.ts";
-import { SilentLoss } from "./silent-loss-oracle.ts";
-import { SplitBrain } from "./split-brain-oracle.ts";
+import { SilentLossOracle } from "./silent-loss-oracle.ts";
+import { SplitBrainOracle } from "./split-brain-oracle.ts";
 import { Writers } from "./write-clients.ts";
 
 const INCIDENTS_MAX = 3;
 
-export function lifecycleCastOf(deployment: Deployment): Actor[] {
+export function createLifecycleActors(deployment: Deployment): Actor[] {
   const { sim, all } = deployment;
   const writers = new Writers(deployment);
-  new SplitBrain(deployment, writers);
-  const operator = new Operator(deployment, writers, new SilentLoss(deployment, writers));
+  new SplitBrainOracle(deployment, writers);
+  const operator = new Operator(deployment, writers, new SilentLossOracle(deployment, writers));
   let isBusy = true;
 
-  const play = async (run: (scene: Scene) => Promise<void>, rng: Prng): Promise<void> => {
+  const runIncident = async (run: (context: IncidentContext) => Promise<void>, rng: Prng): Promise<void> => {
     const ranks = new Map(all.map((machine) => [machine, rng.below(1000)]));
     const machines = all.toSorted((a, b) => ranks.get(a)! - ranks.get(b)!);
     const pause = (timeouts: number): Promise<void> =>
       deployment.sleep(rng.between(0, timeouts * sim.config.electionMs));
-    for (const machine of all) machine.cutsLeft = rng.pick([0, 0, 1, 3]);
+    for (const machine of all) machine.crashesLeft = rng.pick([0, 0, 1, 3]);
     await run({ deployment, operator, writers, rng, machines, pause });
     await operator.settle();
-    for (const machine of all) machine.isExcused = () => false;
+    for (const machine of all) machine.isFailureAllowed = () => false;
   };
 
-  const playAll = async (): Promise<void> => {
+  const runIncidents = async (): Promise<void> => {
     await deployment.sleep(0);
     writers.isBusy = true;
     const bootstrap = deployment.admission === "secret" ? sim.step("bootstrap") : null;
-    await (bootstrap === null ? operator.settle() : play(roughBootstrap, bootstrap));
+    await (bootstrap === null ? operator.settle() : runIncident(faultyBootstrap, bootstrap));
     for (let count = 0; count < INCIDENTS_MAX && sim.phase === "faults"; count++) {
       // A copy has joined as a further member, and incidents divide an odd number of machines.
       if (all.length % 2 === 0) break;
@@ -49,13 +49,13 @@ export function lifecycleCastOf(deployment: Deployment): Actor[] {
       sim.trace.line("", () => `INCIDENT ${name}`);
       sim.count(name);
       if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
-      await play(run, rng);
+      await runIncident(run, rng);
       // The simulation sees that nothing delays the healing, if the time of the faults is over.
       isBusy = writers.isBusy = false;
       await deployment.sleep(sim.config.heartbeatMs);
     }
     isBusy = writers.isBusy = false;
   };
-  deployment.watch(playAll());
+  deployment.watch(runIncidents());
   return [{ delaysHealing: () => isBusy }];
 }

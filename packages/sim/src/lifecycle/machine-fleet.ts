@@ -78,8 +78,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     return addListeners(this.on, hooks);
   }
 
-  moment(node: SimNode, name: string): void {
-    for (const listener of this.on.moment) listener(node, name);
+  trigger(node: SimNode, name: string): void {
+    for (const listener of this.on.trigger) listener(node, name);
   }
 
   nameOf(id: NodeId): string {
@@ -134,12 +134,12 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
       if (to === undefined) return;
       const broken = (): void => process.deliver(() => settle(null));
       const reply = (answer: Answer | null): void =>
-        network.convey(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
+        network.carryRequest(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
       const arrive = (): void => {
         if (to.node.process.isEnded) return reply(null);
         to.node.process.deliver(() => this.watch(Promise.resolve(handle(to)).then(reply)));
       };
-      network.convey(id, to.node.id, arrive, broken);
+      network.carryRequest(id, to.node.id, arrive, broken);
     });
   }
 
@@ -147,7 +147,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   watch(work: Promise<unknown>): void {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();
-    work.catch((cause: unknown) => verdict.broken("no-failure", "nothing is thrown", `${cause}`, { cause }));
+    work.catch((cause: unknown) => verdict.violate("no-failure", "nothing is thrown", `${cause}`, { cause }));
   }
 
   sleep(forMs: number): Promise<void> {
@@ -159,7 +159,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     const { time, config, verdict } = this.sim;
     const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs;
     while (!condition()) {
-      if (time.nowMs > untilMs) throw verdict.broken("liveness", rule, this.describe());
+      if (time.nowMs > untilMs) throw verdict.violate("liveness", rule, this.describe());
       await this.sleep(config.heartbeatMs);
     }
   }

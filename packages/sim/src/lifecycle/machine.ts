@@ -7,7 +7,7 @@ import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import type { Bootstrap, MemberParts, ProcessPlatform } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
 import { simLeaderLink } from "../cluster/leader-link.ts";
-import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
+import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeListener } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
 import { DATA, type HostEnvironment, SimHost } from "../cluster/supervisor-host.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -22,7 +22,7 @@ const NO_REPAIRS: Repairs = {
   repair: () => Promise.reject(new Error("a member repairs its database")),
 };
 
-export class Machine implements SimNodeOwner, HostEnvironment {
+export class Machine implements SimNodeListener, HostEnvironment {
   readonly startsMembers = true;
   readonly sim: SimRun;
   readonly name: string;
@@ -35,9 +35,9 @@ export class Machine implements SimNodeOwner, HostEnvironment {
   server: MemberServer | null = null;
   buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
   /** Which failures of the member a fault has given a reason for. Its supervisor has to remedy them without an exit. */
-  isExcused: (error: unknown) => boolean = () => false;
+  isFailureAllowed: (error: unknown) => boolean = () => false;
   /** So many more times the process may end amid the steps that replace its files. */
-  cutsLeft = 0;
+  crashesLeft = 0;
   newUrls: readonly string[] = [];
   /** Its data directory is a copy of a member that runs elsewhere. */
   isCopy = false;
@@ -47,16 +47,16 @@ export class Machine implements SimNodeOwner, HostEnvironment {
   wasRejectedAsCopy = false;
   readonly #fleet: Fleet<Machine>;
 
-  /** `founder`: who the member is at its first start, unless it finds that out by the shared secret. */
-  constructor(fleet: Fleet<Machine>, name: string, founder: Bootstrap) {
+  /** `initialMember`: who the member is at its first start, unless it finds that out by the shared secret. */
+  constructor(fleet: Fleet<Machine>, name: string, initialMember: Bootstrap) {
     this.#fleet = fleet;
     this.sim = fleet.sim;
     this.name = name;
     this.url = peerUrlOf(name);
     this.admission = fleet.admission;
-    this.node = new SimNode(this, name, founder);
+    this.node = new SimNode(this, name, initialMember);
     this.directory = new DataDirectory(this.node, this.sim);
-    this.joiner = new Joiner(fleet, this, founder);
+    this.joiner = new Joiner(fleet, this, initialMember);
     this.node.discover = (stored) => this.joiner.identify(stored);
   }
 
@@ -107,11 +107,11 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     const { disk } = node;
     const { onCall } = disk;
     const rng = sim.prngs.get(`cuts of ${this.name}`);
-    let callsLeft = this.cutsLeft > 0 && !rng.oneIn(3) ? rng.below(rng.pick([6, 25, 80])) : Number.POSITIVE_INFINITY;
+    let callsLeft = this.crashesLeft > 0 && !rng.oneIn(3) ? rng.below(rng.pick([6, 25, 80])) : Number.POSITIVE_INFINITY;
     disk.onCall = (call, path) => {
       if (call === "read" || call === "readDirectory" || callsLeft-- > 0) return null;
       if (node.process.isEnded) return new ProcessEnded();
-      this.cutsLeft--;
+      this.crashesLeft--;
       sim.count("stepsCut");
       sim.coverage.reach(`a process ends before a ${call} of its supervisor`);
       sim.trace.line(this.name, () => `is about to ${call} ${path}`);
@@ -154,7 +154,7 @@ export class Machine implements SimNodeOwner, HostEnvironment {
         network: (owner) => network.endpoint(node, owner, this.server),
         fetchVersions: (members, done) => {
           const versions = members.map(({ peerUrls }) => fleet.machineAt(peerUrls)?.node.serverVersion ?? null);
-          node.process.after(2 * network.pace.delayMs, () => done(versions));
+          node.process.after(2 * network.conditions.delayMs, () => done(versions));
         },
       },
     };
@@ -176,9 +176,9 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     server.start();
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     node.host.poll();
-    if (!node.process.isEnded && !node.host.isInterrupted) this.openServer?.ran();
+    if (!node.process.isEnded && !node.host.isInterrupted) this.openServer?.afterEvent();
   }
 
   ended(node: SimNode): void {
@@ -187,8 +187,8 @@ export class Machine implements SimNodeOwner, HostEnvironment {
 
   failed(_node: SimNode, rule: string, error: unknown): void {
     this.sim.trace.line(this.name, () => `fails: ${error}`);
-    if (this.isExcused(error)) return;
-    throw this.sim.verdict.broken("no-failure", rule, `${this.name}: ${error}`, { cause: error });
+    if (this.isFailureAllowed(error)) return;
+    throw this.sim.verdict.violate("no-failure", rule, `${this.name}: ${error}`, { cause: error });
   }
 
   exited(node: SimNode, exit: Exit): void {
@@ -198,7 +198,7 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     if (!this.wasRejectedAsCopy && reason !== "superseded" && reason !== "removed") {
       const cause = "error" in exit ? exit.error : exit.kind;
       const rule = "a process exits only if its cluster goes on without it";
-      throw verdict.broken("no-failure", rule, `${this.name}: ${cause}`, { cause });
+      throw verdict.violate("no-failure", rule, `${this.name}: ${cause}`, { cause });
     }
     trace.line(this.name, () => `EXITS, being ${reason}`);
     node.kill();

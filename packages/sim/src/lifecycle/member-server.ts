@@ -69,7 +69,7 @@ export interface ServerMachine extends Addressed {
 }
 
 /** The response to the request for a stream. `header` is the claim of the process that responds. */
-type DialAnswer =
+type DialResponse =
   | { readonly kind: "accepted"; readonly header: string; readonly server: MemberServer }
   | { readonly kind: "rejected"; readonly header: string; readonly duplicateOf: string }
   | { readonly kind: "superseded"; readonly news: Supersession };
@@ -103,7 +103,7 @@ export class MemberServer implements Routing, Caller {
   readonly #listedMembers: readonly Peer[];
   #isListed = false;
   #inquiry: LineageInquiry | null = null;
-  #keptRoster = "";
+  #savedMemberCache = "";
   #isReady = false;
 
   constructor(fleet: Fleet<ServerMachine>, machine: ServerMachine, parts: MemberParts) {
@@ -122,7 +122,7 @@ export class MemberServer implements Routing, Caller {
     this.#monitor = new IdentityMonitor({
       identity: this.#identity,
       member: () => this.member,
-      inquire: (asked, question, limitMs) => this.#inquire(asked, question, limitMs),
+      inquire: (asked, request, limitMs) => this.#inquire(asked, request, limitMs),
       firstPeers: parts.initialPeers,
       canMove: true,
       unmerged: (record) => {
@@ -176,7 +176,12 @@ export class MemberServer implements Routing, Caller {
       client: {
         supersession: async (urls, _clusterId, _memberId, limitMs, { position }) => {
           const sender = { ...this.#sender(), position };
-          const news = await this.#fleet.request(this, urls, limitMs, (to) => to.running?.newsFor(sender) ?? null);
+          const news = await this.#fleet.request(
+            this,
+            urls,
+            limitMs,
+            (to) => to.running?.supersessionFor(sender) ?? null,
+          );
           return news === null ? { kind: "unreachable" } : { kind: "answered", news };
         },
       },
@@ -186,7 +191,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   /** Call after each event of the process. */
-  ran(): void {
+  afterEvent(): void {
     const { sim } = this.#fleet;
     // A move is asynchronous, and goes on in the microtasks after an event.
     if (!this.#isListed) sim.time.wantMicrotasks();
@@ -194,7 +199,7 @@ export class MemberServer implements Routing, Caller {
     this.#isReady = true;
     const open = (): void => {
       if (this.#isEnding) return;
-      this.keepRoster();
+      this.saveMemberCache();
       this.servingSinceMs = sim.time.nowMs;
       this.replaces = lineageOf(this.member.state)?.replaces ?? [];
       sim.trace.line(this.#machine.name, () => "opens to clients");
@@ -204,10 +209,10 @@ export class MemberServer implements Routing, Caller {
     this.#fleet.watch(asked.then(() => this.process.deliver(open)));
   }
 
-  keepRoster(): void {
+  saveMemberCache(): void {
     const encoded = encodeRoster(rosterOf(this.member));
-    if (encoded !== this.#keptRoster) this.#machine.directory.keepRoster(encoded);
-    this.#keptRoster = encoded;
+    if (encoded !== this.#savedMemberCache) this.#machine.directory.saveMemberCache(encoded);
+    this.#savedMemberCache = encoded;
   }
 
   machineOf(memberId: NodeId, urls: readonly string[]): NodeId {
@@ -239,7 +244,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   /** What every request gets whose sender's cluster this one has replaced; null for any other. */
-  newsFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
+  supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
     const { directory } = this.#machine;
     const news = newsFor(this.member, clusterId, memberId);
     const reached = positionIn(position);
@@ -251,7 +256,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   /** Returns whether the sender was removed. */
-  hearDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
+  onDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
     return clusterId === this.clusterId && !this.#diverged.heard(BigInt(`0x${memberId}`), isMerged);
   }
 
@@ -292,26 +297,26 @@ export class MemberServer implements Routing, Caller {
     this.hasStarted = true;
     const tick = (): void => {
       if (this.#machine.openServer !== this) return;
-      this.keepRoster();
+      this.saveMemberCache();
       for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(peer);
-      this.#lookForStaged();
+      this.#checkStaged();
       if (!this.#isEnding) this.#monitor.tick();
       process.after(TICK_MS, tick);
     };
     process.nextTurn(tick);
-    const lookForSplits = (): void => {
+    const checkSplits = (): void => {
       if (this.#isEnding) return;
       this.#fleet.watch(this.#splits.check());
-      process.after(CHECK_EVERY_MS, lookForSplits);
+      process.after(CHECK_EVERY_MS, checkSplits);
     };
-    process.after(CHECK_EVERY_MS, lookForSplits);
+    process.after(CHECK_EVERY_MS, checkSplits);
     await move.updateMemberList();
     this.#isListed = true;
   }
 
   /** Questions and answers pass the product's parsers. */
-  async #inquire(url: string, question: Question, limitMs: number): Promise<InquiryOutcome> {
-    const text = JSON.stringify(question);
+  async #inquire(url: string, request: Question, limitMs: number): Promise<InquiryOutcome> {
+    const text = JSON.stringify(request);
     const answer = await this.#fleet.request(this, [url], limitMs, async ({ openServer }) =>
       openServer === null ? null : answerIn(JSON.stringify(await openServer.#monitor.answer(questionIn(text)!))),
     );
@@ -340,9 +345,9 @@ export class MemberServer implements Routing, Caller {
     fleet.watch(dialled);
   }
 
-  #answerDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialAnswer | null {
+  #answerDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
     const { gate } = this.#monitor;
-    const news = this.newsFor(sender);
+    const news = this.supersessionFor(sender);
     if (news !== null) return { kind: "superseded", news };
     if (sender.clusterId !== this.clusterId) return null;
     if (to !== this.memberId || this.member.state.membership.isRemoved(caller.memberId))
@@ -364,7 +369,7 @@ export class MemberServer implements Routing, Caller {
     this.#monitor.gate.streamClosed(id);
   }
 
-  #lookForStaged(): void {
+  #checkStaged(): void {
     const { directory, node } = this.#machine;
     if (node.disk.exists(markerPath(DATA, "switchRequested"))) return this.#interrupt({ kind: "staged" });
     const kind = stagedIn(DATA, node.disk);

@@ -12,14 +12,14 @@ import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
 import { makeDurably, removeAll } from "../recovery/file-operations.ts";
-import { Workbench } from "../recovery/offline-tools.ts";
+import { OfflineTools } from "../recovery/offline-tools.ts";
 import { openSnapshot } from "../recovery/snapshot-file.ts";
-import { type Copy, type Holding, readCopy } from "./cluster-status.ts";
+import { type Copy, readCopy, type UnmergedCopy } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import { keysToMerge } from "./key-merge.ts";
 import type { Machine } from "./machine.ts";
 import { randomId } from "./machine-fleet.ts";
-import type { SilentLoss } from "./silent-loss-oracle.ts";
+import type { SilentLossOracle } from "./silent-loss-oracle.ts";
 import type { Writers } from "./write-clients.ts";
 
 const BUILT = `${DATA}/recovering/member`;
@@ -34,13 +34,13 @@ const MERGES = {
 export class Operator {
   readonly #deployment: Deployment;
   readonly #writers: Writers;
-  readonly #loss: SilentLoss;
+  readonly #loss: SilentLossOracle;
   /** The members when the last incident was settled. */
   #settledIds: readonly bigint[] = [];
   /** The members that were gone by then. */
   readonly #formerIds = new Set<bigint>();
 
-  constructor(deployment: Deployment, writers: Writers, loss: SilentLoss) {
+  constructor(deployment: Deployment, writers: Writers, loss: SilentLossOracle) {
     this.#deployment = deployment;
     this.#writers = writers;
     this.#loss = loss;
@@ -63,7 +63,7 @@ export class Operator {
 
   /** Restores a backup at a machine while all members are stopped, so that no lock can be taken. */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
-    const old = at.directory.roster!;
+    const old = at.directory.memberCache!;
     const own = old.members.find(({ id }) => id === old.memberId)!;
     this.#deployment.sim.trace.line(at.name, () => "gets the command RESTORE");
     await this.#build(
@@ -97,8 +97,9 @@ export class Operator {
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
     // A power failure may have undone a quarantine, so that an old member has called once more after its merge.
-    const left = (await this.#mergeAll(all)) ? await this.#loss.judge(all) : [];
-    if (left.length > 0) throw sim.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
+    const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
+    if (left.length > 0)
+      throw sim.verdict.violate("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
     const ids = all.map(({ server }) => server!.memberId);
     for (const id of this.#settledIds) if (!ids.includes(id)) this.#formerIds.add(id);
     this.#settledIds = ids;
@@ -107,12 +108,12 @@ export class Operator {
   /** Resolves with why the command is rejected, or with null. */
   async #recover(at: Machine, backup: Copy | null, rng: Prng): Promise<string | null> {
     const deployment = this.#deployment;
-    const old = at.directory.roster;
+    const old = at.directory.memberCache;
     const own = old?.members.find(({ id }) => id === old.memberId);
     if (old === null || own === undefined || at.running === null) return "the member here does not tell how it is";
     const copy = backup ?? (await readCopy(deployment, at));
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
-    const running = await this.#look(at, old);
+    const running = await this.#collectReports(at, old);
     if (!running.has(own)) return "the member here does not tell how it is";
     const objection = [...running.values()].map((report) => objectionOf(report, copy)).find((each) => each !== null);
     if (backup === null && objection !== undefined) return objection;
@@ -131,21 +132,21 @@ export class Operator {
     stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
     if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
     await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, at.node.disk) === null);
-    return at.directory.roster?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
+    return at.directory.memberCache?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
   }
 
   async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, rng: Prng): Promise<void> {
     const { disk } = at.node;
-    const bench = new Workbench(this.#deployment.sim, rng);
-    const copy = { ...options.copy, snapshotPath: bench.putSnapshot(options.copy.file) };
-    const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(rng), bench.wallMs);
+    const tools = new OfflineTools(this.#deployment.sim, rng);
+    const copy = { ...options.copy, snapshotPath: tools.putSnapshot(options.copy.file) };
+    const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(rng), tools.wallMs);
     removeAll(disk, BUILT);
     makeDurably(disk, BUILT);
-    await bench.build(contents, bootstrap, disk, BUILT);
+    await tools.build(contents, bootstrap, disk, BUILT);
   }
 
   /** The reports of the members that answer. */
-  async #look(at: Machine, { clusterId, members }: Roster): Promise<Map<Member, SelfReport>> {
+  async #collectReports(at: Machine, { clusterId, members }: Roster): Promise<Map<Member, SelfReport>> {
     const report = ({ running }: Machine): SelfReport | null =>
       running?.clusterId === idText(clusterId) ? running.report() : null;
     const reports = await Promise.all(members.map(({ peerUrls }) => this.#request(at, peerUrls, report)));
@@ -155,44 +156,45 @@ export class Operator {
   async #hasSuccessor(at: Machine, { clusterId, memberId, members }: Roster): Promise<boolean> {
     const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: at.url, position: "" };
     const ask = ({ peerUrls }: Member) =>
-      this.#request(at, peerUrls, ({ running }) => running?.newsFor(sender) ?? null);
+      this.#request(at, peerUrls, ({ running }) => running?.supersessionFor(sender) ?? null);
     return (await Promise.all(members.map(ask))).some((news) => news !== null);
   }
 
   /** Lets the oracle judge, and follows each finding. Resolves with whether there was one. */
   async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
-    const holdings = await this.#loss.judge(survivors);
-    for (const finding of new Set(holdings.map((each) => each.finding))) {
+    const unmergedCopies = await this.#loss.validate(survivors);
+    for (const finding of new Set(unmergedCopies.map((each) => each.finding))) {
       await this.#merge(
         survivors,
-        holdings.filter((each) => each.finding === finding),
+        unmergedCopies.filter((each) => each.finding === finding),
       );
     }
-    return holdings.length > 0;
+    return unmergedCopies.length > 0;
   }
 
-  /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
-  async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
+  /** `unmergedCopies` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
+  async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
-    const { finding } = holdings[0]!;
+    const { finding } = unmergedCopies[0]!;
     const machine =
-      holdings.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ?? holdings[0]!.machine;
+      unmergedCopies.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ??
+      unmergedCopies[0]!.machine;
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
     const currentIds = survivors.map(({ server }) => idText(server!.memberId));
-    const recordsOf = ({ roster }: Holding) => recordsOfCopy(records, roster!, currentIds);
+    const recordsOf = ({ roster }: UnmergedCopy) => recordsOfCopy(records, roster!, currentIds);
     const isDiverged = finding.memberId !== undefined;
-    const isMeant = (each: Holding): boolean =>
+    const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
     // A machine may have quarantined an earlier member of the same cluster, whose term is the later one if a forced start lies between.
-    const age = ({ roster }: Holding): number => Number(this.#formerIds.has(roster!.memberId));
-    const meant = holdings.filter((each) => each.machine === machine && isMeant(each));
+    const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
+    const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;
-    const { node } = await this.#writers.insist(survivors);
+    const { node } = await this.#writers.writeUntilAcknowledged(survivors);
     const record = isDiverged ? null : recordsOf(copy)[0]!;
     const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);
     sim.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
     sim.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
-    await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
+    await Promise.all(keys.map((key) => this.#writers.writeUntilAcknowledged(survivors, key)));
     if (isDiverged) return void writeMarker(DATA, "merged", "", machine.directory.files);
     for (const { clusterId, peerUrl } of recordsOf(copy))
       for (const { directory } of all)
@@ -222,7 +224,7 @@ function isOneCluster(machines: readonly Machine[]): boolean {
 /** Whether each of these running members has exactly the others as voters, and has written that down. */
 function isComplete(machines: readonly Machine[]): boolean {
   return machines.every(({ directory }) => {
-    const voters = directory.roster?.members.filter(({ isLearner }) => !isLearner) ?? [];
+    const voters = directory.memberCache?.members.filter(({ isLearner }) => !isLearner) ?? [];
     return (
       voters.length === machines.length &&
       machines.every(({ server, url }) =>

@@ -4,55 +4,55 @@
  */
 import type { Finding } from "@quorate/health";
 import { keysOf } from "../recovery/snapshot-file.ts";
-import { type Holding, holdingsOf, status } from "./cluster-status.ts";
+import { status, type UnmergedCopy, unmergedCopiesOf } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
 
-export class SilentLoss {
+export class SilentLossOracle {
   readonly #deployment: Deployment;
   readonly #writers: Writers;
   /** For each restore, the cluster that it has replaced and the keys of its backup. */
   readonly #restores: { readonly clusterId: string; readonly keys: ReadonlySet<string> }[] = [];
-  readonly #givenUp = new Set<AcknowledgedWrite>();
+  readonly #discarded = new Set<AcknowledgedWrite>();
 
   constructor(deployment: Deployment, writers: Writers) {
     this.#deployment = deployment;
     this.#writers = writers;
     // The replaced cluster may go on until it is fenced.
     writers.onAcknowledged.push((write) => {
-      const isGivenUp = this.#restores.some(
+      const isDiscarded = this.#restores.some(
         ({ clusterId, keys }) => clusterId === write.server.clusterId && !keys.has(write.key),
       );
-      if (isGivenUp) this.#givenUp.add(write);
+      if (isDiscarded) this.#discarded.add(write);
     });
   }
 
   /** A backup with these keys is put in the place of this cluster. */
   declareRestore(clusterId: string, keys: ReadonlySet<string>): void {
     this.#restores.push({ clusterId, keys });
-    for (const write of this.#writers.acknowledged) if (!keys.has(write.key)) this.#givenUp.add(write);
+    for (const write of this.#writers.acknowledged) if (!keys.has(write.key)) this.#discarded.add(write);
   }
 
   /**
    * Call when these machines serve one cluster, and all others have been fenced. Resolves with the directories that the findings point to,
    * or rejects with a Violation.
    */
-  async judge(survivors: readonly Machine[]): Promise<Holding[]> {
+  async validate(survivors: readonly Machine[]): Promise<UnmergedCopy[]> {
     const deployment = this.#deployment;
     const { sim } = deployment;
-    const due = this.#writers.acknowledged.filter((write) => !this.#givenUp.has(write));
+    const due = this.#writers.acknowledged.filter((write) => !this.#discarded.has(write));
     // A member that has just acknowledged a write has applied all earlier ones.
-    const { node } = await this.#writers.insist(survivors);
+    const { node } = await this.#writers.writeUntilAcknowledged(survivors);
     const surviving = new Set(keysOf(node.member.state.store).map(({ key }) => key));
     const findings = status(deployment, node.member);
-    const holdings = await holdingsOf(deployment, findings);
+    const unmergedCopies = await unmergedCopiesOf(deployment, findings);
     const missing = due.filter(({ key }) => !surviving.has(key));
-    const lost = missing.filter(({ key }) => !holdings.some(({ keys }) => keys.has(key)));
+    const lost = missing.filter(({ key }) => !unmergedCopies.some(({ keys }) => keys.has(key)));
     if (missing.length > 0) sim.count("writesHeldElsewhere", missing.length);
-    if (lost.length === 0) return holdings;
+    if (lost.length === 0) return unmergedCopies;
     const rule = "an acknowledged write is in the surviving history, or status names the member that holds it";
-    throw sim.verdict.broken(
+    throw sim.verdict.violate(
       "no-silent-loss",
       rule,
       `${describeLoss(lost)}; status says: ${describeFindings(findings)}`,

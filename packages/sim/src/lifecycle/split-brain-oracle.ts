@@ -16,7 +16,7 @@ import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
 
 const RIVALS_MEET_WITHIN_MS = 15_000;
 
-export class SplitBrain {
+export class SplitBrainOracle {
   readonly #deployment: Deployment;
   /** In the order in which they have taken their first writes. */
   readonly #clusters: string[] = [];
@@ -38,8 +38,8 @@ export class SplitBrain {
     this.#latest.set(write.machine, write);
     for (const other of this.#latest.values()) {
       const newerBy = this.#clusters.indexOf(cluster) - this.#clusters.indexOf(other.cluster);
-      if (newerBy > 0) this.#judge(other, write);
-      else if (newerBy < 0) this.#judge(write, other);
+      if (newerBy > 0) this.#validate(other, write);
+      else if (newerBy < 0) this.#validate(write, other);
       else if (other !== write && other.server.memberId === write.server.memberId) this.#judgeCopies(other, write);
     }
   }
@@ -48,10 +48,10 @@ export class SplitBrain {
   #judgeCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;
     const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;
-    throw this.#deployment.sim.verdict.broken("no-split-brain", "no two processes run as one member", detail);
+    throw this.#deployment.sim.verdict.violate("no-split-brain", "no two processes run as one member", detail);
   }
 
-  #judge(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
+  #validate(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
     const { sim, network, healedMs } = this.#deployment;
     const { electionMs, network: pace } = sim.config;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
@@ -70,6 +70,6 @@ export class SplitBrain {
       ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,
     );
     const rule = "at most one cluster of a lineage takes writes once its members can talk";
-    throw sim.verdict.broken("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
+    throw sim.verdict.violate("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
   }
 }

@@ -15,7 +15,7 @@ export interface AcknowledgedWrite {
   readonly sentMs: number;
 }
 
-const PATIENCE_TIMEOUTS = 3;
+const DEADLINE_TIMEOUTS = 3;
 
 export class Writers {
   /** In the order of their answers. */
@@ -53,7 +53,7 @@ export class Writers {
         "/etcdserverpb.KV/Put",
         PutRequest,
         request,
-        PATIENCE_TIMEOUTS * sim.config.electionMs,
+        DEADLINE_TIMEOUTS * sim.config.electionMs,
         ({ bytes }) => {
           sim.time.wantMicrotasks();
           resolve(bytes !== null);
@@ -70,7 +70,7 @@ export class Writers {
   }
 
   /** Resolves once one of these machines has acknowledged a write, with that machine. */
-  async insist(machines: readonly Machine[], key?: string): Promise<Machine> {
+  async writeUntilAcknowledged(machines: readonly Machine[], key?: string): Promise<Machine> {
     const deployment = this.#deployment;
     let found: Machine | null = null;
     let isWriting = false;

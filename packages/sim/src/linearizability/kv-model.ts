@@ -36,16 +36,16 @@ export interface KeyState {
 
 /** The model of one key. `operations` are all operations on it. */
 export function keyModel(operations: readonly Operation[]): Model<Operation, KeyState> {
-  const told = valuesTold(operations);
+  const observed = observedValues(operations);
   return {
     ...key,
-    effect: ({ input }) => effect(input, told),
+    effect: ({ input }) => effect(input, observed),
     // Follows the log's order where answers show it: a read comes after the write whose revision it saw. A write of unknown
     // outcome is saved for the answer that has its value, if another one serves as well here.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)
-        : told.has(valueWritten(op.input) ?? "")
+        : observed.has(valueWritten(op.input) ?? "")
           ? 1
           : 0,
   };
@@ -97,18 +97,18 @@ const key: Omit<Model<Operation, KeyState>, "effect" | "rank"> = {
 };
 
 /** The values that answers or comparisons contain. No answer can tell the others from one another. */
-function valuesTold(operations: readonly Operation[]): Set<string> {
-  const told = new Set<string>();
+function observedValues(operations: readonly Operation[]): Set<string> {
+  const observed = new Set<string>();
   for (const { input, output } of operations) {
-    if (output !== null && "found" in output && output.found !== null) told.add(output.found.value);
-    if (input.kind === "txn" && input.compare.target === "value") told.add(input.compare.value);
+    if (output !== null && "found" in output && output.found !== null) observed.add(output.found.value);
+    if (input.kind === "txn" && input.compare.target === "value") observed.add(input.compare.value);
   }
-  return told;
+  return observed;
 }
 
-function effect(input: KvInput, told: ReadonlySet<string>): string {
+function effect(input: KvInput, observed: ReadonlySet<string>): string {
   const written = valueWritten(input);
-  const value = written === null ? "delete" : told.has(written) ? `put ${written}` : "put";
+  const value = written === null ? "delete" : observed.has(written) ? `put ${written}` : "put";
   if (input.kind !== "txn") return input.kind === "get" ? "get" : value;
   const { compare } = input;
   return `${compare.target} ${compare.target === "mod" ? compare.modRevision : compare.value} ${value}`;

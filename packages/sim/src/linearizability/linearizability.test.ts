@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { checkKv } from "./kv-model.ts";
 import type { Compare, Found, KvInput, KvOutput, Operation } from "./operation.ts";
 import { isLinearizable } from "./testing/exhaustive-checker.ts";
-import { makeHistory, seeded } from "./testing/random-history.ts";
+import { generateHistory, seeded } from "./testing/random-history.ts";
 
 let client = 0;
 
@@ -121,55 +121,55 @@ describe("linearizability of one key", () => {
   });
 
   it("agrees with the exhaustive twin on small histories, straight and bent", () => {
-    let refused = 0;
+    let rejected = 0;
     let count = 0;
     const seeds = fc.record({ seed: fc.integer({ min: 1, max: 2 ** 30 }), bends: fc.integer({ min: 0, max: 2 }) });
     fc.assert(
       fc.property(seeds, ({ seed, bends }) => {
         const random = seeded(seed);
         const options = { operationCount: 6, keyCount: 1, clientCount: 3, unknownShare: 0.3, valueCount: 2 };
-        let { operations } = makeHistory(options, random);
-        for (let i = 0; i < bends; i++) operations = bend(operations, random);
+        let { operations } = generateHistory(options, random);
+        for (let i = 0; i < bends; i++) operations = mutate(operations, random);
         const expected = isLinearizable(operations);
         if (bends === 0) assert.equal(expected, true);
         count++;
-        if (!expected) refused++;
+        if (!expected) rejected++;
         assert.equal(checkKv(operations).kind, expected ? "ok" : "illegal");
       }),
       { numRuns: 1500, seed: 7 },
     );
     assert.ok(
-      refused > count / 5 && refused < (count * 4) / 5,
-      `${refused} of ${count} were refused: a lopsided trial`,
+      rejected > count / 5 && rejected < (count * 4) / 5,
+      `${rejected} of ${count} were refused: a lopsided trial`,
     );
   });
 });
 
 /** Changes one answer by a little, or swaps when two operations happened. */
-function bend(operations: readonly Operation[], random: () => number): Operation[] {
-  const bent = [...operations];
-  const i = Math.floor(random() * bent.length);
-  const operation = bent[i]!;
+function mutate(operations: readonly Operation[], random: () => number): Operation[] {
+  const mutated = [...operations];
+  const i = Math.floor(random() * mutated.length);
+  const operation = mutated[i]!;
   const { output } = operation;
   if (output === null) {
-    bent[i] = { ...operation, call: operation.call + Math.floor(random() * 10) };
+    mutated[i] = { ...operation, call: operation.call + Math.floor(random() * 10) };
   } else if (random() < 0.4) {
     const shift = Math.floor(random() * 9) - 4;
-    bent[i] = { ...operation, call: operation.call + shift, return: operation.return! + shift };
+    mutated[i] = { ...operation, call: operation.call + shift, return: operation.return! + shift };
   } else if (random() < 0.5) {
-    bent[i] = {
+    mutated[i] = {
       ...operation,
       output: { ...output, revision: Math.max(1, output.revision + (random() < 0.5 ? 1 : -1)) },
     };
   } else if (output.kind === "delete") {
-    bent[i] = { ...operation, output: { ...output, deleted: 1 - output.deleted } };
+    mutated[i] = { ...operation, output: { ...output, deleted: 1 - output.deleted } };
   } else if (output.kind === "txn") {
-    bent[i] = { ...operation, output: { ...output, succeeded: !output.succeeded, found: null } };
+    mutated[i] = { ...operation, output: { ...output, succeeded: !output.succeeded, found: null } };
   } else if (output.kind === "get") {
     const found = output.found === null ? at("v0", 2) : random() < 0.5 ? null : at("v1", output.found.modRevision);
-    bent[i] = { ...operation, output: { ...output, found } };
+    mutated[i] = { ...operation, output: { ...output, found } };
   }
-  return bent;
+  return mutated;
 }
 
 describe("linearizability of a whole history", () => {
@@ -192,7 +192,7 @@ describe("linearizability of a whole history", () => {
 
   it("says unknown when the budget is spent, and illegal all the same if another key is", () => {
     const options = { operationCount: 200, keyCount: 1, clientCount: 8, unknownShare: 0.1, valueCount: 2 };
-    const { operations } = makeHistory(options, seeded(3));
+    const { operations } = generateHistory(options, seeded(3));
     assert.deepEqual(checkKv(operations, { budgetPerKey: 50 }), { kind: "unknown", key: "k0", steps: 51 });
     const verdict = checkKv([...operations, ...illegal["a stale read"]!], { budgetPerKey: 50 });
     assert.equal(verdict.kind === "illegal" && verdict.key, "k");
@@ -200,7 +200,7 @@ describe("linearizability of a whole history", () => {
 
   it("decides 100,000 operations on 50 keys, some of unknown outcome, with hardly a wrong turn", () => {
     const options = { operationCount: 100_000, keyCount: 50, clientCount: 20, unknownShare: 0.05, valueCount: 0 };
-    const verdict = checkKv(makeHistory(options, seeded(1)).operations);
+    const verdict = checkKv(generateHistory(options, seeded(1)).operations);
     assert.equal(verdict.kind, "ok");
     // A step for each would be perfect; what a lost write left behind takes a search.
     assert.ok(verdict.steps < 400_000, `${verdict.steps} steps`);
@@ -208,7 +208,7 @@ describe("linearizability of a whole history", () => {
 
   it("finds the one stale read among 20,000 operations", () => {
     const options = { operationCount: 20_000, keyCount: 10, clientCount: 10, unknownShare: 0.01, valueCount: 0 };
-    const { operations } = makeHistory(options, seeded(2));
+    const { operations } = generateHistory(options, seeded(2));
     const reads = operations.filter(({ output }) => output?.kind === "get" && output.found !== null);
     const early = reads[Math.floor(reads.length / 4)]!;
     const late = reads.findLast(({ input, call }) => input.key === early.input.key && call > early.return!)!;

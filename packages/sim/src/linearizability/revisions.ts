@@ -109,8 +109,11 @@ export function checkAgainstEvents(history: readonly Operation[], events: readon
     } else {
       const last = lastUpTo(byKey.get(input.key) ?? [], output.revision);
       const truth = last === null || last.value === null ? null : { value: last.value, modRevision: last.revision };
-      const told = toldBy(operation);
-      if (told !== undefined && (truth?.value !== told?.value || truth?.modRevision !== told?.modRevision)) {
+      const observed = observedBy(operation);
+      if (
+        observed !== undefined &&
+        (truth?.value !== observed?.value || truth?.modRevision !== observed?.modRevision)
+      ) {
         return illegal(`a read of what was ${describeFound(truth)} at its revision`, operation);
       }
     }
@@ -138,7 +141,7 @@ function foundBy({ output }: Operation): Found | null {
 }
 
 /** The key as an answer shows it that changed nothing; undefined if the answer does not show it. */
-function toldBy({ output }: Operation): Found | null | undefined {
+function observedBy({ output }: Operation): Found | null | undefined {
   switch (output?.kind) {
     case "get":
       return output.found;

@@ -19,13 +19,13 @@ export interface FirstFlags {
 }
 
 /** The start may have been let through only because nobody answered who knew better. The product promises nothing then. */
-export class StartCalledOff extends Error {}
+export class StartAborted extends Error {}
 
-export function isRefusedStart(error: unknown): boolean {
-  return error instanceof BootstrapError || error instanceof StartCalledOff;
+export function isRejectedStart(error: unknown): boolean {
+  return error instanceof BootstrapError || error instanceof StartAborted;
 }
 
-/** Rejects with an error that {@link isRefusedStart} accepts, or with a Violation. Never settles if the process ends meanwhile. */
+/** Rejects with an error that {@link isRejectedStart} accepts, or with a Violation. Never settles if the process ends meanwhile. */
 export async function discover(
   cluster: Cluster,
   node: SimNode,
@@ -48,7 +48,7 @@ export async function discover(
     const clientUrls = member.state.membership.member(node.id)?.clientUrls ?? [];
     return id !== node.id && clientUrls.length > 0 && flags.members.some((each) => each.id === id);
   };
-  const knowing = cluster.served().filter(knows);
+  const knowing = cluster.runningMembers().filter(knows);
   const witnesses = new Map(knowing.map((each) => [peerUrlOf(each.name), { witness: each, process: each.process }]));
   const deps = discoveryDepsOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps));
@@ -56,9 +56,9 @@ export async function discover(
     // It may have applied this member's removal before the question arrived.
     if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
-    throw cluster.sim.verdict.broken("membership", rule, `${node.name} starts, and ${url} knows`);
+    throw cluster.sim.verdict.violate("membership", rule, `${node.name} starts, and ${url} knows`);
   }
-  if (found.memberId !== node.id) throw new StartCalledOff("the member that answered had an old list");
+  if (found.memberId !== node.id) throw new StartAborted("the member that answered had an old list");
   return found;
 }
 
@@ -70,11 +70,11 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
   const ask = <Answer>(
     url: string,
     timeoutMs: number,
-    question: (requests: PeerRequests, asked: SimNode, answer: (answer: Answer) => void) => void,
+    request: (requests: PeerRequests, asked: SimNode, answer: (answer: Answer) => void) => void,
   ): Promise<Answer> =>
     new Promise((resolve, reject) => {
-      const asked = cluster.served().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
-      const limit = process.after(asked === undefined ? network.pace.delayMs : timeoutMs, () => {
+      const asked = cluster.runningMembers().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
+      const limit = process.after(asked === undefined ? network.conditions.delayMs : timeoutMs, () => {
         unanswered(url);
         reject(new Error("no answer"));
       });
@@ -84,9 +84,9 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
           limit.cancel();
           resolve(value);
         };
-        time.after(network.pace.delayMs, arrive, process);
+        time.after(network.conditions.delayMs, arrive, process);
       };
-      time.after(network.pace.delayMs, () => question(asked.requests!, asked, answer), asked.process);
+      time.after(network.conditions.delayMs, () => request(asked.requests!, asked, answer), asked.process);
     });
   const absent = (): never => {
     throw new Error("simulated machines are named by --initial-cluster");

@@ -5,17 +5,17 @@
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import type { Member } from "@quorate/membership";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
-import { discover, isRefusedStart } from "./cluster-discovery.ts";
+import { discover, isRejectedStart } from "./cluster-discovery.ts";
 
 /** How often a removed member dials the others, and the operator looks at its machine. */
-const LOOK_EVERY_MS = 200;
+const POLL_EVERY_MS = 200;
 
-export class Machines implements Actor {
+export class MachineProvisioning implements Actor {
   readonly #cluster: Cluster;
   readonly #history: MemberHistory;
   readonly #rng: Prng;
@@ -30,26 +30,26 @@ export class Machines implements Actor {
       sim.count(`changes ${change.kind}`);
       const voterCount = votersOf(this.#history.latest).length;
       sim.coverage.reach(`${change.kind} leaves ${voterCount} voters`);
-      cluster.moment(node, `${change.kind} is committed`);
+      cluster.trigger(node, `${change.kind} is committed`);
       if (change.kind === "add") this.#add(change.member, node.member.state.membership.clusterId);
       if (change.kind !== "remove") return;
       const removed = cluster.nodes.find(({ id }) => id === change.id)!;
       if (removed === node) sim.coverage.reach(`the leader removes itself, and leaves ${voterCount} voters`);
-      sim.time.after(0, () => this.#lookAtRemoved(removed));
+      sim.time.after(0, () => this.#pollRemoved(removed));
     });
   }
 
   opening(node: SimNode): void {
-    if (node.discover !== null) this.#cluster.serviceManager.excuse(node, isRefusedStart);
+    if (node.discover !== null) this.#cluster.serviceManager.allowFailure(node, isRejectedStart);
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const isLeft = this.#cluster.live().some((node) => this.#history.member(node.id) === undefined);
     return isLeft ? { oracle: "membership", rule: "removed members end", detail: this.#cluster.describe() } : null;
   }
 
-  awaitedToRest(): Awaited | null {
-    return this.awaitedToServe();
+  pendingForQuiescence(): PendingCondition | null {
+    return this.pendingForService();
   }
 
   #add({ id, peerUrls }: Member, clusterId: bigint): void {
@@ -58,7 +58,7 @@ export class Machines implements Actor {
     const node = cluster.addNode(new URL(peerUrls[0]!).hostname, identity);
     node.discover = (stored) => {
       // The operator takes the flags from the list of whichever member it asks.
-      const lists = cluster.served().map(({ member }) => member.state.membership.members());
+      const lists = cluster.runningMembers().map(({ member }) => member.state.membership.members());
       const list = this.#rng.pickIfAny(lists.filter((members) => members.some((each) => each.id === id)));
       return discover(cluster, node, { state: "existing", members: list ?? this.#history.latest.members }, stored);
     };
@@ -67,7 +67,7 @@ export class Machines implements Actor {
     cluster.serviceManager.startLater(node, timeouts * cluster.sim.config.electionMs);
   }
 
-  #lookAtRemoved(node: SimNode): void {
+  #pollRemoved(node: SimNode): void {
     const { sim, network, serviceManager } = this.#cluster;
     if (node.state === "retired") return;
     const hasEnded = node.machine.isRemoved && node.state === "down";
@@ -84,7 +84,7 @@ export class Machines implements Actor {
       return;
     }
     network.redial(node);
-    sim.time.after(LOOK_EVERY_MS, () => this.#lookAtRemoved(node));
+    sim.time.after(POLL_EVERY_MS, () => this.#pollRemoved(node));
   }
 
   /** The operator must not switch off one of two voters before the other has the removal for good (docs/guides/troubleshooting.md). */

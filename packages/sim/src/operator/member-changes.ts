@@ -54,7 +54,7 @@ export class MemberChanges implements Actor {
     if (sim.prngs.parameter("learners vote in the end", [true, true, false])) operator.promoteLearners();
   }
 
-  moment(node: SimNode, name: string): void {
+  trigger(node: SimNode, name: string): void {
     if (name !== "elected") return;
     const { sim } = this.#cluster;
     for (const rng of this.#waiting.splice(0)) {
@@ -79,14 +79,14 @@ export class MemberChanges implements Actor {
     const { operator } = this.#cluster;
     const { requests, history } = operator;
     const { members, removed } = history.latest;
-    if (!operator.isFree) return;
+    if (!operator.allowsChanges) return;
     const learner = members.find((each) => each.isLearner);
     const anybody = (): NodeId => (rng.oneIn(8) ? rng.pick([NOBODY, ...removed]) : rng.pick(members).id);
-    const lot = rng.below(20);
-    if (lot < 3) this.#updateUrls(at, learner !== undefined && rng.oneIn(2) ? learner.id : anybody(), rng);
-    else if (lot < 5) requests.promote(at, rng.oneIn(2) ? NOBODY : anybody());
-    else if (lot < 6 && members.length < MEMBERS_MAX && rng.oneIn(3)) operator.exchange(rng.pick(members).id);
-    else if (lot < 13 && learner !== undefined) requests.promote(at, learner.id);
+    const roll = rng.below(20);
+    if (roll < 3) this.#updateUrls(at, learner !== undefined && rng.oneIn(2) ? learner.id : anybody(), rng);
+    else if (roll < 5) requests.promote(at, rng.oneIn(2) ? NOBODY : anybody());
+    else if (roll < 6 && members.length < MEMBERS_MAX && rng.oneIn(3)) operator.exchange(rng.pick(members).id);
+    else if (roll < 13 && learner !== undefined) requests.promote(at, learner.id);
     else if (members.length > this.#size - rng.below(2)) requests.remove(at, rng.oneIn(3) ? at.id : anybody());
     else requests.add(at, operator.newName(), !rng.oneIn(3));
   }
@@ -98,7 +98,7 @@ export class MemberChanges implements Actor {
     const learnerId = (): NodeId | undefined => history.latest.members.find((each) => each.isLearner)?.id;
     const ask = (request: (at: SimNode) => void): void => {
       const at = rng.pickIfAny(requests.reachable());
-      if (at !== null && operator.isFree && sim.phase === "faults") request(at);
+      if (at !== null && operator.allowsChanges && sim.phase === "faults") request(at);
     };
     const addLearner = (at: SimNode): void => requests.add(at, operator.newName(), true);
     if (history.latest.members.length > sim.config.memberCount + 1) return;

@@ -28,11 +28,11 @@ export interface OperatedCluster extends ClusterView {
   leader(): SimNode | null;
 }
 
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 /** After one of these answers a removal will never take effect. After any other error it still may. */
-const FINAL_REFUSALS: readonly string[] = [ERRORS.UnhealthyCluster.message, ERRORS.NotEnoughStartedMembers.message];
+const FINAL_REJECTIONS: readonly string[] = [ERRORS.UnhealthyCluster.message, ERRORS.NotEnoughStartedMembers.message];
 
-export class Requests {
+export class MembershipRequests {
   /** The number of calls that wait for their answers. */
   waitingCount = 0;
   readonly #cluster: OperatedCluster;
@@ -51,7 +51,7 @@ export class Requests {
   }
 
   /** Whether the member's removal was asked for and may still take effect, however long ago that was. */
-  mayGo(id: NodeId): boolean {
+  mayBeRemoved(id: NodeId): boolean {
     return (this.#removals.get(id) ?? 0) > 0;
   }
 
@@ -79,7 +79,7 @@ export class Requests {
     const isUnsafe = id === at.id && this.#leavesNoMajority(at, (voters) => voters.filter((each) => each !== id));
     this.#removals.set(id, (this.#removals.get(id) ?? 0) + 1);
     this.#call(at, what, "Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, ({ bytes, error }) => {
-      if (FINAL_REFUSALS.includes(error?.message ?? "")) this.#removals.set(id, this.#removals.get(id)! - 1);
+      if (FINAL_REJECTIONS.includes(error?.message ?? "")) this.#removals.set(id, this.#removals.get(id)! - 1);
       if (bytes === null) return;
       if (isUnsafe) this.#fail("the strict check refuses a change that leaves no majority connected", what);
       this.#expect(what, (change) => change.kind === "remove" && change.id === id);
@@ -128,17 +128,17 @@ export class Requests {
     method: string,
     type: MessageType<Request>,
     request: Init<Request>,
-    judge: (result: CallResult) => void,
+    validate: (result: CallResult) => void,
   ): void {
     const { sim, calls } = this.#cluster;
     sim.trace.line("op", () => `asks ${at.name} to ${what}`);
     if (this.waitingCount++ > 0) sim.coverage.reach(`${method} beside another request of the operator`);
-    calls.call(at, `/etcdserverpb.${method}`, type, request, PATIENCE_MS, (result) => {
+    calls.call(at, `/etcdserverpb.${method}`, type, request, TIMEOUT_MS, (result) => {
       this.waitingCount--;
       sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
-      judge(result);
+      validate(result);
     });
-    this.#cluster.moment(at, `${method} is asked`);
+    this.#cluster.trigger(at, `${method} is asked`);
   }
 
   #expect(what: string, isIt: (change: MembershipChange) => boolean): void {
@@ -147,6 +147,6 @@ export class Requests {
   }
 
   #fail(rule: string, what: string): never {
-    throw this.#cluster.sim.verdict.broken("membership", rule, `the request to ${what} has succeeded`);
+    throw this.#cluster.sim.verdict.violate("membership", rule, `the request to ${what} has succeeded`);
   }
 }

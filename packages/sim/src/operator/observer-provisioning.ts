@@ -8,7 +8,7 @@ import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
 
-export class Observers implements Actor {
+export class ObserverProvisioning implements Actor {
   readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
@@ -31,8 +31,8 @@ export class Observers implements Actor {
   }
 
   /** Gives new flags to those whose members have all been replaced while they were away. */
-  awaitedToServe(): null {
-    const { lines, serviceManager, sim, observers } = this.#cluster;
+  pendingForService(): null {
+    const { streams: lines, serviceManager, sim, observers } = this.#cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {
       sim.count("observersStranded");
       serviceManager.stop(node, 0);

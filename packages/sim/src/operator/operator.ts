@@ -11,38 +11,38 @@
 import { type MemberState, memberStatesOf, nextStep, type ReportedMember } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { MemberHistory, votersOf } from "../oracles/member-history.ts";
-import { type OperatedCluster, Requests } from "./membership-requests.ts";
+import { MembershipRequests, type OperatedCluster } from "./membership-requests.ts";
 
 export class Operator implements Actor {
   readonly history: MemberHistory;
-  readonly requests: Requests;
+  readonly requests: MembershipRequests;
   /** The highest number in the name of a machine so far. */
   nameCount: number;
   readonly #cluster: OperatedCluster;
   readonly #writtenOff = new Set<NodeId>();
   /** The peer URLs of those that should vote in the end, and the ids of those that should be gone. */
-  readonly #comes = new Set<string>();
-  readonly #goes = new Set<NodeId>();
+  readonly #toAdd = new Set<string>();
+  readonly #toRemove = new Set<NodeId>();
   #isPlanning = false;
 
   constructor(cluster: OperatedCluster) {
     this.#cluster = cluster;
     this.history = new MemberHistory(cluster);
-    this.requests = new Requests(cluster, this.history);
+    this.requests = new MembershipRequests(cluster, this.history);
     this.nameCount = cluster.nodes.length;
     this.history.onChange.push((change) => {
-      if (change.kind === "remove" && this.#goes.delete(change.id)) cluster.sim.count("replaced");
+      if (change.kind === "remove" && this.#toRemove.delete(change.id)) cluster.sim.count("replaced");
       if (change.kind === "remove") this.#writtenOff.delete(change.id);
       if (change.kind === "promote")
-        for (const url of this.history.member(change.id)!.peerUrls) this.#comes.delete(url);
+        for (const url of this.history.member(change.id)!.peerUrls) this.#toAdd.delete(url);
     });
   }
 
   /** Whether members may be added and removed at will. */
-  get isFree(): boolean {
+  get allowsChanges(): boolean {
     return this.#writtenOff.size === 0 && !this.#isPlanning;
   }
 
@@ -68,8 +68,8 @@ export class Operator implements Actor {
         each !== node &&
         votersOf(this.history.latest).includes(each.id) &&
         !this.#writtenOff.has(each.id) &&
-        !this.#goes.has(each.id) &&
-        !this.requests.mayGo(each.id) &&
+        !this.#toRemove.has(each.id) &&
+        !this.requests.mayBeRemoved(each.id) &&
         each.state === "up" &&
         each.member.state.backend.flushedIndex >= index,
     );
@@ -95,11 +95,11 @@ export class Operator implements Actor {
 
   /** Has a new member take the place of this one, which may be well. */
   exchange(id: NodeId): void {
-    if (this.#goes.has(id)) return;
+    if (this.#toRemove.has(id)) return;
     const name = this.newName();
     this.#cluster.sim.trace.line("op", () => `begins to replace ${this.#cluster.nameOf(id)} by ${name}`);
-    this.#goes.add(id);
-    this.#comes.add(peerUrlOf(name));
+    this.#toRemove.add(id);
+    this.#toAdd.add(peerUrlOf(name));
     this.promoteLearners();
   }
 
@@ -110,26 +110,26 @@ export class Operator implements Actor {
     this.#cluster.sim.time.after(0, () => this.#plan());
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     if (!this.#isPlanning && this.requests.waitingCount === 0) return null;
-    const goes = [...this.#goes].map((id) => this.#cluster.nameOf(id));
-    const detail = `[${[...this.#comes]}] should come and [${goes}] should go`;
+    const goes = [...this.#toRemove].map((id) => this.#cluster.nameOf(id));
+    const detail = `[${[...this.#toAdd]}] should come and [${goes}] should go`;
     return { oracle: "liveness", rule: "members are replaced and promoted once all is well", detail };
   }
 
-  awaitedToRest(): Awaited | null {
-    return this.awaitedToServe();
+  pendingForQuiescence(): PendingCondition | null {
+    return this.pendingForService();
   }
 
   #plan(): void {
     const { time, config } = this.#cluster.sim;
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
-      if (isLearner && !this.#goes.has(id)) this.#comes.add(peerUrls[0]!);
+      if (isLearner && !this.#toRemove.has(id)) this.#toAdd.add(peerUrls[0]!);
     }
     // A learner that was removed meanwhile, and whose place nobody has to take, is not added again.
-    const owed = [...this.#comes].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
-    for (const url of this.#comes) if (!owed.includes(url)) this.#comes.delete(url);
-    this.#isPlanning = this.#comes.size + this.#goes.size > 0;
+    const owed = [...this.#toAdd].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
+    for (const url of this.#toAdd) if (!owed.includes(url)) this.#toAdd.delete(url);
+    this.#isPlanning = this.#toAdd.size + this.#toRemove.size > 0;
     if (!this.#isPlanning) return;
     if (this.requests.waitingCount === 0) this.#takeStep();
     time.after(config.electionMs / 2, () => this.#plan());
@@ -143,7 +143,7 @@ export class Operator implements Actor {
     const at = this.#cluster.sim.prngs.get("replacing").pickIfAny(voters.filter((node) => node !== leader));
     const asked = at ?? voters[0];
     if (asked === undefined) return;
-    const step = nextStep(this.#seatsAt(asked), { toAdd: [...this.#comes], toRemove: [...this.#goes].map(idText) });
+    const step = nextStep(this.#seatsAt(asked), { toAdd: [...this.#toAdd], toRemove: [...this.#toRemove].map(idText) });
     const idOf = (seat: MemberState): NodeId => BigInt(`0x${seat.id}`);
     if (step.kind === "add") requests.add(asked, new URL(step.peerUrl).hostname, true);
     else if (step.kind === "promote") requests.promote(asked, idOf(step.member));

@@ -7,7 +7,7 @@
  */
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, differenceOf, imageOf } from "../cluster/disk-image.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -18,9 +18,9 @@ const OLD = { server: "3.6.5", cluster: "3.6.0" };
 const NEW = { server: "3.7.1", cluster: "3.7.0" };
 /** No cluster here is ever one minor version above these. */
 const BAD_TARGETS = ["3.4", "3.7", "3.8", "soon"];
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 
-export class Versions implements Actor {
+export class VersionUpgrades implements Actor {
   readonly #cluster: Cluster;
   /** The founders that have never had the new version. */
   readonly #neverNew = new Set<SimNode>();
@@ -47,7 +47,7 @@ export class Versions implements Actor {
     const before = this.#mistakes.delete(node) ? imageOf(node.disk) : null;
     // A member that was rolled back may meet a higher version in its database or its log. Then it gets the new server again.
     if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
-    this.#cluster.serviceManager.excuse(node, (error) => {
+    this.#cluster.serviceManager.allowFailure(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
       if (before !== null) this.#checkUntouched(node, before);
       this.#cluster.sim.count("tooOldRefused");
@@ -57,10 +57,10 @@ export class Versions implements Actor {
   }
 
   started(node: SimNode): void {
-    this.ran(node);
+    this.afterEvent(node);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const { options, state } = node.member;
     // A member that stops may still finish installing a snapshot from such a cluster.
     if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
@@ -74,20 +74,20 @@ export class Versions implements Actor {
   }
 
   /** A downgrade that some member has not made is cancelled, since no member can join before it has ended. */
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const leader = this.#cluster.leader();
     if (leader === null || leader.member.state.membership.downgradeTarget === null) return null;
     if (this.#cluster.live().some((node) => node.serverVersion === NEW.server)) this.#cancel(leader);
-    return this.#awaited("a downgrade ends once all is well");
+    return this.#pending("a downgrade ends once all is well");
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const due = this.#lowest().cluster;
-    const isSettled = this.#cluster.served().every(({ member: { state } }) => {
+    const isSettled = this.#cluster.runningMembers().every(({ member: { state } }) => {
       return state.membership.clusterVersion === due && state.storageVersion === due;
     });
     const rule = "at rest the cluster and all storages have the version of the oldest member";
-    return this.awaitedToServe() ?? (isSettled ? null : this.#awaited(rule));
+    return this.pendingForService() ?? (isSettled ? null : this.#pending(rule));
   }
 
   #step(rng: Prng): void {
@@ -129,7 +129,7 @@ export class Versions implements Actor {
     const what = action === "CANCEL" ? "cancel the downgrade" : `${action.toLowerCase()} a downgrade to ${version}`;
     sim.trace.line("op", () => `asks ${at.name} to ${what}`);
     const request = { action: DowngradeAction[action], version };
-    calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, PATIENCE_MS, (result) => {
+    calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, TIMEOUT_MS, (result) => {
       sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
       done?.();
       if (result.bytes === null) return;
@@ -156,13 +156,13 @@ export class Versions implements Actor {
     return this.#cluster.live().some((node) => node.serverVersion === OLD.server) ? OLD : NEW;
   }
 
-  #awaited(rule: string): Awaited {
+  #pending(rule: string): PendingCondition {
     const describe = ({ name, serverVersion, member: { state } }: SimNode): string =>
       `${name} is ${serverVersion} in cluster ${state.membership.clusterVersion} with storage ${state.storageVersion}`;
-    return { oracle: "versions", rule, detail: this.#cluster.served().map(describe).join("; ") };
+    return { oracle: "versions", rule, detail: this.#cluster.runningMembers().map(describe).join("; ") };
   }
 
   #broken(rule: string, detail: string): Violation {
-    return this.#cluster.sim.verdict.broken("versions", rule, detail);
+    return this.#cluster.sim.verdict.violate("versions", rule, detail);
   }
 }

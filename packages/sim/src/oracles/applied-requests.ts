@@ -54,12 +54,12 @@ export class AppliedRequests {
     proposals.entryApplied = (idHigh, idLow, outcome) => {
       const entry = this.#entries.get(state.backend.appliedIndex);
       if (entry !== undefined) this.#entries.delete(entry.index);
-      if (entry !== undefined && this.isFirstEra) this.#tell(node, entry, outcome.error);
+      if (entry !== undefined && this.isFirstEra) this.#notify(node, entry, outcome.error);
       entryApplied(idHigh, idLow, outcome);
     };
   }
 
-  #tell(node: SimNode, { index, data }: Entry, error: ErrorKind | null): void {
+  #notify(node: SimNode, { index, data }: Entry, error: ErrorKind | null): void {
     const view = this.#view;
     view.decode(data, 0, data.length);
     const request: AppliedRequest = {

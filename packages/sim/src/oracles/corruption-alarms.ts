@@ -81,9 +81,9 @@ export class CorruptionAlarms implements Actor {
       isDone = true;
     };
     process.after(TIMEOUT_MS, () => end({ kind: "unreachable", message: "timed out" }));
-    const asked = this.#cluster.served().find((node) => node.id === id);
+    const asked = this.#cluster.runningMembers().find((node) => node.id === id);
     if (asked === undefined || !network.isConnected(from.id, id)) return;
-    const delayMs = (): number => network.pace.delayMs * sim.prngs.get("hashes").between(0, 4);
+    const delayMs = (): number => network.conditions.delayMs * sim.prngs.get("hashes").between(0, 4);
     asked.process.after(delayMs(), () => {
       if (asked.state === "up")
         asked.requests?.hashKv(revision, (answer) => process.after(delayMs(), () => end(answer)));
@@ -96,7 +96,7 @@ export class CorruptionAlarms implements Actor {
     const isMember = leader.member.state.membership.members().some(({ id }) => id === this.#differing?.id);
     if (!hasDiffering || !isMember) return;
     const detail = `${leader.name} finds all members equal, but ${this.#differing?.name} differs`;
-    throw sim.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
+    throw sim.verdict.violate("equal-state", "the corruption check does not pass while a member differs", detail);
   }
 
   #accused(leader: SimNode, id: bigint): void {
@@ -107,6 +107,6 @@ export class CorruptionAlarms implements Actor {
     sim.count("corruptionsFound");
     if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;
     const detail = `${leader.name}, checking ${this.#check}, accuses ${id === NOBODY_KNOWS ? "somebody" : name}`;
-    throw sim.verdict.broken("equal-state", "the corruption check accuses no member whose keys are right", detail);
+    throw sim.verdict.violate("equal-state", "the corruption check accuses no member whose keys are right", detail);
   }
 }

@@ -4,9 +4,9 @@
  */
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
 /** Snapshots on their way, a mending's directories, and a second database are the large things that may be left. */
 const TEMPORARY = /\/member\/(outgoing-|snap\/|mending\/|mended\/)/;
@@ -27,7 +27,7 @@ interface Written {
   readonly failed: Set<string>;
 }
 
-export class DiskAtRest implements Actor {
+export class DiskCleanup implements Actor {
   readonly #cluster: Cluster;
   readonly #written = new Map<SimNode, Written>();
   /** The flushed index of each database when it was first seen after the faults. Space comes back only after a commit. */
@@ -45,7 +45,7 @@ export class DiskAtRest implements Actor {
     const failed = new Set<string>();
     const written = { firstMark: markedIndex, highest, reached, failed };
     this.#written.set(node, written);
-    node.calls.watch((call, path, error) => {
+    node.diskCalls.watch((call, path, error) => {
       if (error !== null) failed.add(path);
       if (call !== "writeDurably") return;
       written.highest = Math.max(written.highest, raft.lastIndex);
@@ -53,17 +53,17 @@ export class DiskAtRest implements Actor {
     });
   }
 
-  awaitedToServe(): null {
-    for (const node of this.#cluster.fronts()) {
+  pendingForService(): null {
+    for (const node of this.#cluster.runningNodes()) {
       const { backend } = node.member.state;
       if (!this.#healedAt.has(backend)) this.#healedAt.set(backend, backend.flushedIndex);
     }
     return null;
   }
 
-  awaitedToRest(): Awaited | null {
-    for (const node of this.#cluster.fronts()) {
-      const [rule, detail] = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notGivenBack(node) ?? [];
+  pendingForQuiescence(): PendingCondition | null {
+    for (const node of this.#cluster.runningNodes()) {
+      const [rule, detail] = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notReclaimed(node) ?? [];
       if (rule !== undefined) return { oracle: "bounds", rule, detail: `${node.name} ${detail}` };
     }
     return null;
@@ -86,7 +86,7 @@ export class DiskAtRest implements Actor {
     return left.length === 0 ? null : ["no snapshot and no second database is left over", `has ${left.join(", ")}`];
   }
 
-  #notGivenBack(node: SimNode): [string, string] | null {
+  #notReclaimed(node: SimNode): [string, string] | null {
     const { state, walWriter: logWriter } = node.member;
     const { backend } = state;
     const { firstMark, reached } = this.#written.get(node)!;
@@ -100,7 +100,7 @@ export class DiskAtRest implements Actor {
     const hasCommitted = backend.flushedIndex > (this.#healedAt.get(backend) ?? backend.flushedIndex);
     const sizeBytes = backend.storage.sizeBytes();
     const droppedBytes = sizeBytes - backend.storage.sizeInUseBytes();
-    if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasRottenDatabase(node)) return null;
+    if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasCorruptDatabase(node)) return null;
     return ["the space of compacted revisions comes back", `keeps ${droppedBytes} of ${sizeBytes} bytes for nothing`];
   }
 }

@@ -9,26 +9,26 @@ import type { MemberParts } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
 import type { ClusterView } from "../cluster/hooks.ts";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
 
 /** One member's disk has to hold this. */
-interface Promised {
+interface DurableState {
   readonly log: DurableLog;
   /** A write of the log that has not been reported durable. Its first index is 0 if a snapshot replaces the log. */
   pending: { readonly firstIndex: number; readonly hardState: HardState | null } | null;
   /** The highest index that the database has called durable, or has shown at a start. */
   flushedIndex: number;
   /** Since the last start, another member's database may have taken the place of this one's. */
-  isMended: boolean;
+  isRepaired: boolean;
 }
 
 export class Durability {
   /** Gets the entries that have become durable in a log, and those that a start has found there. */
   onDurable: (id: NodeId, log: DurableLog, entries: readonly Entry[]) => void = () => {};
   readonly #cluster: ClusterView;
-  readonly #promised = new Map<NodeId, Promised>();
+  readonly #durable = new Map<NodeId, DurableState>();
   /** The flushed index of each database when a write or sync of it failed. */
   readonly #failedAt = new WeakMap<Backend, number>();
 
@@ -39,24 +39,24 @@ export class Durability {
 
   /** What the member's log holds durably; undefined before its first start. */
   logOf(id: NodeId): DurableLog | undefined {
-    return this.#promised.get(id)?.log;
+    return this.#durable.get(id)?.log;
   }
 
   /** The member's disk was lost or exchanged, so its next start may find anything. */
   forget(id: NodeId): void {
-    this.#promised.delete(id);
+    this.#durable.delete(id);
   }
 
   /** The member's log is about to take up the database of another member. */
-  mends(id: NodeId): void {
-    const promised = this.#promised.get(id);
-    if (promised !== undefined) promised.isMended = true;
+  beforeRepair(id: NodeId): void {
+    const promised = this.#durable.get(id);
+    if (promised !== undefined) promised.isRepaired = true;
   }
 
   /** The system reports a failed write or sync once and then forgets the bytes, so a second try that succeeds proves nothing. */
   started(node: SimNode): void {
     const failedSegments = new Set<string>();
-    node.calls.watch((call, path, error) => {
+    node.diskCalls.watch((call, path, error) => {
       if (call === "writeDurably" && failedSegments.has(path)) {
         throw this.#lost(node.id, "a log is not written after a failed write", `writes ${path} again`);
       }
@@ -75,20 +75,20 @@ export class Durability {
   /** Called when a member has opened its parts and done nothing with them yet. */
   opened(parts: MemberParts): void {
     const { id, logStorage, wal } = parts;
-    const promised = this.#promised.get(id) ?? {
+    const promised = this.#durable.get(id) ?? {
       log: new DurableLog(),
       pending: null,
       flushedIndex: 0,
-      isMended: false,
+      isRepaired: false,
     };
-    this.#promised.set(id, promised);
+    this.#durable.set(id, promised);
     this.#checkLog(parts, promised);
     this.#checkDatabase(parts, promised);
     const { log } = promised;
     const base = index(logStorage.firstIndex() - 1);
     const entries = logStorage.entries(index(base + 1), index(logStorage.lastIndex() + 1), Number.POSITIVE_INFINITY);
     promised.pending = null;
-    promised.isMended = false;
+    promised.isRepaired = false;
     log.restartAt(base, logStorage.term(base) ?? 0);
     log.append(entries ?? []);
     log.setHardState(logStorage.initialState().hardState);
@@ -96,8 +96,8 @@ export class Durability {
     this.#spyOnLog(wal, id, promised);
   }
 
-  ran(node: SimNode): void {
-    const promised = this.#promised.get(node.id);
+  afterEvent(node: SimNode): void {
+    const promised = this.#durable.get(node.id);
     const { backend } = node.member.state;
     if (promised === undefined || promised.flushedIndex === backend.flushedIndex) return;
     promised.flushedIndex = backend.flushedIndex;
@@ -107,21 +107,21 @@ export class Durability {
   }
 
   /** The log has everything that it ever reported as durable, except what an unfinished write replaced. */
-  #checkLog({ id, logStorage }: MemberParts, { log, pending, isMended }: Promised): void {
+  #checkLog({ id, logStorage }: MemberParts, { log, pending, isRepaired }: DurableState): void {
     if (pending !== null) log.truncate(pending.firstIndex);
     const { hardState } = logStorage.initialState();
     // Term 0: nothing was ever reported as durable, and the log has only what opening it wrote.
     const isOld = log.term === 0 || (hardState.term === log.term && hardState.vote === log.vote);
     const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
     // A database from a later term brings the log into that term.
-    const isRaised = isMended && hardState.term > log.term;
+    const isRaised = isRepaired && hardState.term > log.term;
     if (!isOld && !isNew && !isRaised) {
       throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
     // What follows an entry that differs from the committed one can never be committed.
     const base = index(logStorage.firstIndex() - 1);
-    if (isMended && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
+    if (isRepaired && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
       const found = logStorage.term(index(at));
       if (found === log.termAt(at)) continue;
@@ -130,12 +130,12 @@ export class Durability {
   }
 
   /** The database is not older than it was, and each of its records can be read. */
-  #checkDatabase({ id, state }: MemberParts, promised: Promised): void {
+  #checkDatabase({ id, state }: MemberParts, promised: DurableState): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
     // Rot in the last commit of a manifest looks like a commit that a crash has torn. The log has its entries.
-    if (this.#cluster.nodes.some((node) => node.id === id && hasRottenDatabase(node))) return;
-    if (flushedIndex < promised.flushedIndex && !promised.isMended) {
+    if (this.#cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
+    if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
       throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);
     }
     try {
@@ -145,7 +145,7 @@ export class Durability {
     }
   }
 
-  #spyOnLog(wal: MemberParts["wal"], id: NodeId, promised: Promised): void {
+  #spyOnLog(wal: MemberParts["wal"], id: NodeId, promised: DurableState): void {
     const { log } = promised;
     const save = wal.save.bind(wal);
     wal.save = (entries, hardState, done) => {
@@ -175,6 +175,6 @@ export class Durability {
   }
 
   #lost(id: NodeId, rule: string, detail: string, options?: ErrorOptions): Violation {
-    return this.#cluster.sim.verdict.broken("nothing-lost", rule, `${this.#cluster.nameOf(id)} ${detail}`, options);
+    return this.#cluster.sim.verdict.violate("nothing-lost", rule, `${this.#cluster.nameOf(id)} ${detail}`, options);
   }
 }

@@ -95,7 +95,7 @@ export class EqualState implements Actor {
       if (ledger.era === era) ledger.compactRevision = Math.max(ledger.compactRevision, revision);
       compacting(revision);
     };
-    this.ran(node);
+    this.afterEvent(node);
   }
 
   applying(node: SimNode, entry: Entry): void {
@@ -107,7 +107,7 @@ export class EqualState implements Actor {
     if (op === RaftOp.AuthRoleDelete) this.#roleDeletions.add(entry.index);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const watched = this.#running.get(node)!;
     const { store, backend } = node.member.state;
     if (backend.flushedIndex > node.raft.applied) this.#cluster.sim.coverage.reach("a part of a batch is flushed");
@@ -132,11 +132,11 @@ export class EqualState implements Actor {
     for (const [node, watched] of this.#running) {
       if (watched.era !== this.#ledger.era) continue;
       watched.store = null;
-      this.ran(node);
+      this.afterEvent(node);
       const { revision } = node.member.state.store;
       if (revision === this.#ledger.revision) continue;
       const detail = `${node.name} is at revision ${revision} of ${this.#ledger.revision}`;
-      throw this.#cluster.sim.verdict.broken("nothing-lost", "every member has every revision in the end", detail);
+      throw this.#cluster.sim.verdict.violate("nothing-lost", "every member has every revision in the end", detail);
     }
   }
 
@@ -167,7 +167,7 @@ export class EqualState implements Actor {
     if (known?.index === index && isSameList(known.events, events, isSameEvent)) return;
     const first = known === undefined ? "none" : `entry ${known.index}: ${describeEvents(known.events)}`;
     const detail = `makes revision ${revision} by entry ${index}: ${describeEvents(events)}; the first was ${first}`;
-    throw this.#broken("an entry has the same effect everywhere", node, detail);
+    throw this.#violation("an entry has the same effect everywhere", node, detail);
   }
 
   #compareTables(node: SimNode, state: Tables, tablesIndex: number): void {
@@ -179,13 +179,13 @@ export class EqualState implements Actor {
     const others = known.split("\n");
     const at = own.findIndex((line, number) => line !== others[number]);
     const detail = `has ${own[at]} after entry ${tablesIndex}, where there was ${others[at]}`;
-    throw this.#broken("leases, users, members, alarms and compactions are equal at equal index", node, detail);
+    throw this.#violation("leases, users, members, alarms and compactions are equal at equal index", node, detail);
   }
 
   #readBack(node: SimNode): void {
     const { store } = node.member.state;
     if (store.revision > this.#ledger.revision) {
-      throw this.#broken("revisions come from entries", node, `is at revision ${store.revision}`);
+      throw this.#violation("revisions come from entries", node, `is at revision ${store.revision}`);
     }
     this.#compareLeases(node, node.member.state);
     try {
@@ -206,7 +206,11 @@ export class EqualState implements Actor {
       const own = String([...lessor.keyTexts(id)].sort());
       const due = String(keys.filter(({ lease }) => lease === id).map(({ key }) => key));
       if (own === due) continue;
-      throw this.#broken("leases hold the keys that name them", node, `has [${own}] on lease ${id}, due is [${due}]`);
+      throw this.#violation(
+        "leases hold the keys that name them",
+        node,
+        `has [${own}] on lease ${id}, due is [${due}]`,
+      );
     }
   }
 
@@ -225,7 +229,7 @@ export class EqualState implements Actor {
         describeKey,
       );
     const detail = `has [${without(own, due)}] at revision ${revision}, due is [${without(due, own)}]`;
-    throw this.#broken("a database holds the keys that were applied", node, detail);
+    throw this.#violation("a database holds the keys that were applied", node, detail);
   }
 
   #compareLiveBytes(node: SimNode): void {
@@ -237,7 +241,7 @@ export class EqualState implements Actor {
     }
     if (index.liveBytes === dueBytes) return;
     const detail = `counts ${index.liveBytes} at revision ${revision}, due is ${dueBytes}`;
-    throw this.#broken("the quota counts the bytes of the live keys", node, detail);
+    throw this.#violation("the quota counts the bytes of the live keys", node, detail);
   }
 
   /** Compares every revision that can still be watched. */
@@ -257,12 +261,12 @@ export class EqualState implements Actor {
       const found = own.get(revision) ?? [];
       if (isSameList(found, events, isSameEvent)) continue;
       const detail = `has ${describeEvents(found)} as revision ${revision}, due is ${describeEvents(events)}`;
-      throw this.#broken("a database holds the history that is not compacted", node, detail);
+      throw this.#violation("a database holds the history that is not compacted", node, detail);
     }
   }
 
-  #broken(rule: string, node: SimNode, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+  #violation(rule: string, node: SimNode, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("equal-state", rule, `${node.name} ${detail}`);
   }
 }
 

@@ -10,11 +10,11 @@ import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 /** A commit waits for one step of tidying. Each renewal of a rotten manifest may repeat that step. */
-const TIDYING_STEPS_MAX = 4;
+const GC_STEPS_MAX = 4;
 /** A leader begins so many snapshots for a member in one term without hearing from it in between. */
 const UNANSWERED_SNAPSHOTS_MAX = 2;
 
-export class UpkeepRules implements Actor {
+export class FlushAndSnapshotBounds implements Actor {
   readonly #cluster: ClusterView;
 
   constructor(cluster: ClusterView) {
@@ -44,8 +44,8 @@ export class UpkeepRules implements Actor {
       const number = ++flushCount;
       flush((error) => {
         const steps = stepsSoFar() - stepsBefore;
-        if (steps > TIDYING_STEPS_MAX) {
-          throw this.#broken("commits go on while space is given back", `one of ${name} waits for ${steps} steps`);
+        if (steps > GC_STEPS_MAX) {
+          throw this.#violation("commits go on while space is given back", `one of ${name} waits for ${steps} steps`);
         }
         done(error);
         if (backend.appliedIndex === backend.flushedIndex) return;
@@ -53,7 +53,7 @@ export class UpkeepRules implements Actor {
           const isWritten = !member.isStopping && !member.counters.isInstalling && member.state.backend === backend;
           if (!isWritten || flushCount > number) return;
           const detail = `${name} has applied ${backend.appliedIndex} and flushed ${backend.flushedIndex}`;
-          throw this.#broken("what is applied during a flush is flushed within the interval", detail);
+          throw this.#violation("what is applied during a flush is flushed within the interval", detail);
         });
       });
     };
@@ -67,7 +67,7 @@ export class UpkeepRules implements Actor {
     const release = (): void => {
       if (raft.role === Role.Leader && raft.term === term && logStorage.firstIndex() > index + 1) {
         const detail = `${name} sends index ${index}, and its log begins at ${logStorage.firstIndex()}`;
-        throw this.#broken("a leader keeps the entries behind a snapshot that is on its way", detail);
+        throw this.#violation("a leader keeps the entries behind a snapshot that is on its way", detail);
       }
       snapshot.release();
     };
@@ -95,11 +95,11 @@ export class UpkeepRules implements Actor {
         return open(message, (error, snapshot) => done(error, snapshot && this.#watched(node, snapshot)), form);
       }
       const detail = `${name} begins ${count} for ${this.#cluster.nameOf(message.to)}`;
-      throw this.#broken("a silent member is not sent one snapshot after the other", detail);
+      throw this.#violation("a silent member is not sent one snapshot after the other", detail);
     };
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("bounds", rule, detail);
+  #violation(rule: string, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("bounds", rule, detail);
   }
 }

@@ -75,12 +75,12 @@ export interface Answer {
 
 export const EMPTY_ANSWER: Answer = { revision: 0, keys: [], count: 0, more: false, succeeded: false, answers: [] };
 
-export type ModelRefusal = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
+export type ModelRejection = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
 
 /** One operation, carried out on the keys of one revision. The ledger is not changed. */
 export class Execution {
   /** If there are any, the operation has to be refused for one of them, and answer and events mean nothing. */
-  readonly refusals: ModelRefusal[] = [];
+  readonly rejections: ModelRejection[] = [];
   readonly events: KeyEvent[] = [];
   readonly answer: Answer;
   readonly #ledger: Ledger;
@@ -101,7 +101,7 @@ export class Execution {
 
   #carryOut(operation: KvOperation): Answer {
     if (operation.kind === "txn") {
-      if ([operation.success, operation.failure].some(writesKeyTwice)) this.refusals.push("DuplicateKey");
+      if ([operation.success, operation.failure].some(writesKeyTwice)) this.rejections.push("DuplicateKey");
       const succeeded = operation.compares.every((compare) => this.#holds(compare));
       const answers = (succeeded ? operation.success : operation.failure).map((each) => this.#carryOut(each));
       return { ...EMPTY_ANSWER, succeeded, answers };
@@ -118,7 +118,7 @@ export class Execution {
       return { keys, count: old.length };
     }
     const [previous] = old;
-    if ((write.value === null || write.lease === null) && previous === undefined) this.refusals.push("KeyNotFound");
+    if ((write.value === null || write.lease === null) && previous === undefined) this.rejections.push("KeyNotFound");
     const { key } = write;
     const value = write.value ?? previous?.value ?? "";
     const lease = (write.lease === null ? previous?.lease : write.lease) ?? 0n;
@@ -131,8 +131,8 @@ export class Execution {
 
   #range(range: Range): Partial<Answer> {
     const { revision = 0, limit = Number.POSITIVE_INFINITY, sortBy = "key" } = range;
-    if (revision > this.#before) this.refusals.push("FutureRevision");
-    if (revision > 0 && revision < this.#compacted) this.refusals.push("Compacted");
+    if (revision > this.#before) this.rejections.push("FutureRevision");
+    if (revision > 0 && revision < this.#compacted) this.rejections.push("Compacted");
     const all = revision > 0 ? this.#stored(range, revision) : this.#present(range);
     if (range.countOnly === true) return { count: all.length };
     const passed = all

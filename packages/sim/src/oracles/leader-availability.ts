@@ -8,34 +8,34 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 /** One member's time as the leader, from when it has applied the first entry of its term. */
-export interface Reign {
+export interface Leadership {
   readonly node: SimNode;
   readonly term: number;
   readonly beganMs: number;
   /** The world's time since which the leader has been able to act at every look; that of the last look if it was not. */
-  ableSinceMs: number;
+  availableSinceMs: number;
   /** The end of its log at the last look. An able leader has applied that by the next. */
   lastIndex: number;
 }
 
-const LOOK_EVERY_MS = 250;
+const POLL_EVERY_MS = 250;
 const LEADS = Number.POSITIVE_INFINITY;
 
-export class AbleLeader {
+export class LeaderAvailability {
   /** The highest term in which any member has led. */
   highestTerm = 0;
   /** By term, the world's time at which its leader was elected. */
   readonly electedMs: Map<number, number> = new Map();
   readonly #cluster: Cluster;
-  readonly #listeners: ((reign: Reign) => void)[] = [];
+  readonly #listeners: ((leadership: Leadership) => void)[] = [];
   /** The world's time at which each member last stopped leading; infinite while it leads. */
   readonly #ledMs = new Map<SimNode, number>();
-  #reign: Reign | null = null;
+  #leadership: Leadership | null = null;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     cluster.listen(this);
-    this.#look();
+    this.#poll();
   }
 
   /** Whether the member has led at any time since then, ably or not. */
@@ -48,12 +48,12 @@ export class AbleLeader {
     const { proposals } = node.member;
     const dropped = proposals.dropped.bind(proposals);
     proposals.dropped = (which) => {
-      if (this.#reign?.node === node) this.#reign.ableSinceMs = this.#cluster.sim.time.nowMs;
+      if (this.#leadership?.node === node) this.#leadership.availableSinceMs = this.#cluster.sim.time.nowMs;
       dropped(which);
     };
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const { role, term } = node.raft;
     if (role === Role.Leader && !this.electedMs.has(term)) {
       this.electedMs.set(term, this.#cluster.sim.time.nowMs);
@@ -65,28 +65,28 @@ export class AbleLeader {
   }
 
   /** The listener is called at each look that finds a leader. */
-  onLook(listener: (reign: Reign) => void): void {
+  onPoll(listener: (leadership: Leadership) => void): void {
     this.#listeners.push(listener);
   }
 
-  #look(): void {
+  #poll(): void {
     const { sim, ledger } = this.#cluster;
     if (ledger.era > 0) return;
-    sim.time.after(LOOK_EVERY_MS, () => this.#look());
+    sim.time.after(POLL_EVERY_MS, () => this.#poll());
     const node = this.#cluster.leader();
     const term = node?.raft.term ?? 0;
-    if (node !== null && term > (this.#reign?.term ?? 0) && node.member.state.appliedTerm === term) {
-      this.#reign = { node, term, beganMs: sim.time.nowMs, ableSinceMs: sim.time.nowMs, lastIndex: 0 };
+    if (node !== null && term > (this.#leadership?.term ?? 0) && node.member.state.appliedTerm === term) {
+      this.#leadership = { node, term, beganMs: sim.time.nowMs, availableSinceMs: sim.time.nowMs, lastIndex: 0 };
     }
-    const reign = this.#reign;
-    if (reign === null || reign.node !== node || reign.term !== term) return;
-    if (!isAble(reign)) reign.ableSinceMs = sim.time.nowMs;
-    reign.lastIndex = node.raft.lastIndex;
-    for (const listener of this.#listeners) listener(reign);
+    const leadership = this.#leadership;
+    if (leadership === null || leadership.node !== node || leadership.term !== term) return;
+    if (!isAvailable(leadership)) leadership.availableSinceMs = sim.time.nowMs;
+    leadership.lastIndex = node.raft.lastIndex;
+    for (const listener of this.#listeners) listener(leadership);
   }
 }
 
-function isAble({ node, lastIndex }: Reign): boolean {
+function isAvailable({ node, lastIndex }: Leadership): boolean {
   const { consensus, leaderLease: certainty, state } = node.member;
   return (
     !node.process.isSuspended &&

@@ -41,7 +41,7 @@ export class LeaderRules implements Actor {
       for (const { index: confirmed, requestContext } of ready.readStates) {
         const committed = asked.get(Buffer.from(requestContext).toString("hex")) ?? 0;
         if (confirmed >= committed) continue;
-        throw this.#cluster.sim.verdict.broken(
+        throw this.#cluster.sim.verdict.violate(
           "strict-serializability",
           "a read is confirmed at no earlier index than was committed when it was asked",
           `${node.name} is told ${confirmed}, and asked when ${committed} was committed`,
@@ -55,7 +55,7 @@ export class LeaderRules implements Actor {
     this.#committed = Math.max(this.#committed, entry.index);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const seen = this.#seen.get(node)!;
     if (node.raft.role !== Role.Leader) {
       seen.uncommittedBytes = 0;
@@ -76,7 +76,7 @@ export class LeaderRules implements Actor {
     const entries = logStorage.entries(index(from), index(storedIndex + 1), Number.POSITIVE_INFINITY) ?? [];
     const changes = entries.filter(({ type }) => type !== EntryType.Normal);
     if (changes.length < 2 || changes.at(-1)!.term !== node.raft.term) return;
-    throw this.#cluster.sim.verdict.broken(
+    throw this.#cluster.sim.verdict.violate(
       "membership",
       "a leader appends a change of members only when it has applied all earlier ones",
       `${node.name} has changes at ${changes.map((each) => `${each.term}/${each.index}`).join(" and ")}, and has applied ${from - 1}`,
@@ -93,7 +93,7 @@ export class LeaderRules implements Actor {
       applied === seen.applied && seen.uncommittedBytes > 0 && uncommittedSizeBytes > seen.uncommittedBytes;
     if (hasGrown && uncommittedSizeBytes > limitBytes) {
       const detail = `${node.name} holds ${uncommittedSizeBytes} bytes, of ${limitBytes}`;
-      throw sim.verdict.broken("bounds", "a leader's uncommitted entries stay within their limit", detail);
+      throw sim.verdict.violate("bounds", "a leader's uncommitted entries stay within their limit", detail);
     }
     seen.applied = applied;
     seen.uncommittedBytes = uncommittedSizeBytes;

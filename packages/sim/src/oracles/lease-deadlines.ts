@@ -10,16 +10,16 @@
  */
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import type { AppliedRequests } from "./applied-requests.ts";
-import type { AbleLeader, Reign } from "./leader-availability.ts";
-import type { LeaseLives, Life } from "./lease-lifetimes.ts";
+import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
+import type { LeaseLifetimes, Lifetime } from "./lease-lifetimes.ts";
 
 interface Deadline {
-  readonly reign: Reign;
+  readonly leadership: Leadership;
   /** On the leader's clock. */
   readonly dueMs: number;
   /** The world's time at which it was set. */
@@ -40,22 +40,22 @@ const SPREAD_MS = 1000 / 750;
 export class LeaseDeadlines implements Actor {
   readonly #cluster: Cluster;
   readonly #requests: AppliedRequests;
-  readonly #lives: LeaseLives;
-  readonly #leader: AbleLeader;
+  readonly #lifetimes: LeaseLifetimes;
+  readonly #leader: LeaderAvailability;
   /** A lease has none from its grant or renewal to the next look at the leader. */
-  readonly #deadlines = new WeakMap<Life, Deadline>();
+  readonly #deadlines = new WeakMap<Lifetime, Deadline>();
   readonly #renewals = new Set<{ readonly id: bigint; readonly process: SimProcess }>();
-  #reign: Reign | null = null;
+  #leadership: Leadership | null = null;
   /** No lease is due before this time on the leader's clock, plus its TTL or what is recorded instead. */
   #graceEndsMs = 0;
 
-  constructor(cluster: Cluster, requests: AppliedRequests, lives: LeaseLives, leader: AbleLeader) {
+  constructor(cluster: Cluster, requests: AppliedRequests, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
     this.#cluster = cluster;
     this.#requests = requests;
-    this.#lives = lives;
+    this.#lifetimes = lifetimes;
     this.#leader = leader;
     cluster.listen(this);
-    leader.onLook((reign) => this.#look(reign));
+    leader.onPoll((leadership) => this.#poll(leadership));
     requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
@@ -63,7 +63,7 @@ export class LeaseDeadlines implements Actor {
         if (remainingTTL === 0) this.#forget(ID);
         else cluster.sim.count("leaseCheckpoints");
       }
-      cluster.moment(node, "lease checkpoint");
+      cluster.trigger(node, "lease checkpoint");
     });
   }
 
@@ -79,13 +79,13 @@ export class LeaseDeadlines implements Actor {
   }
 
   /** A request that was sent at `sentMs` has just been told how long the lease has. Returns false if there is no deadline to hold it to. */
-  toldRemaining(id: bigint, sentMs: number, seconds: number): boolean {
+  checkTimeToLive(id: bigint, sentMs: number, seconds: number): boolean {
     const { time, config } = this.#cluster.sim;
-    const life = this.#lives.living.get(id);
-    const deadline = life === undefined ? undefined : this.#deadlines.get(life);
+    const lifetime = this.#lifetimes.living.get(id);
+    const deadline = lifetime === undefined ? undefined : this.#deadlines.get(lifetime);
     // The answer may be that of an earlier or a later leader than the one whose clock the deadline is on.
     if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
-    const { node, term } = deadline.reign;
+    const { node, term } = deadline.leadership;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
     if (this.#cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
     const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + config.clockDrift);
@@ -109,8 +109,8 @@ export class LeaseDeadlines implements Actor {
     for (const renewal of this.#renewals) if (renewal.process === process) this.#renewals.delete(renewal);
   }
 
-  awaitedToRest(): Awaited | null {
-    const left = [...this.#lives.living.values()].find((life) => life.ttlMs <= AWAITED_TTL_SECONDS * 1000);
+  pendingForQuiescence(): PendingCondition | null {
+    const left = [...this.#lifetimes.living.values()].find((lifetime) => lifetime.ttlMs <= AWAITED_TTL_SECONDS * 1000);
     if (left === undefined || !this.#requests.isFirstEra) return null;
     return {
       oracle: "no-lease-late",
@@ -120,73 +120,73 @@ export class LeaseDeadlines implements Actor {
   }
 
   #forget(id: bigint): void {
-    const life = this.#lives.living.get(id);
-    if (life !== undefined) this.#deadlines.delete(life);
+    const lifetime = this.#lifetimes.living.get(id);
+    if (lifetime !== undefined) this.#deadlines.delete(lifetime);
   }
 
-  #look(reign: Reign): void {
+  #poll(leadership: Leadership): void {
     const { time, config } = this.#cluster.sim;
-    const { living } = this.#lives;
-    const clockMs = reign.node.process.monotonicMs();
-    if (reign !== this.#reign) {
-      this.#reign = reign;
+    const { living } = this.#lifetimes;
+    const clockMs = leadership.node.process.monotonicMs();
+    if (leadership !== this.#leadership) {
+      this.#leadership = leadership;
       const inherited = [...living.values()].some(
-        (life) => (this.#deadlines.get(life)?.recordedMs ?? life.ttlMs) < life.ttlMs,
+        (lifetime) => (this.#deadlines.get(lifetime)?.recordedMs ?? lifetime.ttlMs) < lifetime.ttlMs,
       );
       if (inherited) this.#cluster.sim.coverage.reach("a new leader goes on from a checkpoint");
       this.#graceEndsMs = clockMs + config.electionMs + living.size * SPREAD_MS;
     }
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
     const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
-    for (const life of living.values()) {
+    for (const lifetime of living.values()) {
       // A leader with a slow disk applies a grant after its followers.
-      if (renewing.has(life.id) || reign.node.member.consensus.appliedIndex < life.grantIndex) continue;
-      const deadline = this.#deadlines.get(life);
-      if (deadline?.reign === reign) {
-        this.#judge(life, deadline, clockMs);
+      if (renewing.has(lifetime.id) || leadership.node.member.consensus.appliedIndex < lifetime.grantIndex) continue;
+      const deadline = this.#deadlines.get(lifetime);
+      if (deadline?.leadership === leadership) {
+        this.#validate(lifetime, deadline, clockMs);
         continue;
       }
-      const leftMs = graceMs + (deadline?.recordedMs ?? life.ttlMs);
-      const recordedMs = Math.min(life.ttlMs, leftMs + ROUNDING_MS);
-      this.#deadlines.set(life, { reign, dueMs: clockMs + leftMs, setMs: time.nowMs, recordedMs });
+      const leftMs = graceMs + (deadline?.recordedMs ?? lifetime.ttlMs);
+      const recordedMs = Math.min(lifetime.ttlMs, leftMs + ROUNDING_MS);
+      this.#deadlines.set(lifetime, { leadership, dueMs: clockMs + leftMs, setMs: time.nowMs, recordedMs });
     }
     this.#checkFollowers();
   }
 
-  #judge(life: Life, deadline: Deadline, clockMs: number): void {
+  #validate(lifetime: Lifetime, deadline: Deadline, clockMs: number): void {
     const { time, verdict } = this.#cluster.sim;
-    const { node, ableSinceMs } = deadline.reign;
-    const ableMs = (time.nowMs - Math.max(ableSinceMs, deadline.setMs)) * node.clock.rate;
+    const { node, availableSinceMs } = deadline.leadership;
+    const availableMs = (time.nowMs - Math.max(availableSinceMs, deadline.setMs)) * node.clock.rate;
     const leftMs = deadline.dueMs - clockMs;
     const recordsWithinMs = (node.member.options.leaseCheckpointMs ?? Number.POSITIVE_INFINITY) + SLACK_MS;
     const { lessor, membership } = node.member.state;
-    const seconds = lessor.timeToLive(life.id)?.remainingSeconds ?? 0;
-    this.#checkRemaining(life.id, seconds, leftMs);
-    if (seconds < -1 && ableMs > 0) this.#cluster.sim.coverage.reach("a revocation was lost");
+    const seconds = lessor.timeToLive(lifetime.id)?.remainingSeconds ?? 0;
+    this.#checkRemaining(lifetime.id, seconds, leftMs);
+    if (seconds < -1 && availableMs > 0) this.#cluster.sim.coverage.reach("a revocation was lost");
     // No checkpoints are made while a new cluster runs at 3.0.0, or at no version.
     if ((membership.clusterVersion ?? "") < "3.6") deadline.setMs = time.nowMs;
     // A leader records nothing about a lease that is due.
-    else if (ableMs > recordsWithinMs && time.nowMs < life.promisedUntilMs) {
+    else if (availableMs > recordsWithinMs && time.nowMs < lifetime.promisedUntilMs) {
       deadline.recordedMs = Math.min(deadline.recordedMs, leftMs + recordsWithinMs + ROUNDING_MS);
     }
-    if (Math.min(ableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
-    const detail = `lease ${life.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
-    throw verdict.broken("no-lease-late", "a leader that is able to act revokes expired leases", detail);
+    if (Math.min(availableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
+    const detail = `lease ${lifetime.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
+    throw verdict.violate("no-lease-late", "a leader that is able to act revokes expired leases", detail);
   }
 
   #checkRemaining(id: bigint, seconds: number, mostMs: number): void {
     // The millisecond is for sums of floating-point numbers, with a TTL of 285 years among them.
     if (seconds <= 0 || seconds * 1000 <= mostMs + 1) return;
     const detail = `lease ${id} has ${seconds} s, and may have ${(mostMs / 1000).toFixed(1)} s`;
-    throw this.#cluster.sim.verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
+    throw this.#cluster.sim.verdict.violate("no-lease-late", "a lease has no more time left than its bound", detail);
   }
 
   #checkFollowers(): void {
-    for (const { name, member } of this.#cluster.fronts()) {
+    for (const { name, member } of this.#cluster.runningNodes()) {
       const { scheduledCount } = member.state.lessor;
       if (member.consensus.isLeader || member.consensus.leadsInRaft || scheduledCount === 0) continue;
       const detail = `${name} has scheduled ${scheduledCount} expiries and checkpoints`;
-      throw this.#cluster.sim.verdict.broken("bounds", "only a leader keeps times for leases", detail);
+      throw this.#cluster.sim.verdict.violate("bounds", "only a leader keeps times for leases", detail);
     }
   }
 }

@@ -12,11 +12,11 @@ import { LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest } from "@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
-import type { AbleLeader, Reign } from "./leader-availability.ts";
+import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
 import type { Change } from "./revision-ledger.ts";
 
 /** A lease from its grant to its revocation. An id may have several lives. Times are the world's. */
-export interface Life {
+export interface Lifetime {
   readonly id: bigint;
   readonly ttlMs: number;
   readonly grantedMs: number;
@@ -41,21 +41,21 @@ const EXPIRIES_PER_SWEEP = 500;
 /** A leader that was replaced, or whose disk hangs, may not know for so many election timeouts that a client has revoked a lease. */
 const UNAWARE_TIMEOUTS = 2;
 
-export class LeaseLives implements Actor {
-  readonly living: Map<bigint, Life> = new Map();
+export class LeaseLifetimes implements Actor {
+  readonly living: Map<bigint, Lifetime> = new Map();
   readonly #cluster: Cluster;
   readonly #requests: AppliedRequests;
-  readonly #leader: AbleLeader;
-  readonly #lives = new Map<bigint, Life[]>();
+  readonly #leader: LeaderAvailability;
+  readonly #lifetimes = new Map<bigint, Lifetime[]>();
   /** The leases that have expired, each with a time before which its leader cannot have found it due. */
-  readonly #expired: { readonly dueMs: number; readonly life: Life }[] = [];
+  readonly #expired: { readonly dueMs: number; readonly lifetime: Lifetime }[] = [];
   /** For each id, how many revocations clients have sent that the log has not shown. */
   readonly #revokesSent = new Map<bigint, number>();
-  readonly #leaseOfKey = new Map<string, Life>();
+  readonly #leaseOfKey = new Map<string, Lifetime>();
   /** The latest entry that deleted keys, and the leases that they had. */
-  #deleted: { index: number; leases: (Life | undefined)[] } = { index: 0, leases: [] };
+  #deleted: { index: number; leases: (Lifetime | undefined)[] } = { index: 0, leases: [] };
 
-  constructor(cluster: Cluster, requests: AppliedRequests, leader: AbleLeader) {
+  constructor(cluster: Cluster, requests: AppliedRequests, leader: LeaderAvailability) {
     this.#cluster = cluster;
     this.#requests = requests;
     this.#leader = leader;
@@ -65,8 +65,8 @@ export class LeaseLives implements Actor {
       else if (request.op === RaftOp.LeaseCheckpoint) this.#checkpointed(request);
     });
     cluster.ledger.onChange((change) => this.#changed(change));
-    leader.onLook((reign) => this.#checkClocks(reign));
-    leader.onLook(() => this.#checkCheckpoints());
+    leader.onPoll((leadership) => this.#checkClocks(leadership));
+    leader.onPoll(() => this.#checkCheckpoints());
   }
 
   /** Call before a client sends a revocation. */
@@ -75,8 +75,8 @@ export class LeaseLives implements Actor {
   }
 
   /** The lives of an id that had not ended at this time. */
-  since(id: bigint, sinceMs: number): Life[] {
-    return (this.#lives.get(id) ?? []).filter((life) => life.endedMs >= sinceMs);
+  since(id: bigint, sinceMs: number): Lifetime[] {
+    return (this.#lifetimes.get(id) ?? []).filter((lifetime) => lifetime.endedMs >= sinceMs);
   }
 
   /** A grant or a renewal that was sent at `sentMs` has just been answered with this TTL. */
@@ -84,33 +84,33 @@ export class LeaseLives implements Actor {
     if (!this.#requests.isFirstEra) return;
     const { electionMs, clockDrift } = this.#cluster.sim.config;
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
-    const lives = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
+    const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const told = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
-    if (lives.length === 0) throw this.#broken("only a lease that lives is renewed", told);
+    if (lifetimes.length === 0) throw this.#violation("only a lease that lives is renewed", told);
     // If the id had several lives meanwhile, the answer may be about any of them.
-    if (lives.length > 1) return;
-    const life = lives[0]!;
-    if (life.ttlMs !== ttlSeconds * 1000) throw this.#broken("a lease has the TTL that it was granted", told);
-    life.promisedUntilMs = Math.max(life.promisedUntilMs, untilMs);
-    this.#checkEnd(life);
+    if (lifetimes.length > 1) return;
+    const lifetime = lifetimes[0]!;
+    if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", told);
+    lifetime.promisedUntilMs = Math.max(lifetime.promisedUntilMs, untilMs);
+    this.#checkEnd(lifetime);
   }
 
   /** A request that was sent at `sentMs` has just been told that there is no such lease. */
   notFound(id: bigint, sentMs: number): void {
-    const life = this.living.get(id);
-    if (life === undefined || life.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
-    const detail = `lease ${id} lives since ${life.grantedMs.toFixed(1)}, the request is of ${sentMs.toFixed(1)}`;
-    throw this.#broken("only a lease that is gone is not found", detail);
+    const lifetime = this.living.get(id);
+    if (lifetime === undefined || lifetime.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
+    const detail = `lease ${id} lives since ${lifetime.grantedMs.toFixed(1)}, the request is of ${sentMs.toFixed(1)}`;
+    throw this.#violation("only a lease that is gone is not found", detail);
   }
 
   /** The oldest revision from which a time to live that is asked for now may be answered. A replaced leader may not know of its successor. */
   oldestLedRevision(): number {
-    const leaders = this.#cluster.served().filter(({ member }) => member.consensus.isLeader);
+    const leaders = this.#cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);
     return Math.min(this.#cluster.ledger.revision, ...leaders.map(({ member }) => member.state.store.revision));
   }
 
   /** A request has just been told these keys of the lease. `oldestRevision` is {@link oldestLedRevision} when it was sent. */
-  toldKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
+  checkKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
     if (!this.#requests.isFirstEra) return;
     const { ledger } = this.#cluster;
     const told = String(keys.toSorted());
@@ -119,14 +119,14 @@ export class LeaseLives implements Actor {
       if (String(due.map(({ key }) => key)) === told) return;
     }
     const detail = `lease ${id} is said to have [${told}], between revisions ${oldestRevision} and ${ledger.revision}`;
-    throw this.#broken("a lease is said to have the keys that name it", detail);
+    throw this.#violation("a lease is said to have the keys that name it", detail);
   }
 
   /** A member has listed these leases. It answers from its own state, which may be old. */
   listed(ids: readonly bigint[]): void {
-    const unknown = ids.find((id) => !this.#lives.has(id));
+    const unknown = ids.find((id) => !this.#lifetimes.has(id));
     if (unknown === undefined || !this.#requests.isFirstEra) return;
-    throw this.#broken("only leases that were granted are listed", `lease ${unknown}`);
+    throw this.#violation("only leases that were granted are listed", `lease ${unknown}`);
   }
 
   /** More leases than one sweep may take need two sweeps, and none of those comes before the first of the leases is due. */
@@ -135,23 +135,23 @@ export class LeaseLives implements Actor {
     const expired = this.#expired;
     for (let last = EXPIRIES_PER_SWEEP; last < expired.length; last++) {
       const together = expired.slice(last - EXPIRIES_PER_SWEEP, last + 1);
-      const dueMs = Math.min(...together.map((it) => Math.max(it.dueMs, it.life.promisedUntilMs)));
-      const tookMs = expired[last]!.life.endedMs - dueMs;
+      const dueMs = Math.min(...together.map((it) => Math.max(it.dueMs, it.lifetime.promisedUntilMs)));
+      const tookMs = expired[last]!.lifetime.endedMs - dueMs;
       if (tookMs >= SWEEP_MS / (1 + config.clockDrift)) continue;
       const detail = `${EXPIRIES_PER_SWEEP + 1} leases are revoked within ${tookMs.toFixed(0)} ms of their time`;
-      throw verdict.broken("bounds", "expired leases are revoked at a limited rate", detail);
+      throw verdict.violate("bounds", "expired leases are revoked at a limited rate", detail);
     }
   }
 
   #granted({ decode, index }: AppliedRequest): void {
     const { ID: id, TTL } = decode(LeaseGrantRequest);
     const { time, config } = this.#cluster.sim;
-    if (this.living.has(id)) throw this.#broken("an id names one lease at a time", `lease ${id} is granted twice`);
+    if (this.living.has(id)) throw this.#violation("an id names one lease at a time", `lease ${id} is granted twice`);
     // As in etcd, no lease is shorter than one and a half election timeouts, counted in whole heartbeats.
     const { heartbeatMs, electionMs } = config;
     const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
     const ttlMs = Math.max(TTL, leastSeconds) * 1000;
-    const life: Life = {
+    const lifetime: Lifetime = {
       id,
       ttlMs,
       grantedMs: time.nowMs,
@@ -164,36 +164,41 @@ export class LeaseLives implements Actor {
       leastMs: ttlMs,
       keys: new Set(),
     };
-    this.living.set(id, life);
-    this.#lives.set(id, [...(this.#lives.get(id) ?? []), life]);
+    this.living.set(id, lifetime);
+    this.#lifetimes.set(id, [...(this.#lifetimes.get(id) ?? []), lifetime]);
   }
 
   #revoked({ decode, index, node }: AppliedRequest): void {
     const { ID: id } = decode(LeaseRevokeRequest);
     const { sim } = this.#cluster;
-    const life = this.living.get(id);
-    if (life === undefined) throw this.#broken("only a lease that lives is revoked", `lease ${id}`);
+    const lifetime = this.living.get(id);
+    if (lifetime === undefined) throw this.#violation("only a lease that lives is revoked", `lease ${id}`);
     const revokesSent = this.#revokesSent.get(id) ?? 0;
     this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
     this.living.delete(id);
-    life.endedMs = sim.time.nowMs;
-    life.endIndex = index;
-    life.hasExpired = revokesSent === 0;
-    sim.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
-    sim.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
-    if (life.hasExpired) this.#expired.push({ life, dueMs: this.#earliestDueMs(life, node.member.state.appliedTerm) });
-    if (life.hasExpired) this.#cluster.moment(node, "lease expires");
-    this.#checkEnd(life);
-    if (life.keys.size > 0) {
-      throw sim.verdict.broken("no-lease-late", "keys go with their lease", `lease ${id} leaves ${[...life.keys]}`);
+    lifetime.endedMs = sim.time.nowMs;
+    lifetime.endIndex = index;
+    lifetime.hasExpired = revokesSent === 0;
+    sim.trace.line(node.name, () => `lease ${id} ${lifetime.hasExpired ? "expires" : "is revoked"}`);
+    sim.count(lifetime.hasExpired ? "leasesExpired" : "leasesRevoked");
+    if (lifetime.hasExpired)
+      this.#expired.push({ lifetime, dueMs: this.#earliestDueMs(lifetime, node.member.state.appliedTerm) });
+    if (lifetime.hasExpired) this.#cluster.trigger(node, "lease expires");
+    this.#checkEnd(lifetime);
+    if (lifetime.keys.size > 0) {
+      throw sim.verdict.violate(
+        "no-lease-late",
+        "keys go with their lease",
+        `lease ${id} leaves ${[...lifetime.keys]}`,
+      );
     }
-    if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== life)) {
-      throw this.#broken("a lease takes only its own keys with it", `lease ${id}`);
+    if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== lifetime)) {
+      throw this.#violation("a lease takes only its own keys with it", `lease ${id}`);
     }
   }
 
   /** The leader of this term counts from the grant, or from an election timeout after its election if it has inherited the lease. */
-  #earliestDueMs({ grantedMs, leastMs }: Life, term: number): number {
+  #earliestDueMs({ grantedMs, leastMs }: Lifetime, term: number): number {
     const { electionMs, clockDrift } = this.#cluster.sim.config;
     const electedMs = this.#leader.electedMs.get(term) ?? 0;
     if (grantedMs >= electedMs) return grantedMs + leastMs / (1 + clockDrift);
@@ -202,10 +207,10 @@ export class LeaseLives implements Actor {
 
   #checkpointed({ decode }: AppliedRequest): void {
     for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
-      const life = this.living.get(ID);
-      if (life === undefined) continue;
-      life.checkpointSeconds = remainingTTL;
-      if (remainingTTL > 0) life.leastMs = Math.min(life.leastMs, remainingTTL * 1000);
+      const lifetime = this.living.get(ID);
+      if (lifetime === undefined) continue;
+      lifetime.checkpointSeconds = remainingTTL;
+      if (remainingTTL > 0) lifetime.leastMs = Math.min(lifetime.leastMs, remainingTTL * 1000);
     }
   }
 
@@ -218,18 +223,18 @@ export class LeaseLives implements Actor {
       this.#leaseOfKey.delete(key);
       if (state === null) this.#deleted.leases.push(before);
       if (state === null || state.lease === 0n) continue;
-      const life = this.living.get(state.lease);
-      if (life === undefined) {
+      const lifetime = this.living.get(state.lease);
+      if (lifetime === undefined) {
         const detail = `${key} is attached to lease ${state.lease}`;
-        throw this.#cluster.sim.verdict.broken("no-lease-late", "no key hangs on a lease that is gone", detail);
+        throw this.#cluster.sim.verdict.violate("no-lease-late", "no key hangs on a lease that is gone", detail);
       }
-      life.keys.add(key);
-      this.#leaseOfKey.set(key, life);
+      lifetime.keys.add(key);
+      this.#leaseOfKey.set(key, lifetime);
     }
   }
 
   /** A broken promise shows here also if the client renews the lease again before it would have expired. */
-  #checkClocks({ node, term }: Reign): void {
+  #checkClocks({ node, term }: Leadership): void {
     const { sim } = this.#cluster;
     // A leader that has a successor knows nothing of that one's renewals, and cannot revoke a lease.
     if (this.#leader.highestTerm > term) return;
@@ -242,7 +247,7 @@ export class LeaseLives implements Actor {
       if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate))
         continue;
       const detail = `${node.name} gives lease ${id} ${seconds} s, and ${(promisedMs / 1000).toFixed(1)} s are promised`;
-      throw this.#broken("the leader gives every lease the time that was promised", detail);
+      throw this.#violation("the leader gives every lease the time that was promised", detail);
     }
   }
 
@@ -253,17 +258,17 @@ export class LeaseLives implements Actor {
       const givenMs = (checkpointSeconds * 1000 + config.electionMs) / (1 + config.clockDrift);
       if (checkpointSeconds === 0 || time.nowMs + givenMs >= promisedUntilMs) continue;
       const detail = `lease ${id} has ${checkpointSeconds} s recorded, and is promised until ${promisedUntilMs.toFixed(1)}`;
-      throw this.#broken("a checkpoint leaves a lease the time that was promised", detail);
+      throw this.#violation("a checkpoint leaves a lease the time that was promised", detail);
     }
   }
 
-  #checkEnd({ id, hasExpired, endedMs, promisedUntilMs }: Life): void {
+  #checkEnd({ id, hasExpired, endedMs, promisedUntilMs }: Lifetime): void {
     if (!hasExpired || endedMs >= promisedUntilMs) return;
     const detail = `lease ${id} expired at ${endedMs.toFixed(1)}, and was promised until ${promisedUntilMs.toFixed(1)}`;
-    throw this.#broken("no lease expires before its TTL has run", detail);
+    throw this.#violation("no lease expires before its TTL has run", detail);
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("no-lease-early", rule, detail);
+  #violation(rule: string, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("no-lease-early", rule, detail);
   }
 }

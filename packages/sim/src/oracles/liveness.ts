@@ -3,20 +3,20 @@
  * notices at any time a leader and a follower that go round in a circle. faults/majority-liveness.ts asks for more than that while faults last.
  */
 import { type Message, MessageType } from "@quorate/raft";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 /** Lost and doubled messages make a follower repeat a refusal a few times, and never this often. */
-const SAME_REFUSALS_MAX = 40;
+const SAME_REJECTIONS_MAX = 40;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
   readonly #probing = new Set<SimNode>();
   readonly #served = new Set<SimNode>();
   /** The last refusal of entries by each member, and how often in a row it was sent. */
-  readonly #refusals = new Map<
+  readonly #rejections = new Map<
     SimNode,
     { readonly term: number; readonly index: number; readonly sinceMs: number; count: number; atMs: number }
   >();
@@ -29,9 +29,9 @@ export class Liveness implements Actor {
   sent(node: SimNode, { type, reject, term, index }: Message): void {
     if (type !== MessageType.AppResp || !reject) return;
     const { nowMs } = this.#cluster.sim.time;
-    const last = this.#refusals.get(node);
+    const last = this.#rejections.get(node);
     if (last?.term !== term || last.index !== index) {
-      this.#refusals.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
+      this.#rejections.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
       return;
     }
     // Refusals that leave together answer messages which had piled up.
@@ -39,25 +39,25 @@ export class Liveness implements Actor {
     last.atMs = nowMs;
     // A member that was put back from an old copy refuses too, until the next heartbeat finds it out.
     const isLasting = nowMs > last.sinceMs + this.#cluster.sim.config.electionMs;
-    if (last.count > SAME_REFUSALS_MAX && isLasting) {
+    if (last.count > SAME_REJECTIONS_MAX && isLasting) {
       const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
-      throw this.#cluster.sim.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
+      throw this.#cluster.sim.verdict.violate("liveness", "a leader finds where a follower's log goes on", detail);
     }
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const cluster = this.#cluster;
-    if (cluster.leader() === null) return this.#awaited("a leader is elected once all is well");
+    if (cluster.leader() === null) return this.#pending("a leader is elected once all is well");
     const silent = [...cluster.live(), ...cluster.liveObservers()].filter(
       (node) => node.state !== "up" || !(node.member.isLearner || this.#served.has(node)),
     );
     for (const node of silent) if (node.state === "up" && !this.#probing.has(node)) this.#probe(node);
-    return silent.length === 0 ? null : this.#awaited("every voter and observer takes writes once all is well");
+    return silent.length === 0 ? null : this.#pending("every voter and observer takes writes once all is well");
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const nodes = [...this.#cluster.live(), ...this.#cluster.liveObservers()];
-    const isAtOne = nodes.every((node) => {
+    const isConverged = nodes.every((node) => {
       if (node.state !== "up") return false;
       const { consensus, state } = node.member;
       const index = nodes[0]!.member.consensus.appliedIndex;
@@ -66,18 +66,18 @@ export class Liveness implements Actor {
         consensus.appliedIndex === index && consensus.commitIndex === index && state.store.pendingCompactions === 0
       );
     });
-    return isAtOne ? null : this.#awaited("members catch up once all is well");
+    return isConverged ? null : this.#pending("members catch up once all is well");
   }
 
   #probe(node: SimNode): void {
     this.#probing.add(node);
-    probe(this.#cluster, node, (isTaken) => {
+    probe(this.#cluster, node, (isAccepted) => {
       this.#probing.delete(node);
-      if (isTaken) this.#served.add(node);
+      if (isAccepted) this.#served.add(node);
     });
   }
 
-  #awaited(rule: string): Awaited {
+  #pending(rule: string): PendingCondition {
     return { oracle: "liveness", rule, detail: this.#cluster.describe() };
   }
 }

@@ -7,8 +7,8 @@
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { AbleLeader, Reign } from "./leader-availability.ts";
-import type { LeaseLives, Life } from "./lease-lifetimes.ts";
+import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
+import type { LeaseLifetimes, Lifetime } from "./lease-lifetimes.ts";
 import type { Change, KeyState } from "./revision-ledger.ts";
 
 export const LOCK = "lock";
@@ -17,10 +17,10 @@ export const ELECTION = "election";
 export const FENCED = "fenced/";
 
 /** A key in a queue. Times are the world's, and infinite until they have come. */
-interface Place {
+interface QueueEntry {
   readonly key: string;
   readonly token: number;
-  readonly life: Life | undefined;
+  readonly lifetime: Lifetime | undefined;
   readonly enteredMs: number;
   firstMs: number;
   endedMs: number;
@@ -44,23 +44,23 @@ const REACTS_WITHIN_MS = 2000;
 
 export class LockQueues implements Actor {
   readonly #cluster: Cluster;
-  readonly #lives: LeaseLives;
+  readonly #lifetimes: LeaseLifetimes;
   /** By name, oldest first. */
-  readonly #queues = new Map<string, Place[]>([LOCK, ELECTION].map((name) => [name, []]));
+  readonly #queues = new Map<string, QueueEntry[]>([LOCK, ELECTION].map((name) => [name, []]));
   /** By name, when the queue last stopped being empty. */
   readonly #filledMs = new Map<string, number>();
   /** By key, all that there have been. */
-  readonly #places = new Map<string, Place[]>();
+  readonly #entries = new Map<string, QueueEntry[]>();
   readonly #waits = new Map<string, Wait[]>();
   /** The keys for which Unlock was sent, and the tokens for which Resign was. */
   readonly #released = new Set<string | number>();
-  #ended: Place[] = [];
+  #ended: QueueEntry[] = [];
 
-  constructor(cluster: Cluster, lives: LeaseLives, leader: AbleLeader) {
+  constructor(cluster: Cluster, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
     this.#cluster = cluster;
-    this.#lives = lives;
+    this.#lifetimes = lifetimes;
     cluster.ledger.onChange((change) => this.#changed(change));
-    leader.onLook((reign) => this.#look(reign));
+    leader.onPoll((leadership) => this.#poll(leadership));
   }
 
   /** Call before Lock or Campaign is sent. The caller fills in how it ends. */
@@ -80,28 +80,28 @@ export class LockQueues implements Actor {
    * A request that was sent at `sentMs` has just been told that this key holds, with this token if the answer has one. Returns the
    * token.
    */
-  toldHolder(key: string, token: number | null, sentMs: number): number {
+  checkHolder(key: string, token: number | null, sentMs: number): number {
     const { time } = this.#cluster.sim;
-    const held = (place: Place): boolean => place.firstMs <= time.nowMs && place.endedMs >= sentMs;
-    const place = this.#places.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
-    if (place !== undefined) return place.token;
+    const held = (entry: QueueEntry): boolean => entry.firstMs <= time.nowMs && entry.endedMs >= sentMs;
+    const entry = this.#entries.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
+    if (entry !== undefined) return entry.token;
     const detail = `${key} was not the first of its queue at any time since ${sentMs.toFixed(1)}`;
-    throw this.#broken("only the first in the queue is said to hold", detail);
+    throw this.#violation("only the first in the queue is said to hold", detail);
   }
 
   /** A request that was sent at `sentMs` has just been told that the election has no leader. */
-  toldNoHolder(name: string, sentMs: number): void {
+  checkNoHolder(name: string, sentMs: number): void {
     const [first] = this.#queues.get(name)!;
     if (first === undefined || this.#filledMs.get(name)! >= sentMs) return;
-    throw this.#broken("an election with a candidate has a leader", first.key);
+    throw this.#violation("an election with a candidate has a leader", first.key);
   }
 
   /** A client of Observe that was last told of `tokenBefore` is told of this leader. */
   observed({ key, createRevision, modRevision, value }: KeyState, tokenBefore: number): void {
-    this.toldHolder(key, createRevision, 0);
-    if (createRevision < tokenBefore) throw this.#broken("tokens rise", `${createRevision} follows ${tokenBefore}`);
+    this.checkHolder(key, createRevision, 0);
+    if (createRevision < tokenBefore) throw this.#violation("tokens rise", `${createRevision} follows ${tokenBefore}`);
     if (this.#cluster.ledger.keyAt(key, modRevision)?.value === value) return;
-    throw this.#broken("clients of Observe are told what was proclaimed", `${key} never was ${value}`);
+    throw this.#violation("clients of Observe are told what was proclaimed", `${key} never was ${value}`);
   }
 
   verify(): void {
@@ -117,15 +117,15 @@ export class LockQueues implements Actor {
       if (queue === undefined) continue;
       if (state === null) {
         const at = queue.findIndex((each) => each.key === key);
-        const [place] = queue.splice(at, 1);
-        this.#ended.push(Object.assign(place!, { endedMs: atMs, endIndex: index }));
+        const [entry] = queue.splice(at, 1);
+        this.#ended.push(Object.assign(entry!, { endedMs: atMs, endIndex: index }));
       } else if (state.version === 1) {
         const never = Number.POSITIVE_INFINITY;
-        const life = this.#lives.living.get(state.lease);
+        const lifetime = this.#lifetimes.living.get(state.lease);
         const token = state.createRevision;
-        const place = { key, token, life, enteredMs: atMs, firstMs: never, endedMs: never, endIndex: 0 };
-        if (queue.push(place) === 1) this.#filledMs.set(name, atMs);
-        this.#places.set(key, [...(this.#places.get(key) ?? []), place]);
+        const entry = { key, token, life: lifetime, enteredMs: atMs, firstMs: never, endedMs: never, endIndex: 0 };
+        if (queue.push(entry) === 1) this.#filledMs.set(name, atMs);
+        this.#entries.set(key, [...(this.#entries.get(key) ?? []), entry]);
       }
     }
     for (const [first] of this.#queues.values()) if (first !== undefined) first.firstMs = Math.min(first.firstMs, atMs);
@@ -134,43 +134,44 @@ export class LockQueues implements Actor {
   #checkFenced(name: string, token: number): void {
     const holder = this.#queues.get(name)![0]?.token;
     if (holder === token) return;
-    throw this.#broken("a fenced write of a former holder fails", `token ${token} writes while ${holder} holds`);
+    throw this.#violation("a fenced write of a former holder fails", `token ${token} writes while ${holder} holds`);
   }
 
-  #look(reign: Reign): void {
+  #poll(leadership: Leadership): void {
     const { time, config } = this.#cluster.sim;
     const longAgoMs = time.nowMs - REACTS_WITHIN_MS - 2 * config.electionMs;
     this.#checkEnded();
     for (const [key, waits] of this.#waits) {
       const wait = waits.at(-1)!;
-      if (wait.at !== reign.node || wait.sentMs <= reign.beganMs || reign.ableSinceMs >= longAgoMs) continue;
-      const place = this.#places.get(key)?.at(-1);
-      if (place === undefined || place.enteredMs < wait.sentMs) continue;
-      if (wait.outcome === "waits" && Math.min(place.firstMs, place.endedMs) < longAgoMs) {
-        throw this.#broken("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
+      if (wait.at !== leadership.node || wait.sentMs <= leadership.beganMs || leadership.availableSinceMs >= longAgoMs)
+        continue;
+      const entry = this.#entries.get(key)?.at(-1);
+      if (entry === undefined || entry.enteredMs < wait.sentMs) continue;
+      if (wait.outcome === "waits" && Math.min(entry.firstMs, entry.endedMs) < longAgoMs) {
+        throw this.#violation("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
       // The place may be that of an earlier call which failed, and the deletion is refused if the users change meanwhile.
       const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
-      const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= reign.ableSinceMs;
-      const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && place.endIndex === 0;
+      const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= leadership.availableSinceMs;
+      const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && entry.endIndex === 0;
       if (isLeft && isOwn && !mayBeLost) {
-        throw this.#broken("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
+        throw this.#violation("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
       }
     }
   }
 
   /** A member deletes the key of a call that fails or is given up, which may be long after the client has called again. */
   #checkEnded(): void {
-    for (const { key, token, life, endIndex } of this.#ended) {
-      if (life?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;
+    for (const { key, token, lifetime, endIndex } of this.#ended) {
+      if (lifetime?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;
       if (this.#waits.get(key)!.some(({ outcome }) => outcome !== "holds")) continue;
-      throw this.#broken("a holder loses its key only with its lease or by its own wish", `${key}, token ${token}`);
+      throw this.#violation("a holder loses its key only with its lease or by its own wish", `${key}, token ${token}`);
     }
     this.#ended = [];
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("one-holder", rule, detail);
+  #violation(rule: string, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("one-holder", rule, detail);
   }
 }
 

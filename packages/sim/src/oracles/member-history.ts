@@ -79,15 +79,15 @@ function changed(members: readonly Listed[], change: MembershipChange): Listed[]
   const id = subjectOf(change);
   const present = members.find((each) => each.id === id);
   const others = members.filter((each) => each !== present);
-  const isTaken = (urls: readonly string[]): boolean =>
+  const isAccepted = (urls: readonly string[]): boolean =>
     others.some(({ peerUrls }) => peerUrls.some((url) => urls.includes(url)));
   if (change.kind === "add") {
     const { peerUrls, isLearner } = change.member;
     const isFull = isLearner && members.filter((each) => each.isLearner).length >= LEARNERS_MAX;
-    return present !== undefined || isTaken(peerUrls) || isFull ? null : [...members, { id, peerUrls, isLearner }];
+    return present !== undefined || isAccepted(peerUrls) || isFull ? null : [...members, { id, peerUrls, isLearner }];
   }
   if (present === undefined) return null;
   if (change.kind === "remove") return others.some((each) => !each.isLearner) ? others : null;
   if (change.kind === "promote") return present.isLearner ? [...others, { ...present, isLearner: false }] : null;
-  return isTaken(change.peerUrls) ? null : [...others, { ...present, peerUrls: change.peerUrls }];
+  return isAccepted(change.peerUrls) ? null : [...others, { ...present, peerUrls: change.peerUrls }];
 }

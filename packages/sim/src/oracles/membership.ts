@@ -24,7 +24,7 @@ export class MembershipRules implements Actor {
     cluster.listen(this);
     this.#history.onChange.push((change) => {
       if (change.kind !== "promote" || cluster.durability.logOf(change.id) !== undefined) return;
-      throw this.#broken("a learner that has never run is not promoted", cluster.nameOf(change.id));
+      throw this.#violation("a learner that has never run is not promoted", cluster.nameOf(change.id));
     });
   }
 
@@ -32,34 +32,34 @@ export class MembershipRules implements Actor {
     this.#check(node);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const due = this.#history.lists[this.#dueIndexes.get(node)!];
     const hasProposed = node.raft.lastIndex > (this.#askedIndexes.get(node) ?? Number.POSITIVE_INFINITY);
     if (hasProposed) this.#askedIndexes.delete(node);
     if (hasProposed || (due !== undefined && node.member.state.backend.appliedIndex >= due.index)) this.#check(node);
   }
 
-  moment(node: SimNode, name: string): void {
+  trigger(node: SimNode, name: string): void {
     if (name.startsWith("Cluster/Member")) this.#askedIndexes.set(node, node.raft.lastIndex);
     if (name !== "elected") return;
     this.verify();
     const list = this.#history.at(node.member.state.backend.appliedIndex);
     if (list === undefined || votersOf(list).includes(node.id)) return;
-    throw this.#broken("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
+    throw this.#violation("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
   }
 
   sent({ name, raft }: SimNode, { type, to, term }: Message): void {
     if (type !== MessageType.TimeoutNow || raft.role !== Role.Leader || raft.term !== term) return;
     const reached = this.#cluster.durability.logOf(to)?.lastIndex;
     if (reached === undefined || reached >= raft.committed || this.#cluster.operator.isWrittenOff(to)) return;
-    throw this.#broken(
+    throw this.#violation(
       "the leadership is handed only to a member that has all committed entries",
       `${name} has committed ${raft.committed}, and hands over to ${this.#cluster.nameOf(to)} with ${reached}`,
     );
   }
 
   verify(): void {
-    for (const node of this.#cluster.fronts()) this.#check(node);
+    for (const node of this.#cluster.runningNodes()) this.#check(node);
   }
 
   #check(node: SimNode): void {
@@ -69,7 +69,7 @@ export class MembershipRules implements Actor {
     if (list === undefined) return;
     const compare = (rule: string, found: string, due: string): void => {
       if (found === due) return;
-      throw this.#broken(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${due}`);
+      throw this.#violation(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${due}`);
     };
     compare("members list what the log gives", this.#listText(membership.members()), this.#listText(list.members));
     compare("removed ids are remembered", this.#names(membership.removedIds()), this.#names(list.removed));
@@ -95,7 +95,7 @@ export class MembershipRules implements Actor {
     return `[${ids.map((id) => this.#cluster.nameOf(id)).sort()}]`;
   }
 
-  #broken(rule: string, detail: string): Violation {
-    return this.#cluster.sim.verdict.broken("membership", rule, detail);
+  #violation(rule: string, detail: string): Violation {
+    return this.#cluster.sim.verdict.violate("membership", rule, detail);
   }
 }

@@ -3,7 +3,7 @@
  * member's, and the service manager takes its end, by ObserverDiverged too, for a failure.
  */
 import { type Entry, MessageType, NO_NODE, Role } from "@quorate/raft";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Violation } from "./verdict.ts";
@@ -30,7 +30,7 @@ export class ObserverRules implements Actor {
     consensus.step = (message) => {
       if (message.type === MessageType.App) for (const entry of message.entries) this.#checkEntry(node, entry);
       if (message.type === MessageType.App && (message.entries[0]?.index ?? message.index + 1) !== message.index + 1) {
-        throw this.#broken("an observer takes each entry once, and in order", `${node.name} after ${message.index}`);
+        throw this.#violation("an observer takes each entry once, and in order", `${node.name} after ${message.index}`);
       }
       step(message);
     };
@@ -39,19 +39,19 @@ export class ObserverRules implements Actor {
       const accuser = upstream!.connections.find(({ status: standing }) => standing?.hasDiverged === true);
       if (accuser === undefined) return tick();
       const detail = `${this.#cluster.nameOf(accuser.status!.id)} refuses ${node.name}`;
-      throw this.#broken("no member takes an observer of its own cluster for one of another history", detail);
+      throw this.#violation("no member takes an observer of its own cluster for one of another history", detail);
     };
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     if (!node.isObserver) return;
     const { sim } = this.#cluster;
     const { raft, member } = node;
     if (raft.role !== Role.Follower || this.#cluster.durability.logOf(node.id)!.vote !== NO_NODE) {
-      throw this.#broken("an observer neither votes nor stands for election", `${node.name} in term ${raft.term}`);
+      throw this.#violation("an observer neither votes nor stands for election", `${node.name} in term ${raft.term}`);
     }
     if (raft.committed < raft.lastIndex) {
-      throw this.#broken(
+      throw this.#violation(
         "an observer knows that all its entries are committed",
         `${node.name} has ${raft.committed} of ${raft.lastIndex}`,
       );
@@ -61,10 +61,10 @@ export class ObserverRules implements Actor {
     this.#sources.set(node, sourceId);
     sim.trace.line(node.name, () => `follows ${this.#cluster.nameOf(sourceId)} after ${raft.lastIndex}`);
     sim.count("sourcesChosen");
-    this.#cluster.moment(node, "source changes");
+    this.#cluster.trigger(node, "source changes");
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const unready = this.#cluster.liveObservers().find(({ state, machine }) => state !== "up" || !machine.isReady);
     if (unready === undefined) return null;
     return {
@@ -74,14 +74,14 @@ export class ObserverRules implements Actor {
     };
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const due = String(
       this.#cluster
         .liveObservers()
         .map(({ name }) => name)
         .sort(),
     );
-    for (const { name, member } of this.#cluster.served()) {
+    for (const { name, member } of this.#cluster.runningMembers()) {
       const listed = String(member.observerStreams.observers.map((each) => each.name).sort());
       if (listed === due) continue;
       const detail = `${name} lists [${listed}], due is [${due}]`;
@@ -95,10 +95,10 @@ export class ObserverRules implements Actor {
     // A forced cluster's first member has applied its early entries in the cluster before.
     if (known === undefined && index <= this.#cluster.ledger.inheritedIndex) return;
     if (known?.term === term && Buffer.compare(known.data, data) === 0) return;
-    throw this.#broken("an observer gets only entries that a member has applied", `${name} gets ${term}/${index}`);
+    throw this.#violation("an observer gets only entries that a member has applied", `${name} gets ${term}/${index}`);
   }
 
-  #broken(rule: string, detail: string): Violation {
-    return this.#cluster.sim.verdict.broken("observers", rule, detail);
+  #violation(rule: string, detail: string): Violation {
+    return this.#cluster.sim.verdict.violate("observers", rule, detail);
   }
 }

@@ -23,7 +23,7 @@ export type Need =
   | { readonly user: string }
   | { readonly role: string };
 
-export interface Demand {
+export interface AccessDemand {
   /** For stories. */
   readonly what: string;
   readonly needs: readonly Need[];
@@ -31,7 +31,7 @@ export interface Demand {
   readonly isLocal: boolean;
 }
 
-export interface Attempt extends Demand {
+export interface Attempt extends AccessDemand {
   /** Null: the call has no token. */
   readonly login: Login | null;
   readonly at: SimNode;
@@ -71,9 +71,9 @@ export class Permissions {
       (state) => state.isEnabled && state.users.get(user)?.password === password,
     );
     const detail = `${user} with ${password}`;
-    if (error === null && !fits.includes(true)) throw this.#broken("only the right password logs in", detail);
+    if (error === null && !fits.includes(true)) throw this.#violation("only the right password logs in", detail);
     if (error === ERRORS.AuthFailed.message && !fits.includes(false)) {
-      throw this.#broken("the right password logs in", detail);
+      throw this.#violation("the right password logs in", detail);
     }
   }
 
@@ -90,15 +90,15 @@ export class Permissions {
     });
     const detail = `${login?.user ?? "nobody"} asked ${at.name} at ${sentMs.toFixed(1)}: ${what}`;
     if (error === null && !verdicts.includes(true)) {
-      throw this.#broken("nothing is allowed that no state between call and answer allows", detail);
+      throw this.#violation("nothing is allowed that no state between call and answer allows", detail);
     }
     // The deletion of a role takes effect at its first slice, and is reported here only after its last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
-      throw this.#broken("nothing is denied that every state between call and answer allows", detail);
+      throw this.#violation("nothing is denied that every state between call and answer allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
-      throw this.#broken("a token is good on every member that has run since the log-in", detail);
+      throw this.#violation("a token is good on every member that has run since the log-in", detail);
     }
   }
 
@@ -113,7 +113,7 @@ export class Permissions {
         this.#meets(state, revision, attempt));
     if (this.#from((state) => state.index < index).some(allows)) return;
     const detail = `${at.name} shows ${login?.user ?? "nobody"} revision ${revision}: ${what}`;
-    throw this.#broken("a watch that is rechecked shows nothing that was written after its rights ended", detail);
+    throw this.#violation("a watch that is rechecked shows nothing that was written after its rights ended", detail);
   }
 
   /** No user that makes attempts has the role root. */
@@ -154,7 +154,7 @@ export class Permissions {
   #applied(request: AppliedRequest): void {
     const { sim } = this.#cluster;
     if (request.op === RaftOp.Authenticate) {
-      const stores = new WeakSet(this.#cluster.fronts().map((node) => node.member.state.store));
+      const stores = new WeakSet(this.#cluster.runningNodes().map((node) => node.member.state.store));
       this.#logins.set(request.index, { atMs: sim.time.nowMs, stores });
     }
     const state = this.#changed(request, null);
@@ -162,7 +162,7 @@ export class Permissions {
     this.#states.push(state);
     this.#compare(request.node, state);
     sim.count("authChanges");
-    this.#cluster.moment(request.node, "users change");
+    this.#cluster.trigger(request.node, "users change");
   }
 
   /** The state after the request, which a member has ended with `error`. Null if the request changes no users or roles. */
@@ -176,7 +176,7 @@ export class Permissions {
     const due = change(state, request);
     if (due === error) return state;
     const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, due is ${due ?? "success"}`;
-    throw this.#broken("changes of users and roles are rejected as by the model", detail);
+    throw this.#violation("changes of users and roles are rejected as by the model", detail);
   }
 
   /** equal-state.ts holds the other members, and this one after a restart, against the first. */
@@ -195,11 +195,14 @@ export class Permissions {
       [...roles.keys()].sort().map((role) => [role, roles.get(role)]),
     ]);
     if (own !== due)
-      throw this.#broken("users and roles are the model's", `${name} has ${own} after entry ${index}, due is ${due}`);
+      throw this.#violation(
+        "users and roles are the model's",
+        `${name} has ${own} after entry ${index}, due is ${due}`,
+      );
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("permissions", rule, detail);
+  #violation(rule: string, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("permissions", rule, detail);
   }
 }
 

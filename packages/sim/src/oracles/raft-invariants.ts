@@ -105,7 +105,7 @@ export class RaftInvariants implements Actor {
     const stored = this.#durability.logOf(parts.id)!;
     if (term !== stored.term || vote !== stored.vote) {
       const detail = `${node.name} is in term ${term} and for ${this.#names(vote)}, its disk in term ${stored.term} and for ${this.#names(stored.vote)}`;
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "election-safety",
         "a member starts with the term and vote that it has stored",
         detail,
@@ -139,7 +139,7 @@ export class RaftInvariants implements Actor {
     if (message.type === MessageType.VoteResp) {
       // A later term on disk is as good: the member cannot vote in this term any more.
       if (log.term < message.term || (log.term === message.term && log.vote !== message.to)) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "durable-before-said",
           "votes are durable before they leave",
           `${this.#names(from)} votes in term ${message.term}`,
@@ -148,7 +148,7 @@ export class RaftInvariants implements Actor {
       const key = `${from} ${message.term}`;
       const known = this.#votes.get(key);
       if (known !== undefined && known !== message.to) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "election-safety",
           "one vote per term",
           `${this.#names(from)} voted for ${this.#names(known)} and ${this.#names(message.to)} in term ${message.term}`,
@@ -158,7 +158,7 @@ export class RaftInvariants implements Actor {
     } else if (message.type === MessageType.Vote) {
       // A candidate that forgot its own vote in a crash could give it to another in the same term.
       if (log.term < message.term || (log.term === message.term && log.vote !== from)) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "durable-before-said",
           "a term is durable before votes are asked for",
           `${this.#names(from)} stands in term ${message.term}, its disk is in term ${log.term}`,
@@ -168,7 +168,7 @@ export class RaftInvariants implements Actor {
       // If an entry of a later term replaces another in the same write, both may be acknowledged, as if there had been two
       // writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "durable-before-said",
           "entries are durable before they are acknowledged",
           `${this.#names(from)} acknowledges ${message.index} in term ${message.term}, its disk has ${log.lastIndex} in term ${log.term}`,
@@ -177,19 +177,19 @@ export class RaftInvariants implements Actor {
     }
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const watched = this.#running.get(node.id)!;
     const { raft } = watched;
     const { backend, store } = watched.member.state;
     const { term, committed, role } = raft;
     if (term < watched.term)
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "election-safety",
         "terms never go back",
         `${watched.name} from ${watched.term} to ${term}`,
       );
     if (committed < watched.committed) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "state-machine-safety",
         "what is committed stays so",
         `${watched.name} from ${watched.committed} to ${committed}`,
@@ -200,7 +200,7 @@ export class RaftInvariants implements Actor {
     const committedTerm = this.#durability.logOf(watched.id)!.termAt(committed);
     const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
     if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "leader-completeness",
         "a leader counts copies of its own term's entries only",
         `${watched.name}, leader of term ${term}, committed ${committedTerm}/${committed}`,
@@ -220,14 +220,14 @@ export class RaftInvariants implements Actor {
     const applied = backend.appliedIndex;
     if (applied === watched.applied) return;
     if (applied < watched.applied) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "state-machine-safety",
         "what is applied stays so",
         `${watched.name} from ${watched.applied} to ${applied}`,
       );
     }
     if (applied > committed) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "state-machine-safety",
         "only committed entries are applied",
         `${watched.name} at ${applied}, committed ${committed}`,
@@ -254,7 +254,7 @@ export class RaftInvariants implements Actor {
       const state = { name, applied: backend.appliedIndex, text };
       if (first === null) first = state;
       else if (first.applied !== state.applied || first.text !== state.text) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "equal-state",
           "members agree in the end",
           `${JSON.stringify(first)} and ${JSON.stringify(state)}`,
@@ -278,7 +278,7 @@ export class RaftInvariants implements Actor {
         known.type !== entry.type ||
         Buffer.compare(known.data, entry.data) !== 0
       ) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "log-matching",
           "logs match",
           `entry ${entry.term}/${entry.index} of ${this.#names(id)} is not the others'`,
@@ -291,7 +291,7 @@ export class RaftInvariants implements Actor {
     const known = this.#leaders.get(leader.term);
     if (known !== undefined) {
       // Not even the same member may lead a term again after a crash, since it may have lost entries it wrote then.
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "election-safety",
         "one leader per term, once",
         `${this.#names(known)} and ${leader.name} lead term ${leader.term}`,
@@ -299,7 +299,7 @@ export class RaftInvariants implements Actor {
     }
     this.#leaders.set(leader.term, leader.id);
     this.#cluster.sim.count("elections");
-    this.#cluster.moment(leader.node, "elected");
+    this.#cluster.trigger(leader.node, "elected");
     leader.unprovenIndex = leader.raft.lastIndex;
   }
 
@@ -315,7 +315,7 @@ export class RaftInvariants implements Actor {
       // Only entries committed in earlier terms count: the votes for this leader may be counted when later terms have
       // committed more.
       if (entry !== undefined && this.#committedBy[at]! < leader.term && !log.holds(at, entry.term)) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "leader-completeness",
           "leaders are complete",
           `${leader.name} leads term ${leader.term} without ${entry.term}/${at}`,
@@ -330,7 +330,7 @@ export class RaftInvariants implements Actor {
     const config = raft.status().config;
     for (const entry of entries) {
       if (entry.index !== expected) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "state-machine-safety",
           "entries are applied in order",
           `${name} applies ${entry.index}, due is ${expected}`,
@@ -340,7 +340,7 @@ export class RaftInvariants implements Actor {
       const known = this.#applied[entry.index];
       if (known === undefined) this.#firstApplied(watched, entry, config);
       else if (known.term !== entry.term || known.type !== entry.type || Buffer.compare(known.data, entry.data) !== 0) {
-        throw this.#verdict.broken(
+        throw this.#verdict.violate(
           "state-machine-safety",
           "state machines are safe",
           `${name} applies ${entry.term}/${entry.index}, others ${known.term}/${known.index}`,
@@ -373,7 +373,7 @@ export class RaftInvariants implements Actor {
       this.#configs.some(isCommittedIn) ||
       [...this.#running.values()].some((each) => isCommittedIn(each.raft.status().config));
     if (!isCommitted) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "durable-before-said",
         "what is applied is durable on a quorum",
         `${name} applies ${entry.term}/${entry.index}, on the disks of ${holders(config.voters)} of ${config.voters.length}`,
@@ -391,7 +391,7 @@ export class RaftInvariants implements Actor {
     const id = `${this.#request.idHigh}/${this.#request.idLow}`;
     const before = this.#operations.get(id);
     if (before !== undefined) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "state-machine-safety",
         "an operation takes effect once",
         `${id} is applied at ${before} and at ${at}`,
@@ -404,7 +404,7 @@ export class RaftInvariants implements Actor {
     const known = this.#revisions[applied];
     if (known === undefined) this.#revisions[applied] = revision;
     else if (known !== revision) {
-      throw this.#verdict.broken(
+      throw this.#verdict.violate(
         "equal-state",
         "equal index, equal state",
         `${name} is at revision ${revision} at ${applied}, another at ${known}`,

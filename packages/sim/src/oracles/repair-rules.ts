@@ -1,9 +1,9 @@
 /** The oracle that only bit rot is taken for corruption, and that a corrupt database is repaired once all is well. */
 import { isDatabaseCorruption, MemberHalted } from "@quorate/member";
 import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
 export class RepairRules implements Actor {
   readonly #cluster: Cluster;
@@ -14,20 +14,20 @@ export class RepairRules implements Actor {
   }
 
   opening(node: SimNode): void {
-    this.#cluster.serviceManager.excuse(node, (error) => this.#endsByRot(node, error));
+    this.#cluster.serviceManager.allowFailure(node, (error) => this.#isCausedByCorruption(node, error));
   }
 
   started(node: SimNode): void {
     const { corruption: damage } = node.member.state;
     // Another hook may have read the database already.
-    if (damage.text !== null) this.#expectRot(node, damage.text);
+    if (damage.text !== null) this.#expectCorruption(node, damage.text);
     // Where the disk fails while a rotten manifest is replaced, the member reports the damage after the file is gone.
     let hasRenewed = false;
     const found = damage.found.bind(damage);
     damage.found = (error) => {
       const { sim } = this.#cluster;
       if (damage.text === null) {
-        if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectRot(node, error.message);
+        if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectCorruption(node, error.message);
         sim.trace.line(node.name, () => `finds damage: ${error.message}`);
         sim.count("damagesFound");
         sim.coverage.reach("damage is found");
@@ -35,43 +35,43 @@ export class RepairRules implements Actor {
       found(error);
     };
     const { databases } = node.machine;
-    node.calls.watch((call, path) => {
+    node.diskCalls.watch((call, path) => {
       // Apart from its writer, a storage replaces its manifest only when it cannot read it.
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
-      this.#expectRot(node, "writes its manifest anew");
+      this.#expectCorruption(node, "writes its manifest anew");
       hasRenewed = true;
       this.#cluster.sim.count("manifestsRenewed");
     });
   }
 
   /** Reads the rotten databases through, as an operator's check of hashes does, and waits until they are mended. */
-  awaitedToServe(): Awaited | null {
-    for (const node of this.#cluster.served().filter(hasRottenDatabase)) {
+  pendingForService(): PendingCondition | null {
+    for (const node of this.#cluster.runningMembers().filter(hasCorruptDatabase)) {
       try {
         node.machine.storage.scanRecords(0, 0, { visit: () => true });
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
       }
     }
-    return this.awaitedToRest();
+    return this.pendingForQuiescence();
   }
 
-  awaitedToRest(): Awaited | null {
-    const damaged = this.#cluster.served().find((node) => node.member.state.corruption.text !== null);
+  pendingForQuiescence(): PendingCondition | null {
+    const damaged = this.#cluster.runningMembers().find((node) => node.member.state.corruption.text !== null);
     if (damaged === undefined) return null;
     const detail = `${damaged.name}: ${damaged.member.state.corruption.text}`;
     return { oracle: "liveness", rule: "a damaged database is mended once all is well", detail };
   }
 
-  #expectRot(node: SimNode, detail: string): void {
-    if (hasRottenDatabase(node)) return;
-    throw this.#cluster.sim.verdict.broken("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
+  #expectCorruption(node: SimNode, detail: string): void {
+    if (hasCorruptDatabase(node)) return;
+    throw this.#cluster.sim.verdict.violate("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
   }
 
   /** Whether the error is one by which a member with rot may fail. */
-  #endsByRot(node: SimNode, error: unknown): boolean {
-    if (!hasRottenDatabase(node)) return false;
+  #isCausedByCorruption(node: SimNode, error: unknown): boolean {
+    if (!hasCorruptDatabase(node)) return false;
     if (node.state === "opening" ? isDatabaseCorruption(error) : error instanceof MemberHalted) {
       this.#cluster.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       return true;

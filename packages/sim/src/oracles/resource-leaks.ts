@@ -1,23 +1,23 @@
 /** The oracle that a member at rest keeps nothing for clients that are gone: no watcher, no pinned revision, no waiting call. */
-import type { Actor, Awaited } from "../actor.ts";
-import { ENDS_BY_ITSELF } from "../clients/rpc-calls.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
+import { SELF_TERMINATING } from "../clients/rpc-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 
 /** Calls of these services may watch keys for as long as they last. */
 const WATCHING = /Watch|Lock|Election/;
 
-export class Bounds implements Actor {
+export class ResourceLeaks implements Actor {
   readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
   }
 
-  awaitedToRest(): Awaited | null {
-    for (const node of this.#cluster.fronts()) {
+  pendingForQuiescence(): PendingCondition | null {
+    for (const node of this.#cluster.runningNodes()) {
       const { state, proposals, longReads, requestScheduler: requestTurns } = node.member;
       const open = this.#cluster.calls.openAt(node);
-      const unanswered = open.filter(({ path }) => ENDS_BY_ITSELF.test(path));
+      const unanswered = open.filter(({ path }) => SELF_TERMINATING.test(path));
       const isWatched = open.some(({ path }) => WATCHING.test(path));
       const kept = {
         "watch streams": isWatched ? 0 : state.hub.streamCount,

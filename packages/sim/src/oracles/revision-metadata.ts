@@ -18,9 +18,9 @@ const REQUESTS: ReadonlyMap<RaftOp, string> = new Map([
   [RaftOp.LeaseRevoke, "lease-revoke"],
 ]);
 
-export class StampRules implements Actor {
+export class RevisionMetadataRules implements Actor {
   readonly #cluster: Cluster;
-  readonly #judged = new Map<SimNode, Store>();
+  readonly #checked = new Map<SimNode, Store>();
   /** By index, the entries that were handed to a member. */
   readonly #entries = new Map<number, Entry>();
   /** Revisions up to this one were made by an earlier cluster. */
@@ -39,18 +39,19 @@ export class StampRules implements Actor {
     if (entry.type === EntryType.Normal) this.#entries.set(entry.index, entry);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const { store } = node.member.state;
-    if (this.#judged.get(node) === store) return;
-    this.#judged.set(node, store);
-    this.#judge(node, false);
+    if (this.#checked.get(node) === store) return;
+    this.#checked.set(node, store);
+    this.#validate(node, false);
   }
 
   verify(): void {
-    for (const node of this.#cluster.fronts()) this.#judge(node, node.member.state.store.pendingCompactions === 0);
+    for (const node of this.#cluster.runningNodes())
+      this.#validate(node, node.member.state.store.pendingCompactions === 0);
   }
 
-  #judge(node: SimNode, isCompacted: boolean): void {
+  #validate(node: SimNode, isCompacted: boolean): void {
     const { ledger, sim } = this.#cluster;
     const { store, backend } = node.member.state;
     const made = [...ledger.changes()].filter(
@@ -85,7 +86,7 @@ export class StampRules implements Actor {
   }
 
   #fail(rule: string, node: SimNode, detail: string): never {
-    throw this.#cluster.sim.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+    throw this.#cluster.sim.verdict.violate("equal-state", rule, `${node.name} ${detail}`);
   }
 }
 

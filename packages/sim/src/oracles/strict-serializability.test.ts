@@ -5,9 +5,9 @@ import { runSpecOf } from "../engine/run-spec.ts";
 import { SimRun } from "../engine/simulation-run.ts";
 import { type Answer, EMPTY_ANSWER, Execution, type KvOperation } from "./kv-model.ts";
 import { type KeyState, Ledger } from "./revision-ledger.ts";
-import { History, type Question } from "./strict-serializability.ts";
+import { History, type KvRequest } from "./strict-serializability.ts";
 import { Verdict } from "./verdict.ts";
-import { type WatchedEvent, WatchHistory, type WatchWish } from "./watch-history.ts";
+import { type WatchedEvent, WatchHistory, type WatchOptions } from "./watch-history.ts";
 
 /** The ledger only passes it on to its listeners. */
 const NODE = new Cluster(new SimRun(runSpecOf(1, 1), null)).nodes[0]!;
@@ -32,19 +32,19 @@ const GET: KvOperation = { kind: "range", key: "ka" };
 const DELETE: KvOperation = { kind: "delete", key: "ka" };
 
 /** A history in which these calls are made at revision `askedAt`, and the ledger then goes on to `upTo`. */
-function asked(operations: KvOperation[], askedAt: number, upTo = 4): { history: History; questions: Question[] } {
+function asked(operations: KvOperation[], askedAt: number, upTo = 4): { history: History; questions: KvRequest[] } {
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
   const floor = { revision: askedAt, compactRevision: -1 };
   const questions = operations.map((operation) => ({ client: "c", operation, era: 0, floor }));
-  for (const question of questions) history.asked(question);
+  for (const request of questions) history.sent(request);
   fill(ledger, upTo);
   return { history, questions };
 }
 
-function judge(operation: KvOperation, askedAt: number, told: Partial<Answer>): void {
+function validate(operation: KvOperation, askedAt: number, told: Partial<Answer>): void {
   const { history, questions } = asked([operation], askedAt);
-  history.answered(questions[0]!, answer(told));
+  history.succeeded(questions[0]!, answer(told));
 }
 
 test("the model filters, sorts and limits a range, and counts it whole", () => {
@@ -54,7 +54,7 @@ test("the model filters, sorts and limits a range, and counts it whole", () => {
   assert.deepEqual(run(range).answer, answer({ revision: 4, keys: [B3], count: 2, more: true }));
   assert.deepEqual(run({ ...range, maxCreateRevision: 2 }).answer, answer({ revision: 4, keys: [A3], count: 2 }));
   const refused = txn({ ...range, revision: 2 }, { ...range, revision: 5 }, put("ka", null));
-  assert.deepEqual(run(refused).refusals, ["Compacted", "FutureRevision", "KeyNotFound"]);
+  assert.deepEqual(run(refused).rejections, ["Compacted", "FutureRevision", "KeyNotFound"]);
 });
 
 test("in the model a range sees its transaction's changes, and a nested compare does not", () => {
@@ -67,25 +67,25 @@ test("in the model a range sees its transaction's changes, and a nested compare 
 });
 
 test("a read is refused if it is stale, from the future, or not what its revision holds", () => {
-  judge(GET, 2, { revision: 2, keys: [A2], count: 1 });
-  assert.throws(() => judge(GET, 3, { revision: 2, keys: [A2], count: 1 }), /never older/);
-  assert.throws(() => judge(GET, 3, { revision: 5 }), /revisions that were applied/);
-  assert.throws(() => judge(GET, 2, { revision: 3, keys: [A2], count: 1 }), /those of the model/);
+  validate(GET, 2, { revision: 2, keys: [A2], count: 1 });
+  assert.throws(() => validate(GET, 3, { revision: 2, keys: [A2], count: 1 }), /never older/);
+  assert.throws(() => validate(GET, 3, { revision: 5 }), /revisions that were applied/);
+  assert.throws(() => validate(GET, 2, { revision: 3, keys: [A2], count: 1 }), /those of the model/);
 });
 
 test("an acknowledged write must be in the ledger, at a revision of its own that is newer than its call", () => {
-  judge(put("ka", "1"), 1, { revision: 2 });
-  assert.throws(() => judge(put("ka", "lost"), 1, { revision: 2 }), { oracle: "nothing-lost" });
-  assert.throws(() => judge(put("ka", "1"), 2, { revision: 2 }), /never older/);
+  validate(put("ka", "1"), 1, { revision: 2 });
+  assert.throws(() => validate(put("ka", "lost"), 1, { revision: 2 }), { oracle: "nothing-lost" });
+  assert.throws(() => validate(put("ka", "1"), 2, { revision: 2 }), /never older/);
   const { history, questions } = asked([DELETE, DELETE], 3);
-  history.answered(questions[0]!, answer({ revision: 4, count: 1 }));
-  assert.throws(() => history.answered(questions[1]!, answer({ revision: 4, count: 1 })), /share a revision/);
+  history.succeeded(questions[0]!, answer({ revision: 4, count: 1 }));
+  assert.throws(() => history.succeeded(questions[1]!, answer({ revision: 4, count: 1 })), /share a revision/);
 });
 
 test("a refusal needs a revision between call and answer at which the model refuses", () => {
   const refuse = (upTo: number): void => {
     const { history, questions } = asked([put("ka", null)], 2, upTo);
-    history.refused(questions[0]!, "KeyNotFound");
+    history.rejected(questions[0]!, "KeyNotFound");
   };
   refuse(4);
   assert.throws(() => refuse(3), /refusals are those of the model/);
@@ -97,22 +97,22 @@ test("calls without an answer explain a revision each, unless they were refused 
   assert.throws(() => asked(all.slice(1), 1).history.verify(), /explain revision 4/);
   assert.throws(() => asked(all, 2).history.verify(), /explain revision 2/);
   const { history, questions } = asked(all, 1);
-  history.refused(questions[1]!, null);
+  history.rejected(questions[1]!, null);
   assert.throws(() => history.verify(), /explain revision 3/);
 });
 
 test("a call that takes effect twice is found", () => {
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
-  history.asked({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
+  history.sent({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
   const again = [{ key: "ka", state: { ...A3, value: "1" } }];
   fill(ledger, 2).add({ revision: 3, index: 2, atMs: 0, events: again }, NODE);
   assert.throws(() => history.verify(), /explain revision 3/);
 });
 
-function watcher(wish: Partial<WatchWish> = {}, compactRevision = -1): WatchHistory {
+function watcher(options: Partial<WatchOptions> = {}, compactRevision = -1): WatchHistory {
   const ledger = Object.assign(fill(new Ledger()), { compactRevision });
-  return new WatchHistory("w", { key: "k", end: "l", ...wish }, 2, { ledger, verdict: new Verdict() });
+  return new WatchHistory("w", { key: "k", end: "l", ...options }, 2, { ledger, verdict: new Verdict() });
 }
 
 function event(state: KeyState, previous: KeyState | null = null): WatchedEvent {
@@ -122,25 +122,25 @@ function event(state: KeyState, previous: KeyState | null = null): WatchedEvent 
 test("a watcher's events must be complete, ordered, new, and whole unless they are marked as fragments", () => {
   const [a2, a3, b3] = [event(A2), event(A3), event(B3)];
   const fragmented = watcher({ fragment: true });
-  fragmented.told([a2, a3], true);
-  fragmented.told([b3], false);
-  assert.throws(() => fragmented.told([a3, b3], false), /in order, once/);
+  fragmented.received([a2, a3], true);
+  fragmented.received([b3], false);
+  assert.throws(() => fragmented.received([a3, b3], false), /in order, once/);
   for (const told of [
     [a3, b3],
     [a2, b3, a3],
     [a2, a3],
   ])
-    assert.throws(() => watcher().told(told, false), /in order, once/);
-  assert.throws(() => watcher().told([a2], true), /only on request/);
+    assert.throws(() => watcher().received(told, false), /in order, once/);
+  assert.throws(() => watcher().received([a2], true), /only on request/);
 });
 
 test("progress may pass only events that are not wanted, and prev_kv may be missing only if it is compacted", () => {
   watcher({ noPut: true }).progressed(3);
   assert.throws(() => watcher({ noPut: true }).progressed(4), /progress is honest/);
-  const wish = { key: "ka", end: "", prevKv: true };
-  watcher(wish).told([event(A2), event(A3, A2)], false);
-  watcher(wish, 3).told([event(A2), event(A3)], false);
-  assert.throws(() => watcher(wish, 2).told([event(A2), event(A3)], false), /prev_kv/);
+  const options = { key: "ka", end: "", prevKv: true };
+  watcher(options).received([event(A2), event(A3, A2)], false);
+  watcher(options, 3).received([event(A2), event(A3)], false);
+  assert.throws(() => watcher(options, 2).received([event(A2), event(A3)], false), /prev_kv/);
 });
 
 test("a watcher is cancelled only by a compaction that has happened, and beyond its place", () => {

@@ -11,7 +11,7 @@
  */
 
 import { describeAnswer, describeOperation } from "./kv-formatting.ts";
-import { type Answer, Execution, isSameAnswer, type KvOperation, type ModelRefusal } from "./kv-model.ts";
+import { type Answer, Execution, isSameAnswer, type KvOperation, type ModelRejection } from "./kv-model.ts";
 import {
   type Change,
   describeEvents,
@@ -27,7 +27,7 @@ export const KEY_PREFIX = "k";
 /** The keys of the lease clients, which have a history of their own. */
 export const LEASED_PREFIX = "leased/";
 
-export interface Question {
+export interface KvRequest {
   readonly client: string;
   readonly operation: KvOperation;
   /** The ledger's era when the call was made. A restore has cut the history of earlier ones, so their calls are not judged. */
@@ -42,7 +42,7 @@ export class History {
   /** The changes of the clients' keys that no answer has claimed yet, by revision. */
   readonly #unclaimed = new Map<number, { change: Change; era: number }>();
   /** The calls that were neither answered nor refused. */
-  readonly #undecided = new Set<Question>();
+  readonly #undecided = new Set<KvRequest>();
 
   constructor(ledger: Ledger, verdict: Verdict, prefix: string = KEY_PREFIX) {
     this.#ledger = ledger;
@@ -54,60 +54,61 @@ export class History {
   }
 
   /** Until the call is answered or refused, it may take effect at any time. */
-  asked(question: Question): void {
-    if (question.operation.kind !== "range") this.#undecided.add(question);
+  sent(request: KvRequest): void {
+    if (request.operation.kind !== "range") this.#undecided.add(request);
   }
 
-  answered(question: Question, answer: Answer): void {
-    this.#undecided.delete(question);
-    if (question.era !== this.#ledger.era) return;
-    const { operation, floor } = question;
+  succeeded(request: KvRequest, answer: Answer): void {
+    this.#undecided.delete(request);
+    if (request.era !== this.#ledger.era) return;
+    const { operation, floor } = request;
     const { revision } = answer;
     const isWrite = hasWritten(operation, answer);
     const before = isWrite ? revision - 1 : revision;
-    const told = (): string => `${describeQuestion(question)} and is told ${describeAnswer(operation, answer)}`;
+    const told = (): string => `${describeRequest(request)} and is told ${describeAnswer(operation, answer)}`;
     if (before < floor.revision) {
       const detail = `${told()}, but revision ${floor.revision} was applied before it asked`;
-      throw this.#broken("answers are never older than their calls", detail);
+      throw this.#violation("answers are never older than their calls", detail);
     }
-    if (revision > this.#ledger.revision) throw this.#broken("answers come from revisions that were applied", told());
+    if (revision > this.#ledger.revision)
+      throw this.#violation("answers come from revisions that were applied", told());
     const model = new Execution(this.#ledger, operation, { revision: before, compactRevision: floor.compactRevision });
-    if (model.refusals.length > 0 || !isSameAnswer(answer, model.answer)) {
-      const due = model.refusals[0] ?? describeAnswer(operation, model.answer);
-      throw this.#broken("answers are those of the model at their revision", `${told()}, due is ${due}`);
+    if (model.rejections.length > 0 || !isSameAnswer(answer, model.answer)) {
+      const due = model.rejections[0] ?? describeAnswer(operation, model.answer);
+      throw this.#violation("answers are those of the model at their revision", `${told()}, due is ${due}`);
     }
     if (!isWrite) return;
     const events = this.#ledger.change(revision)?.events ?? [];
     if (!isSameList(events, model.events, isSameEvent)) {
       const detail = `${told()}, but that revision is ${describeEvents(events)}`;
-      throw this.#verdict.broken("nothing-lost", "an acknowledged write is in the history", detail);
+      throw this.#verdict.violate("nothing-lost", "an acknowledged write is in the history", detail);
     }
-    if (!this.#unclaimed.delete(revision)) throw this.#broken("no two writes share a revision", told());
+    if (!this.#unclaimed.delete(revision)) throw this.#violation("no two writes share a revision", told());
   }
 
   /** The call has certainly had no effect. `reason` is null if it lies outside the model, as a full disk does. */
-  refused(question: Question, reason: ModelRefusal | null): void {
-    this.#undecided.delete(question);
-    if (reason === null || question.era !== this.#ledger.era) return;
+  rejected(request: KvRequest, reason: ModelRejection | null): void {
+    this.#undecided.delete(request);
+    if (reason === null || request.era !== this.#ledger.era) return;
     const { revision: newest, compactRevision } = this.#ledger;
-    for (let revision = question.floor.revision; revision <= newest; revision++) {
-      if (new Execution(this.#ledger, question.operation, { revision, compactRevision }).refusals.includes(reason))
+    for (let revision = request.floor.revision; revision <= newest; revision++) {
+      if (new Execution(this.#ledger, request.operation, { revision, compactRevision }).rejections.includes(reason))
         return;
     }
-    const detail = `${describeQuestion(question)} and is told ${reason}, between revisions ${question.floor.revision} and ${newest}`;
-    throw this.#broken("refusals are those of the model", detail);
+    const detail = `${describeRequest(request)} and is told ${reason}, between revisions ${request.floor.revision} and ${newest}`;
+    throw this.#violation("refusals are those of the model", detail);
   }
 
   /** Gives each unclaimed revision an undecided call of its own. Equal deletes could explain each other's, so this is a matching. */
   verify(): void {
-    const explained = new Map<Question, Change>();
-    const explain = (change: Change, tried: Set<Question>): boolean => {
-      for (const question of this.#undecided) {
-        if (tried.has(question) || !this.#couldHaveMade(question, change)) continue;
-        tried.add(question);
-        const other = explained.get(question);
+    const explained = new Map<KvRequest, Change>();
+    const explain = (change: Change, tried: Set<KvRequest>): boolean => {
+      for (const request of this.#undecided) {
+        if (tried.has(request) || !this.#couldHaveMade(request, change)) continue;
+        tried.add(request);
+        const other = explained.get(request);
         if (other !== undefined && !explain(other, tried)) continue;
-        explained.set(question, change);
+        explained.set(request, change);
         return true;
       }
       return false;
@@ -115,7 +116,7 @@ export class History {
     for (const { change, era } of this.#unclaimed.values()) {
       if (era !== this.#ledger.era || this.#mayBeRevocation(change) || explain(change, new Set())) continue;
       const detail = `no call is left to explain revision ${change.revision}: ${describeEvents(change.events)}`;
-      throw this.#broken("every change is made by one call, and a refused call makes none", detail);
+      throw this.#violation("every change is made by one call, and a refused call makes none", detail);
     }
   }
 
@@ -126,14 +127,14 @@ export class History {
     );
   }
 
-  #couldHaveMade({ operation, floor, era }: Question, { revision, events }: Change): boolean {
+  #couldHaveMade({ operation, floor, era }: KvRequest, { revision, events }: Change): boolean {
     if (era === this.#ledger.era && floor.revision >= revision) return false;
     const model = new Execution(this.#ledger, operation, { revision: revision - 1, compactRevision: NEVER_COMPACTED });
-    return model.refusals.length === 0 && isSameList(model.events, events, isSameEvent);
+    return model.rejections.length === 0 && isSameList(model.events, events, isSameEvent);
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#verdict.broken("strict-serializability", rule, detail);
+  #violation(rule: string, detail: string): Error {
+    return this.#verdict.violate("strict-serializability", rule, detail);
   }
 }
 
@@ -144,6 +145,6 @@ function hasWritten(operation: KvOperation, answer: Answer): boolean {
   return branch.some((each, at) => at < answer.answers.length && hasWritten(each, answer.answers[at]!));
 }
 
-function describeQuestion({ client, operation }: Question): string {
+function describeRequest({ client, operation }: KvRequest): string {
   return `${client} asks ${describeOperation(operation)}`;
 }

@@ -47,7 +47,7 @@ export class Verdict {
   violation: Violation | null = null;
 
   /** Makes a violation, which the caller throws. */
-  broken(oracle: Oracle, rule: string, detail: string, options?: ErrorOptions): Violation {
+  violate(oracle: Oracle, rule: string, detail: string, options?: ErrorOptions): Violation {
     const violation = new Violation(oracle, rule, detail, options);
     this.violation ??= violation;
     return violation;

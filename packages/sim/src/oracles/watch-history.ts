@@ -17,7 +17,7 @@ import {
 } from "./revision-ledger.ts";
 import type { Verdict } from "./verdict.ts";
 
-export interface WatchWish extends KeyRange {
+export interface WatchOptions extends KeyRange {
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
@@ -31,7 +31,7 @@ export interface WatchedEvent extends KeyEvent {
 }
 
 export class WatchHistory {
-  readonly wish: WatchWish;
+  readonly options: WatchOptions;
   /** The first revision that the watcher has not been told about. 0 while it waits to hear where "from now on" begins. */
   next: number;
   readonly #name: string;
@@ -39,46 +39,52 @@ export class WatchHistory {
   readonly #verdict: Verdict;
   #fragments: WatchedEvent[] = [];
 
-  constructor(name: string, wish: WatchWish, startRevision: number, judge: { ledger: Ledger; verdict: Verdict }) {
-    this.wish = wish;
+  constructor(
+    name: string,
+    options: WatchOptions,
+    startRevision: number,
+    validate: { ledger: Ledger; verdict: Verdict },
+  ) {
+    this.options = options;
     this.next = startRevision;
     this.#name = name;
-    this.#ledger = judge.ledger;
-    this.#verdict = judge.verdict;
+    this.#ledger = validate.ledger;
+    this.#verdict = validate.verdict;
   }
 
   describe(): string {
-    return `${describeRange(this.wish)}${describeOptions(this.wish)} from ${this.next === 0 ? "now" : this.next}`;
+    return `${describeRange(this.options)}${describeOptions(this.options)} from ${this.next === 0 ? "now" : this.next}`;
   }
 
   /** A member that is at this revision has created the watcher. Fragments from an earlier stream are dropped. */
   created(revision: number): void {
-    if (this.next < 0) throw this.#broken("a negative revision is refused", "is created");
+    if (this.next < 0) throw this.#violation("a negative revision is refused", "is created");
     if (this.next === 0) this.next = revision + 1;
     this.#fragments = [];
   }
 
-  told(events: readonly WatchedEvent[], isFragment: boolean): void {
-    if (isFragment && this.wish.fragment !== true) throw this.#broken("fragments come only on request", "gets one");
+  received(events: readonly WatchedEvent[], isFragment: boolean): void {
+    if (isFragment && this.options.fragment !== true)
+      throw this.#violation("fragments come only on request", "gets one");
     this.#fragments.push(...events);
     if (isFragment) return;
-    const told = this.#fragments;
+    const received = this.#fragments;
     this.#fragments = [];
-    const last = told.at(-1)!.revision;
-    const due = this.dueUpTo(last);
-    if (!isSameList(told, due, (a, b) => a.revision === b.revision && isSameEvent(a, b))) {
-      const detail = `is told ${describeEvents(told)} up to revision ${last}, due is ${describeEvents(due)}`;
-      throw this.#broken("watchers get every event, in order, once, and each revision whole", detail);
+    const last = received.at(-1)!.revision;
+    const due = this.expectedUpTo(last);
+    if (!isSameList(received, due, (a, b) => a.revision === b.revision && isSameEvent(a, b))) {
+      const detail = `is told ${describeEvents(received)} up to revision ${last}, due is ${describeEvents(due)}`;
+      throw this.#violation("watchers get every event, in order, once, and each revision whole", detail);
     }
-    for (const [at, event] of told.entries()) this.#checkPrevious(event, due[at]!.previous);
+    for (const [at, event] of received.entries()) this.#checkPrevious(event, due[at]!.previous);
     this.next = last + 1;
   }
 
   /** The watcher is told that it has everything up to this revision, and would resume behind it. */
   progressed(revision: number): void {
-    const missing = this.dueUpTo(revision);
+    const missing = this.expectedUpTo(revision);
     if (missing.length > 0 || revision < this.next - 1 || revision > this.#ledger.revision) {
-      throw this.#broken(
+      throw this.#violation(
         "progress is honest",
         `is told of progress to ${revision}, and lacks ${describeEvents(missing)}`,
       );
@@ -90,19 +96,19 @@ export class WatchHistory {
   compacted(revision: number): void {
     if (revision <= this.next || revision > this.#ledger.compactRevision) {
       const detail = `is told that ${revision} is compacted, and ${this.#ledger.compactRevision} is`;
-      throw this.#broken("only a compaction of what it needs cancels a watcher", detail);
+      throw this.#violation("only a compaction of what it needs cancels a watcher", detail);
     }
     this.next = revision;
   }
 
   /** The events up to this revision that the watcher still has to get. */
-  dueUpTo(last: number): WatchedEvent[] {
-    const { wish } = this;
+  expectedUpTo(last: number): WatchedEvent[] {
+    const { options } = this;
     const due: WatchedEvent[] = [];
     for (let revision = this.next; revision <= Math.min(last, this.#ledger.revision); revision++) {
       for (const { key, state } of this.#ledger.change(revision)?.events ?? []) {
-        if (!covers(wish, key) || (state === null ? wish.noDelete : wish.noPut) === true) continue;
-        const previous = wish.prevKv === true ? this.#ledger.keyAt(key, revision - 1) : null;
+        if (!covers(options, key) || (state === null ? options.noDelete : options.noPut) === true) continue;
+        const previous = options.prevKv === true ? this.#ledger.keyAt(key, revision - 1) : null;
         due.push({ key, state, revision, previous });
       }
     }
@@ -111,12 +117,12 @@ export class WatchHistory {
 
   #checkPrevious({ key, revision, previous }: WatchedEvent, due: KeyState | null): void {
     if (isSameKey(previous, due) || (previous === null && revision <= this.#ledger.compactRevision)) return;
-    const [told, right] = [previous, due].map((each) => (each === null ? "nothing" : describeKey(each)));
-    const detail = `is told that ${key} was ${told} before revision ${revision}, due is ${right}`;
-    throw this.#broken("prev_kv is the key just before its event, unless that is compacted", detail);
+    const [received, right] = [previous, due].map((each) => (each === null ? "nothing" : describeKey(each)));
+    const detail = `is told that ${key} was ${received} before revision ${revision}, due is ${right}`;
+    throw this.#violation("prev_kv is the key just before its event, unless that is compacted", detail);
   }
 
-  #broken(rule: string, detail: string): Error {
-    return this.#verdict.broken("watches", rule, `${this.#name}, watching ${this.describe()}, ${detail}`);
+  #violation(rule: string, detail: string): Error {
+    return this.#verdict.violate("watches", rule, `${this.#name}, watching ${this.describe()}, ${detail}`);
   }
 }

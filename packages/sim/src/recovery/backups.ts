@@ -52,7 +52,7 @@ export class Backups {
     const { sim, calls } = this.#cluster;
     const { process } = node;
     // A patient client waits to the end, and resource-leaks.ts with it.
-    const patienceMs = rng.oneIn(6) ? rng.between(0, 5 * sim.config.machine.storageMs) : null;
+    const timeoutMs = rng.oneIn(6) ? rng.between(0, 5 * sim.config.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;
       const call = calls.newCall(node, PATH);
@@ -61,18 +61,18 @@ export class Backups {
         const { code, message } = call.status!;
         if (code !== 0) return sim.trace.line("backup", () => `gets no snapshot from ${node.name}: ${message}`);
         const blobs = call.messages.map((each) => SnapshotResponse.decode(each, 0, each.length).blob);
-        sim.time.after(0, () => this.#judge(node, Buffer.concat(blobs), leastRevision));
+        sim.time.after(0, () => this.#validate(node, Buffer.concat(blobs), leastRevision));
       };
-      if (patienceMs !== null) sim.time.after(patienceMs, () => call.cancel("deadline"), process);
+      if (timeoutMs !== null) sim.time.after(timeoutMs, () => call.cancel("deadline"), process);
       node.machine.send(PATH, SnapshotRequest, {}, call);
-      this.#cluster.moment(node, "backup begins");
+      this.#cluster.trigger(node, "backup begins");
     });
   }
 
-  #judge(node: SimNode, file: Buffer, leastRevision: number): void {
+  #validate(node: SimNode, file: Buffer, leastRevision: number): void {
     const { sim, ledger } = this.#cluster;
     const broken = (rule: string, detail: string): Error =>
-      sim.verdict.broken("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
+      sim.verdict.violate("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
     const digest = createHash("sha256").update(file.subarray(0, -DIGEST_BYTES)).digest();
     if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is whole", "its digest is wrong");
     const state = openSnapshot(file);

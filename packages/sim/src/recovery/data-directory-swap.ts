@@ -15,18 +15,18 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, filesOn, makeDurably } from "./file-operations.ts";
 
 const DATA = "/data";
-const LOG = `${MEMBER_DIRECTORY}/wal`;
+const WAL = `${MEMBER_DIRECTORY}/wal`;
 const BUILT = `${DATA}/recovering/member`;
-const ATTEMPTS_CUT = 8;
+const CRASHED_ATTEMPTS = 8;
 
 /** `survivor` and `successor` have the two members in their member directories. They are only read. */
-export async function takeOver(sim: SimRun, rng: Prng, survivor: SimDisk, successor: SimDisk): Promise<void> {
+export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDisk, successor: SimDisk): Promise<void> {
   const disk = new SimDisk({ random: rng });
-  const walDirectory = rng.pick([LOG, "/log"]);
+  const walDirectory = rng.pick([WAL, "/log"]);
   makeDurably(disk, MEMBER_DIRECTORY);
   copyDirectory(survivor, MEMBER_DIRECTORY, disk, MEMBER_DIRECTORY);
-  if (walDirectory !== LOG) {
-    disk.rename(LOG, walDirectory);
+  if (walDirectory !== WAL) {
+    disk.rename(WAL, walDirectory);
     disk.syncDirectory("/");
   }
   makeDurably(disk, BUILT);
@@ -34,7 +34,7 @@ export async function takeOver(sim: SimRun, rng: Prng, survivor: SimDisk, succes
 
   const files = filesOn(disk);
   let isOffered = false;
-  const goOn = async (): Promise<void> => {
+  const proceed = async (): Promise<void> => {
     // The operator calls the command again until it has said that it is done.
     if (!isOffered && disk.exists(BUILT)) {
       stage(BUILT, DATA, "rescued", files);
@@ -42,30 +42,34 @@ export async function takeOver(sim: SimRun, rng: Prng, survivor: SimDisk, succes
     }
     await startUntilOpen(sim, { dataDirectory: DATA, walDirectory }, files);
   };
-  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) await cutShort(sim, rng, disk, goOn);
-  await goOn();
+  for (let attempt = 0; attempt < CRASHED_ATTEMPTS; attempt++) await crashDuring(sim, rng, disk, proceed);
+  await proceed();
   disk.crash();
 
   const asides = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
   const aside = asides.map((name) => `${DATA}/aside/${name}/member`).find((path) => disk.exists(path)) ?? "/nowhere";
   const lacking = (original: SimDisk, placeOf: (path: string) => string): string[] =>
     original.paths().filter((path) => {
-      if (!path.startsWith(`${MEMBER_DIRECTORY}/`) || (path.startsWith(`${LOG}/`) && !path.endsWith(".wal")))
+      if (!path.startsWith(`${MEMBER_DIRECTORY}/`) || (path.startsWith(`${WAL}/`) && !path.endsWith(".wal")))
         return false;
       const place = placeOf(path);
       return !disk.exists(place) || Buffer.compare(disk.contents(place), original.contents(path)) !== 0;
     });
   const wrong = [
-    ...lacking(successor, (path) => path.replace(LOG, walDirectory)).map((path) => `the new ${path} is not in place`),
+    ...lacking(successor, (path) => path.replace(WAL, walDirectory)).map((path) => `the new ${path} is not in place`),
     ...lacking(survivor, (path) => path.replace(MEMBER_DIRECTORY, aside)).map((path) => `the old ${path} is not kept`),
     ...disk
       .readDirectory(walDirectory)
       .flatMap((name) =>
-        name.endsWith(".wal") && !successor.exists(`${LOG}/${name}`) ? `the old ${name} is in the new log` : [],
+        name.endsWith(".wal") && !successor.exists(`${WAL}/${name}`) ? `the old ${name} is in the new log` : [],
       ),
   ];
   if (wrong.length === 0) return;
-  throw sim.verdict.broken("nothing-lost", "a successor takes its place, and the old files are kept", wrong.join(", "));
+  throw sim.verdict.violate(
+    "nothing-lost",
+    "a successor takes its place, and the old files are kept",
+    wrong.join(", "),
+  );
 }
 
 /** A start, up to the point at which the member would be opened. */
@@ -84,7 +88,7 @@ async function startUntilOpen({ time }: SimRun, paths: MemberPaths, files: Files
 }
 
 /** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
-async function cutShort(sim: SimRun, rng: Prng, disk: SimDisk, work: () => Promise<void>): Promise<void> {
+async function crashDuring(sim: SimRun, rng: Prng, disk: SimDisk, work: () => Promise<void>): Promise<void> {
   let left = rng.below(rng.pick([8, 30]));
   let cut = "";
   disk.onCall = (call, path) => {

@@ -6,7 +6,7 @@
  * The old cast begins nothing more and is not waited for. Its oracles still look at whatever the old members do.
  */
 import type { Entry } from "@quorate/raft";
-import type { Actor, Stage } from "../actor.ts";
+import type { ActiveCluster, Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -14,7 +14,7 @@ import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { OldObservers } from "./old-observers.ts";
-import { isSound, type Recovered, type WayBack } from "./recovery.ts";
+import { isIntact, type Recovered, type WayBack } from "./recovery.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
 
@@ -23,26 +23,26 @@ const WORKS_WITHIN_MS = 120_000;
 
 export class Disaster implements Actor {
   readonly #cluster: Cluster;
-  readonly #stage: Stage;
+  readonly #active: ActiveCluster;
   readonly #backups: Backups;
-  readonly #castOf: (cluster: Cluster) => Actor[];
+  readonly #createActors: (cluster: Cluster) => Actor[];
   /** By index, the term of each entry that was applied. */
   readonly #terms: number[] = [];
   /** The revision that the cluster began with. Indexes before it are those of another log. */
   readonly #firstRevision: number;
   /** When the disaster struck (ms); null before that. */
-  #struckMs: number | null = null;
+  #startedMs: number | null = null;
   /** The dice of a disaster that waits for the next write; null if none does. */
-  #ambush: Prng | null = null;
+  #pendingRng: Prng | null = null;
 
-  /** `castOf` makes the cast of the new cluster. */
-  constructor(cluster: Cluster, stage: Stage, backups: Backups, castOf: (cluster: Cluster) => Actor[]) {
+  /** `createActors` makes the cast of the new cluster. */
+  constructor(cluster: Cluster, active: ActiveCluster, backups: Backups, createActors: (cluster: Cluster) => Actor[]) {
     const { sim } = cluster;
     const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
-    this.#stage = stage;
+    this.#active = active;
     this.#backups = backups;
-    this.#castOf = castOf;
+    this.#createActors = createActors;
     this.#firstRevision = cluster.ledger.revision;
     if (profile !== "recovery" && profile !== "everything") return;
     const timeouts = sim.prngs.parameter("disaster after", profile === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
@@ -51,13 +51,13 @@ export class Disaster implements Actor {
     // Just after a write, followers have it in their logs and do not know that it is committed.
     const isAfterWrites = sim.prngs.parameter("disaster after a write", [true, false]);
     sim.every("disaster", timeouts * electionMs, (rng) => {
-      if (isAfterWrites) this.#ambush = rng;
-      else this.#strike(rng);
+      if (isAfterWrites) this.#pendingRng = rng;
+      else this.#start(rng);
     });
     cluster.ledger.onChange(() => {
-      const rng = this.#ambush;
-      this.#ambush = null;
-      if (rng !== null) sim.time.after(0, () => this.#strike(rng));
+      const rng = this.#pendingRng;
+      this.#pendingRng = null;
+      if (rng !== null) sim.time.after(0, () => this.#start(rng));
     });
   }
 
@@ -67,40 +67,40 @@ export class Disaster implements Actor {
 
   delaysHealing(): boolean {
     const { time, verdict } = this.#cluster.sim;
-    if (this.#struckMs !== null && time.nowMs > this.#struckMs + WORKS_WITHIN_MS) {
-      throw verdict.broken("liveness", "a restore or a rescue ends", "the operator still waits");
+    if (this.#startedMs !== null && time.nowMs > this.#startedMs + WORKS_WITHIN_MS) {
+      throw verdict.violate("liveness", "a restore or a rescue ends", "the operator still waits");
     }
-    return this.#struckMs !== null;
+    return this.#startedMs !== null;
   }
 
-  #strike(rng: Prng): void {
+  #start(rng: Prng): void {
     const old = this.#cluster;
-    const stage = this.#stage;
+    const active = this.#active;
     const { sim, ledger } = old;
     const isBusy =
-      this.#struckMs !== null || sim.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
-    const wayBack = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseWayBack(rng);
-    if (wayBack === null) return;
+      this.#startedMs !== null || sim.phase !== "faults" || active.actors.some((actor) => actor.delaysHealing?.());
+    const recover = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseRecovery(rng);
+    if (recover === null) return;
     sim.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
-    this.#struckMs = sim.time.nowMs;
-    stage.sim = sim.handOver();
-    for (const actor of stage.actors) actor.heal?.();
-    stage.actors = [this];
+    this.#startedMs = sim.time.nowMs;
+    active.sim = sim.forNextCluster();
+    for (const actor of active.actors) actor.heal?.();
+    active.actors = [this];
     sim.time.wantMicrotasks();
-    wayBack({ old, sim: stage.sim, rng, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
+    recover({ old, sim: active.sim, rng, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
       .then((recovered) => sim.time.after(0, () => this.#begin(recovered)))
-      .catch((cause) => sim.verdict.broken("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
+      .catch((cause) => sim.verdict.violate("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
   }
 
   /** Null if the way that the dice choose is not open at the moment. */
-  #chooseWayBack(rng: Prng): WayBack | null {
+  #chooseRecovery(rng: Prng): WayBack | null {
     const cluster = this.#cluster;
     const { saved } = this.#backups;
-    const able = cluster.served().filter((node) => isSound(cluster, node) && canSurvive(node));
-    const survivor = rng.pickIfAny(able);
+    const candidates = cluster.runningMembers().filter((node) => isIntact(cluster, node) && canSurvive(node));
+    const survivor = rng.pickIfAny(candidates);
     // Learners are rare, and a forced start has to remove them too.
     const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
-    const way = rng.pick([
+    const method = rng.pick([
       "restore",
       "restore",
       "force",
@@ -108,22 +108,25 @@ export class Disaster implements Actor {
       "rescue",
       ...(hasLearner ? ["force", "force"] : []),
     ]);
-    if (way === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
+    if (method === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
     // The flag is refused where the log has the member's own removal, and the refusal advises a rescue.
-    if (way === "force" && !cluster.operator.requests.mayGo(survivor.id))
+    if (method === "force" && !cluster.operator.requests.mayBeRemoved(survivor.id))
       return (recovery) => forceNewCluster(recovery, survivor);
-    const room = Math.floor(survivor.member.state.membership.voters().length / 2);
-    const survivors = [survivor, ...able.filter((node) => node !== survivor && !rng.oneIn(4))].slice(0, room);
-    return room === 0 ? null : (recovery) => rescue(recovery, survivors);
+    const survivorsMax = Math.floor(survivor.member.state.membership.voters().length / 2);
+    const survivors = [survivor, ...candidates.filter((node) => node !== survivor && !rng.oneIn(4))].slice(
+      0,
+      survivorsMax,
+    );
+    return survivorsMax === 0 ? null : (recovery) => rescue(recovery, survivors);
   }
 
   #begin({ next, actors }: Recovered): void {
     next.operator.nameCount = Math.max(next.operator.nameCount, this.#cluster.operator.nameCount);
     next.sim.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
-    this.#stage.serviceManager = next.serviceManager;
+    this.#active.serviceManager = next.serviceManager;
     const oldObservers = new OldObservers(this.#cluster, next);
-    this.#stage.actors = [next.serviceManager, next.invariants, ...actors, oldObservers, ...this.#castOf(next)];
+    this.#active.actors = [next.serviceManager, next.invariants, ...actors, oldObservers, ...this.#createActors(next)];
     for (const node of next.live()) node.start();
   }
 

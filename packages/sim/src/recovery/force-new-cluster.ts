@@ -14,7 +14,7 @@ import { copyDirectory } from "./file-operations.ts";
 import { lose, type Recovered, type Recovery } from "./recovery.ts";
 
 /** The file by which a member knows that the flag has done its work. */
-const MARK = `${MEMBER_DIRECTORY}/forced`;
+const MARKER = `${MEMBER_DIRECTORY}/forced`;
 
 export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Promise<Recovered> {
   const { old, sim } = recovery;
@@ -25,7 +25,7 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   const node = next.nodes[0]!;
   copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
   // A flag that was used before has to be left out for one start, which does no more than this.
-  if (node.disk.exists(MARK)) node.disk.remove(MARK);
+  if (node.disk.exists(MARKER)) node.disk.remove(MARKER);
   node.disk.syncDirectory(MEMBER_DIRECTORY);
   setFlag(node, true);
   sim.trace.line(node.name, () => "IS FOUND AGAIN, and gets --force-new-cluster");
@@ -63,7 +63,7 @@ class ForcedCluster implements Actor {
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
       // A member that could not write its mark has told the operator to remove the flag.
-      setFlag(node, this.#isFlagForgotten && node.disk.exists(MARK));
+      setFlag(node, this.#isFlagForgotten && node.disk.exists(MARKER));
       if (node.machine.settings.forceNewCluster) sim.count("startsWithForgottenFlag");
     } else if (sim.phase === "faults" && rng.oneIn(2)) {
       const crash = (): void => {
@@ -85,10 +85,10 @@ class ForcedCluster implements Actor {
     next.ledger.continueFrom(old.ledger, { revision: Math.max(revision, this.#heldRevision), compactRevision });
     const { history } = next.operator;
     history.lists[0] = { ...history.latest, index: this.#lastIndex };
-    this.ran(node);
+    this.afterEvent(node);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     if (this.#isJudged || node !== this.#node || node.member.state.backend.appliedIndex < this.#lastIndex!) return;
     this.#isJudged = true;
     const { old } = this.#recovery;
@@ -98,11 +98,11 @@ class ForcedCluster implements Actor {
     const left = old.nodes.filter(({ id }) => id !== node.id && membership.member(id) !== undefined);
     if (left.length > 0) {
       const detail = `${node.name} lists ${left.map(({ name }) => name)}`;
-      throw verdict.broken("one-cluster", "no old member is in a new cluster", detail);
+      throw verdict.violate("one-cluster", "no old member is in a new cluster", detail);
     }
     if (store.revision < this.#heldRevision) {
       const detail = `${node.name} has revision ${store.revision} of ${this.#heldRevision}`;
-      throw verdict.broken(
+      throw verdict.violate(
         "nothing-lost",
         "a new cluster has every committed write that its survivor had stored",
         detail,
@@ -118,7 +118,7 @@ class ForcedCluster implements Actor {
   #regrow(rng: Prng): boolean {
     const { sim, operator, serviceManager } = this.#next;
     const node = this.#node;
-    if (sim.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
+    if (sim.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.allowsChanges) return true;
     if (node.member.state.membership.members().length === 1) {
       operator.requests.add(node, operator.newName(), true);
       return true;
@@ -149,14 +149,14 @@ export class MistakenForce implements Actor {
     if (node !== this.#node) return;
     const { sim, serviceManager } = this.#cluster;
     // Where no other member can be found, the flag does what it is for.
-    const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARK);
+    const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARKER);
     setFlag(node, hasFlag);
     if (!hasFlag) {
       this.#node = null;
       return;
     }
     sim.trace.line(node.name, () => "has --force-new-cluster BY MISTAKE");
-    serviceManager.excuse(node, (error) => {
+    serviceManager.allowFailure(node, (error) => {
       if (error instanceof BootstrapError) sim.count("forcedStartsRefused");
       return error instanceof BootstrapError;
     });
@@ -166,7 +166,7 @@ export class MistakenForce implements Actor {
     // A member whose log is empty has nobody to throw out.
     if (node !== this.#node || !node.machine.opened.isInitialized) return;
     const rule = "--force-new-cluster is refused while another member runs";
-    throw this.#cluster.sim.verdict.broken("one-cluster", rule, `${node.name} has started`);
+    throw this.#cluster.sim.verdict.violate("one-cluster", rule, `${node.name} has started`);
   }
 
   ended(node: SimNode): void {
@@ -181,8 +181,8 @@ export class MistakenForce implements Actor {
     const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
       member.state.membership.members().length > 1 &&
       member.consensus.appliedIndex === raft.lastIndex &&
-      !disk.exists(MARK);
-    const node = rng.pickIfAny(this.#cluster.served().filter(hasOthers));
+      !disk.exists(MARKER);
+    const node = rng.pickIfAny(this.#cluster.runningMembers().filter(hasOthers));
     if (node === null || sim.phase !== "faults" || this.#node !== null) return;
     serviceManager.end(node, "kill", rng.between(0, sim.config.electionMs));
     setFlag(node, false);

@@ -1,9 +1,9 @@
 /** Revokes the leases that a new cluster has from the old one, once all is well. Their checkpoints would keep it from coming to rest. */
 import { LeaseRevokeRequest } from "@quorate/api/messages";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 const IN_FLIGHT_MAX = 50;
 
 export class InheritedLeases implements Actor {
@@ -14,13 +14,13 @@ export class InheritedLeases implements Actor {
     this.#cluster = cluster;
   }
 
-  awaitedToRest(): Awaited | null {
+  pendingForQuiescence(): PendingCondition | null {
     const { calls, sim } = this.#cluster;
     const leader = this.#cluster.leader();
     const leases = leader?.member.state.lessor.leases() ?? [];
     for (const ID of leases.slice(0, IN_FLIGHT_MAX).filter((id) => !this.#revoking.has(id))) {
       this.#revoking.add(ID);
-      calls.call(leader!, "/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID }, PATIENCE_MS, ({ bytes }) => {
+      calls.call(leader!, "/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID }, TIMEOUT_MS, ({ bytes }) => {
         this.#revoking.delete(ID);
         if (bytes !== null) sim.count("inheritedLeasesRevoked");
       });

@@ -13,7 +13,7 @@ import { joinServiceAt, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 
-interface Invitation {
+interface JoinToken {
   readonly number: number;
   readonly code: string;
   readonly memberId: bigint;
@@ -28,9 +28,9 @@ interface Invitation {
 
 const MEMBERS_MAX = 5;
 
-export class Invitations {
+export class JoinTokens {
   readonly #cluster: Cluster;
-  readonly #invitations: Invitation[] = [];
+  readonly #tokens: JoinToken[] = [];
 
   constructor(cluster: Cluster) {
     const { sim, operator } = cluster;
@@ -40,7 +40,7 @@ export class Invitations {
     if (!sim.prngs.parameter("invitations", [true, profile === "recovery", false])) return;
     sim.every("invite", electionMs, (rng) => sim.phase === "faults" && this.#step(rng));
     operator.history.onChange.push((change) => {
-      const used = change.kind === "add" && this.#invitations.find(({ memberId }) => memberId === change.member.id);
+      const used = change.kind === "add" && this.#tokens.find(({ memberId }) => memberId === change.member.id);
       if (!used) return;
       sim.count("invitationsUsed");
       if (!used.wasAskedInTime)
@@ -51,67 +51,67 @@ export class Invitations {
   #step(rng: Prng): void {
     const { operator, sim } = this.#cluster;
     const at = rng.pickIfAny(operator.requests.reachable());
-    if (at === null || !operator.isFree) return;
+    if (at === null || !operator.allowsChanges) return;
     const hasRoom = operator.history.latest.members.length < MEMBERS_MAX;
-    const isNew = hasRoom && (this.#invitations.length === 0 || rng.oneIn(3));
-    const invitation = isNew ? this.#invite(at, rng) : rng.pickIfAny(this.#invitations.slice(-3));
-    if (invitation === null) return;
-    for (const name of invitation.holders) {
-      const isPlaced = name === invitation.admitted;
+    const isNew = hasRoom && (this.#tokens.length === 0 || rng.oneIn(3));
+    const token = isNew ? this.#invite(at, rng) : rng.pickIfAny(this.#tokens.slice(-3));
+    if (token === null) return;
+    for (const name of token.holders) {
+      const isPlaced = name === token.admitted;
       const asked = rng.oneIn(2) ? at : rng.pick(operator.requests.reachable());
-      const ask = (): void => this.#ask(asked, name, invitation, isPlaced && !rng.oneIn(4) ? "vote" : "place");
+      const ask = (): void => this.#ask(asked, name, token, isPlaced && !rng.oneIn(4) ? "vote" : "place");
       if (!rng.oneIn(4)) sim.time.after(rng.between(0, sim.config.network.delayMs), ask, asked.process);
     }
   }
 
-  #invite(at: SimNode, rng: Prng): Invitation {
+  #invite(at: SimNode, rng: Prng): JoinToken {
     const { operator, sim } = this.#cluster;
     const memberId = (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
     const seconds = rng.pick([0, 2, 5, 3600]);
     const untilMs = (Math.floor(at.process.wallMs() / 1000) + seconds) * 1000;
     const fields = { memberId, replaces: 0n, untilMs, authority: Buffer.alloc(16), peers: [`${at.name}:2380`] };
-    const number = this.#invitations.length + 1;
+    const number = this.#tokens.length + 1;
     const holders = [operator.newName(), operator.newName()];
     const code = encodeJoinToken(fields, TOKEN_SECRET);
-    const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
-    this.#invitations.push(invitation);
+    const token = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
+    this.#tokens.push(token);
     sim.coverage.reach("an invitation is made");
     sim.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
-    return invitation;
+    return token;
   }
 
-  #ask(at: SimNode, name: string, invitation: Invitation, wants: "place" | "vote"): void {
+  #ask(at: SimNode, name: string, token: JoinToken, wants: "place" | "vote"): void {
     const { sim, operator } = this.#cluster;
     const { process } = at;
-    if (at.state !== "up" || sim.phase !== "faults" || !operator.isFree) return;
-    invitation.wasAskedInTime ||= process.wallMs() <= invitation.untilMs;
-    sim.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
+    if (at.state !== "up" || sim.phase !== "faults" || !operator.allowsChanges) return;
+    token.wasAskedInTime ||= process.wallMs() <= token.untilMs;
+    sim.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${token.number}`);
     sim.time.wantMicrotasks();
     joinServiceAt(at, sim)
-      .answer({ code: invitation.code, peerUrl: peerUrlOf(name), wants })
-      .then((answer) => process.deliver(() => this.#judge(at, name, invitation, answer)))
-      .catch((cause) => sim.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
-    this.#cluster.moment(at, "a newcomer asks");
+      .answer({ code: token.code, peerUrl: peerUrlOf(name), wants })
+      .then((answer) => process.deliver(() => this.#validate(at, name, token, answer)))
+      .catch((cause) => sim.verdict.violate("no-failure", "a newcomer is answered", `${cause}`, { cause }));
+    this.#cluster.trigger(at, "a newcomer asks");
   }
 
-  #judge(at: SimNode, name: string, invitation: Invitation, answer: JoinAnswer): void {
+  #validate(at: SimNode, name: string, token: JoinToken, answer: JoinAnswer): void {
     const { sim, operator } = this.#cluster;
     const why = "why" in answer ? `: ${answer.why}` : "";
     sim.trace.line(name, () => `told by ${at.name}: ${answer.kind}${why}`);
     if (answer.kind === "refused") sim.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
     if (answer.kind === "vote") sim.count("invitedVoters");
     if (answer.kind !== "place") return;
-    invitation.admitted ??= name;
-    if (invitation.admitted !== name) {
-      throw this.#broken("an invitation is good once", invitation, `has let in ${invitation.admitted} and ${name}`);
+    token.admitted ??= name;
+    if (token.admitted !== name) {
+      throw this.#broken("an invitation is good once", token, `has let in ${token.admitted} and ${name}`);
     }
     const isListed = operator.history.lists.some(({ members }) =>
-      members.some(({ id, peerUrls }) => id === invitation.memberId && peerUrls.includes(peerUrlOf(name))),
+      members.some(({ id, peerUrls }) => id === token.memberId && peerUrls.includes(peerUrlOf(name))),
     );
-    if (!isListed) throw this.#broken("a machine that is given a place is a member", invitation, `has let in ${name}`);
+    if (!isListed) throw this.#broken("a machine that is given a place is a member", token, `has let in ${name}`);
   }
 
-  #broken(rule: string, { number }: Invitation, detail: string): Error {
-    return this.#cluster.sim.verdict.broken("membership", rule, `invitation ${number} ${detail}`);
+  #broken(rule: string, { number }: JoinToken, detail: string): Error {
+    return this.#cluster.sim.verdict.violate("membership", rule, `invitation ${number} ${detail}`);
   }
 }

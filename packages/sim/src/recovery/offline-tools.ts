@@ -14,7 +14,7 @@ import { copyDirectory, makeDurably, writeFile } from "./file-operations.ts";
 const SNAPSHOT_PATH = "/data/snapshot.db";
 const BUILT_DIRECTORY = "/data/built";
 
-export class Workbench {
+export class OfflineTools {
   readonly #sim: SimRun;
   readonly #rng: Prng;
   readonly #process: SimProcess;
@@ -26,7 +26,7 @@ export class Workbench {
     const { settings, segmentBytes, fileBytes } = config;
     const pace = { ...config.machine, stallOneIn: 0 };
     // The tools are asynchronous functions, which go on in the microtasks after an event.
-    const process = new SimProcess(time, rng, { pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
+    const process = new SimProcess(time, rng, { timing: pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
       time.wantMicrotasks(),
     );
     const defer = (run: () => void): void => process.diskDone(run);

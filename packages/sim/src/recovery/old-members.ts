@@ -11,7 +11,7 @@
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { idText, type Member } from "@quorate/membership";
-import type { Actor, Awaited } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
@@ -56,15 +56,15 @@ export class OldMembers implements Actor {
     this.#away = new Set(lost);
     old.listen(this);
     // The survivors have been open to clients all along.
-    for (const node of old.served()) this.#watch(node).isReady = true;
-    next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#comeBack(rng));
+    for (const node of old.runningMembers()) this.#watch(node).isReady = true;
+    next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#restart(rng));
   }
 
   /** The service manager starts a superseded member once more, and then the operator scraps its machine. */
   opening(node: SimNode): void {
     if (!this.#superseded.has(node)) return;
     const { sim } = this.#next;
-    this.#old.serviceManager.excuse(node, (error) => {
+    this.#old.serviceManager.allowFailure(node, (error) => {
       sim.count("oldMembersRefused");
       sim.time.after(0, () => node.retire());
       return `${error}`.includes("goes on without this member");
@@ -73,11 +73,11 @@ export class OldMembers implements Actor {
 
   started(node: SimNode): void {
     if (this.#superseded.has(node))
-      throw this.#next.sim.verdict.broken("one-cluster", "a superseded member is not opened again", `${node.name} is`);
+      throw this.#next.sim.verdict.violate("one-cluster", "a superseded member is not opened again", `${node.name} is`);
     this.#watch(node);
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const running = this.#running.get(node);
     if (running === undefined || running.isReady || !node.machine.isReady) return;
     running.isReady = true;
@@ -88,15 +88,15 @@ export class OldMembers implements Actor {
     void running.inquiry.askOthers().then(() => process.deliver(() => this.#openToClients(node, running)));
   }
 
-  awaitedToServe(): Awaited | null {
+  pendingForService(): PendingCondition | null {
     const first = this.#first;
-    const staying = this.#old.served().filter((node) => first.state !== "retired" && knows(node, first));
+    const staying = this.#old.runningMembers().filter((node) => first.state !== "retired" && knows(node, first));
     if (staying.length === 0) return null;
     const rule = "old members end or follow once they reach the new cluster";
     return { oracle: "one-cluster", rule, detail: this.#old.describe() };
   }
 
-  #comeBack(rng: Prng): boolean {
+  #restart(rng: Prng): boolean {
     const { sim } = this.#next;
     if (sim.phase !== "faults") return false;
     for (const node of rng.oneIn(3) ? [rng.pickIfAny([...this.#away])] : [...this.#away]) {
@@ -132,7 +132,7 @@ export class OldMembers implements Actor {
   #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
     const { time, config } = this.#next.sim;
     const { process, member } = node;
-    const asked = this.#next.served().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
+    const asked = this.#next.runningMembers().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
     if (asked === undefined) return;
     const answer = (): void => {
       const news = newsFor(asked.member, idText(member.state.membership.clusterId), idText(member.id));
@@ -146,7 +146,7 @@ export class OldMembers implements Actor {
     const { delayMs } = config.network;
     const { process } = asker;
     const running = this.#running.get(asker)!;
-    const asked = this.#next.served().find(({ name }) => urls.includes(peerUrlOf(name)));
+    const asked = this.#next.runningMembers().find(({ name }) => urls.includes(peerUrlOf(name)));
     return new Promise((resolve) => {
       let isOver = false;
       const end = (news: Supersession | null, isReached: boolean): void => {
@@ -173,10 +173,10 @@ export class OldMembers implements Actor {
     if (node.state !== "up") return;
     if (running.isExcused || !knows(node, this.#first)) return sim.count("oldMembersUnwarned");
     sim.trace.line(node.name, () => "of the old cluster opens to clients");
-    probe(this.#old, node, (isTaken) => {
-      if (!isTaken) return;
+    probe(this.#old, node, (isAccepted) => {
+      if (!isAccepted) return;
       const rule = "an old member that can reach the new cluster takes no write";
-      throw sim.verdict.broken("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
+      throw sim.verdict.violate("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
     });
   }
 
@@ -195,14 +195,14 @@ export class OldMembers implements Actor {
     const successor = nodes.find(({ id }) => idText(id) === memberId);
     if (successor?.name !== node.name || successor.state !== "retired") {
       const rule = "a place in the new cluster is given once, to the member that was taken along";
-      throw sim.verdict.broken("one-cluster", rule, `${node.name} is given ${memberId}`);
+      throw sim.verdict.violate("one-cluster", rule, `${node.name} is given ${memberId}`);
     }
     // The operator may have given up on it meanwhile.
     if (operator.history.member(successor.id) === undefined || sim.phase === "stopped") return;
     sim.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
     sim.count("oldMembersFollowed");
     makeDurably(successor.disk, FOLLOWING);
-    node.calls.unwatched(() => copyDirectory(node.disk, FOLLOWING, successor.disk, FOLLOWING));
+    node.diskCalls.unwatched(() => copyDirectory(node.disk, FOLLOWING, successor.disk, FOLLOWING));
     successor.start();
   }
 }

@@ -7,8 +7,8 @@
  */
 import { ObserverDiverged } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import type { Actor, Awaited } from "../actor.ts";
-import { besideCluster, type Cluster } from "../cluster/cluster.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
+import { type Cluster, createDetachedNode } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { copyDirectory } from "./file-operations.ts";
 import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
@@ -30,7 +30,7 @@ export class OldObservers implements Actor {
     for (const node of stored.slice(-COUNT_MAX)) {
       const rng = sim.step("oldObservers");
       if (rng === null) continue;
-      sim.time.after(rng.between(0, rng.pick(RETURN_TIMEOUTS)) * sim.config.electionMs, () => this.#comeBack(node));
+      sim.time.after(rng.between(0, rng.pick(RETURN_TIMEOUTS)) * sim.config.electionMs, () => this.#restart(node));
     }
   }
 
@@ -39,14 +39,14 @@ export class OldObservers implements Actor {
     if (this.#next.sim.phase === "stopped") this.#endAll();
   }
 
-  awaitedToServe(): Awaited | null {
-    const waiting = [...this.#undecided].find((node) => node.state !== "up" || !this.#next.lines.isStranded(node));
+  pendingForService(): PendingCondition | null {
+    const waiting = [...this.#undecided].find((node) => node.state !== "up" || !this.#next.streams.isStranded(node));
     if (waiting === undefined) return null;
     const detail = `${waiting.name} with ${waiting.raft.lastIndex} entries; ${this.#next.describe()}`;
     return { oracle: "observers", rule: "an observer of an earlier cluster serves the new one", detail };
   }
 
-  awaitedToRest(): null {
+  pendingForQuiescence(): null {
     this.#endAll();
     return null;
   }
@@ -55,20 +55,20 @@ export class OldObservers implements Actor {
     for (const node of this.#nodes) node.retire();
   }
 
-  #comeBack(old: SimNode): void {
+  #restart(old: SimNode): void {
     const next = this.#next;
     const { sim } = next;
     const { clusterId } = old.member.state.membership;
-    const [first] = next.served();
+    const [first] = next.runningMembers();
     if (sim.phase !== "faults") return;
-    if (first === undefined) return void sim.time.after(sim.config.heartbeatMs, () => this.#comeBack(old));
+    if (first === undefined) return void sim.time.after(sim.config.heartbeatMs, () => this.#restart(old));
     // The server refuses the lines of another cluster by their headers.
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
     let judgedIndex = 0;
     let hasDiverged = false;
     const identity = { kind: "observer", memberId: old.id, clusterId, members: [], token: "" } as const;
-    const node = besideCluster(next, `old${old.name}`, identity, {
+    const node = createDetachedNode(next, `old${old.name}`, identity, {
       failed: (_node, _rule, error) => {
         if (!(error instanceof ObserverDiverged) || hasDiverged) throw error;
         hasDiverged = true;
@@ -78,7 +78,7 @@ export class OldObservers implements Actor {
       },
       exited: (_node, exit) => {
         const detail = `${node.name}: ${"error" in exit ? exit.error : exit.kind}`;
-        throw sim.verdict.broken("observers", "an observer of an earlier cluster does not exit", detail);
+        throw sim.verdict.violate("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
         // A resynced observer may apply entries from before the new cluster's ledger begins, so it is judged once it is ready.
@@ -87,7 +87,7 @@ export class OldObservers implements Actor {
         this.#undecided.add(node);
         sim.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
       },
-      ran: () => {
+      afterEvent: () => {
         const { failure, isReady } = node.machine;
         if (failure !== null) return node.host.poll();
         if (isReady && this.#undecided.delete(node))
@@ -96,7 +96,7 @@ export class OldObservers implements Actor {
         if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === judgedIndex || store.isWriting)
           return;
         judgedIndex = backend.appliedIndex;
-        this.#judge(node);
+        this.#validate(node);
       },
     });
     node.historyId = old.historyId;
@@ -105,7 +105,7 @@ export class OldObservers implements Actor {
     node.start();
   }
 
-  #judge(node: SimNode): void {
+  #validate(node: SimNode): void {
     const { ledger, sim } = this.#next;
     const { store } = node.member.state;
     const difference =
@@ -113,6 +113,6 @@ export class OldObservers implements Actor {
         ? `is at revision ${store.revision} of ${ledger.revision}`
         : differenceOfKeys(keysOf(store), ledger.keysAt(store.revision));
     if (difference !== null)
-      throw sim.verdict.broken("observers", "no observer mixes two histories", `${node.name} ${difference}`);
+      throw sim.verdict.violate("observers", "no observer mixes two histories", `${node.name} ${difference}`);
   }
 }

@@ -2,7 +2,7 @@
 import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
@@ -34,10 +34,10 @@ export interface Source {
   readonly leasesAndUsers: string;
 }
 
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 /** The oracle for a cluster that was built from a snapshot, by a restore or a rescue. */
-export class Beginning implements Actor {
+export class InitialStateOracle implements Actor {
   readonly #next: Cluster;
   readonly #source: Source;
   readonly #memberIds: string;
@@ -72,11 +72,11 @@ export class Beginning implements Actor {
     const listed = sorted(membership.members().map(({ id }) => id));
     if (listed !== this.#memberIds || sorted(confState.voters) !== this.#memberIds) {
       const detail = `${node.name} lists ${listed}, due is ${this.#memberIds}`;
-      throw sim.verdict.broken("one-cluster", "no old member is in a new cluster", detail);
+      throw sim.verdict.violate("one-cluster", "no old member is in a new cluster", detail);
     }
     if (this.#isBumped && store.revision <= this.#seenRevision) {
       const detail = `${node.name} is at ${store.revision}, and clients saw ${this.#seenRevision}`;
-      throw sim.verdict.broken("one-cluster", "after a bump revisions are above all that clients have seen", detail);
+      throw sim.verdict.violate("one-cluster", "after a bump revisions are above all that clients have seen", detail);
     }
     const leasesAndUsers = leasesAndUsersOf(backend.storage);
     const difference =
@@ -89,20 +89,20 @@ export class Beginning implements Actor {
         : `has ${leasesAndUsers} for ${this.#source.leasesAndUsers}`);
     if (difference === null) return;
     const rule = "a new cluster begins with exactly the keys, leases and users of its source";
-    throw sim.verdict.broken("nothing-lost", rule, `${node.name} ${difference}`);
+    throw sim.verdict.violate("nothing-lost", rule, `${node.name} ${difference}`);
   }
 
   /** A client of the old cluster asks for the revision that it saw last. */
   #readOldRevision(rng: Prng): void {
     const { sim, calls } = this.#next;
-    const node = rng.pickIfAny(this.#next.served());
+    const node = rng.pickIfAny(this.#next.runningMembers());
     if (node === null) return;
     const request = { key: Buffer.from("k"), revision: this.#seenRevision, serializable: true };
-    calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, request, PATIENCE_MS, ({ bytes, error }) => {
+    calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, request, TIMEOUT_MS, ({ bytes, error }) => {
       if (error?.message.includes("compacted")) sim.count("oldRevisionsRefused");
       if (bytes === null) return;
       const detail = `${node.name} answers a read at revision ${request.revision}`;
-      throw sim.verdict.broken("one-cluster", "after a bump no revision of the old cluster can be read", detail);
+      throw sim.verdict.violate("one-cluster", "after a bump no revision of the old cluster can be read", detail);
     });
   }
 }
@@ -120,8 +120,8 @@ export function lose(cluster: Cluster, node: SimNode): void {
 }
 
 /** Whether the machine is a member's that has run, and no fault has destroyed its data. */
-export function isSound({ operator, durability }: Cluster, node: SimNode): boolean {
+export function isIntact({ operator, durability }: Cluster, node: SimNode): boolean {
   const { id } = node;
   const hasRun = (durability.logOf(id)?.lastIndex ?? 0) > 0;
-  return hasRun && operator.history.member(id) !== undefined && !operator.isWrittenOff(id) && !hasRottenDatabase(node);
+  return hasRun && operator.history.member(id) !== undefined && !operator.isWrittenOff(id) && !hasCorruptDatabase(node);
 }

@@ -12,10 +12,10 @@ import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { isSameKey, type KeyEvent, type KeyState } from "../oracles/revision-ledger.ts";
-import { takeOver } from "./data-directory-swap.ts";
-import { Workbench } from "./offline-tools.ts";
+import { swapDataDirectory } from "./data-directory-swap.ts";
+import { OfflineTools } from "./offline-tools.ts";
 import { knows, OldMembers } from "./old-members.ts";
-import { Beginning, isSound, lose, type Recovered, type Recovery, type Source } from "./recovery.ts";
+import { InitialStateOracle, isIntact, lose, type Recovered, type Recovery, type Source } from "./recovery.ts";
 import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
 const RAISED_BY = 1_000_000_000;
@@ -34,9 +34,9 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   const endOf = (node: SimNode) => node.member.consensus.lastEntry;
   const best = survivors.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a));
   sim.trace.line("op", () => `RESCUES the cluster with the data of ${best.name}`);
-  const bench = new Workbench(sim, rng);
+  const tools = new OfflineTools(sim, rng);
   const heldRevision = recovery.revisionHeldBy(best);
-  const copy = await bench.readCopy(best.disk, best.member.options);
+  const copy = await tools.readCopy(best.disk, best.member.options);
 
   const canFollow = (node: SimNode): boolean =>
     node.state === "up" &&
@@ -57,25 +57,26 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     revision: copy.revision + RAISED_BY,
   } as const;
   const newId = (): bigint => (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
-  const { bootstrap, contents, successors } = newCluster(options, newId, bench.wallMs);
-  const founders = new Map([[best.name, bootstrap]]);
-  for (const each of along) founders.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
-  const next = new Cluster(sim, founders);
+  const { bootstrap, contents, successors } = newCluster(options, newId, tools.wallMs);
+  const initialMembers = new Map([[best.name, bootstrap]]);
+  for (const each of along)
+    initialMembers.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
+  const next = new Cluster(sim, initialMembers);
   const first = next.nodes[0]!;
   // The other machines are the new cluster's once their old members have heard of it.
   for (const node of next.nodes.slice(1)) node.retire();
   const { history } = next.operator;
   history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
   const source = continueLedger(old, next, copy.file, heldRevision, best);
-  await bench.build(contents, bootstrap, first.disk);
+  await tools.build(contents, bootstrap, first.disk);
   best.retire();
-  await takeOver(sim, rng, best.disk, first.disk);
+  await swapDataDirectory(sim, rng, best.disk, first.disk);
   sim.count("rescues");
   sim.coverage.reach(`a rescue takes ${along.length} along`);
-  const beginning = new Beginning(recovery, next, source, contents.bumpRevision);
+  const initialState = new InitialStateOracle(recovery, next, source, contents.bumpRevision);
   return {
     next,
-    actors: [beginning, new OldMembers({ old, next, first, lost: lost.filter((node) => isSound(old, node)) })],
+    actors: [initialState, new OldMembers({ old, next, first, lost: lost.filter((node) => isIntact(old, node)) })],
   };
 }
 
@@ -92,7 +93,7 @@ function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision:
   else if (compactRevision <= heldRevision) difference = differenceFromLedger(store, old.ledger, heldRevision);
   if (difference !== null) {
     const rule = "a new cluster has every committed write that its survivor had stored";
-    throw sim.verdict.broken("nothing-lost", rule, `the copy of ${survivor.name}: ${difference}`);
+    throw sim.verdict.violate("nothing-lost", rule, `the copy of ${survivor.name}: ${difference}`);
   }
   ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision });
   if (revision > heldRevision) {

@@ -1,8 +1,8 @@
 /** `quorate utl snapshot restore`: all machines are lost, and each member of a new cluster is made of the same backup. */
-import { Cluster, foundersOf } from "../cluster/cluster.ts";
+import { Cluster, initialMembersOf } from "../cluster/cluster.ts";
 import type { Backup } from "./backups.ts";
-import { Workbench } from "./offline-tools.ts";
-import { Beginning, lose, type Recovered, type Recovery } from "./recovery.ts";
+import { OfflineTools } from "./offline-tools.ts";
+import { InitialStateOracle, lose, type Recovered, type Recovery } from "./recovery.ts";
 
 /** `backups` are the old cluster's, oldest first, and at least one. */
 export async function restore(recovery: Recovery, backups: readonly Backup[]): Promise<Recovered> {
@@ -20,16 +20,16 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
 
   // With the old token, members at the old addresses get the old ids.
   // Only then does the new cluster have the old one's id too, and let its observers in.
-  const founders = sim.hasObservers
-    ? foundersOf(sim.config.memberCount)
-    : foundersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
+  const initialMembers = sim.hasObservers
+    ? initialMembersOf(sim.config.memberCount)
+    : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
   // After a bump, observers have to notice by their positions alone, as those without a history ID do.
   if (bumpRevision === 0) sim.historyId++;
-  const next = new Cluster(sim, founders);
+  const next = new Cluster(sim, initialMembers);
   for (const { name, disk } of next.nodes) {
-    const bench = new Workbench(sim, rng);
-    await bench.build({ snapshotPath: bench.putSnapshot(backup.file), bumpRevision }, founders.get(name)!, disk);
+    const tools = new OfflineTools(sim, rng);
+    await tools.build({ snapshotPath: tools.putSnapshot(backup.file), bumpRevision }, initialMembers.get(name)!, disk);
   }
   next.ledger.continueFrom(old.ledger, backup);
-  return { next, actors: [new Beginning(recovery, next, backup, bumpRevision)] };
+  return { next, actors: [new InitialStateOracle(recovery, next, backup, bumpRevision)] };
 }

@@ -8,7 +8,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { mix } from "../engine/prng.ts";
 
-const MOMENTS: ReadonlyMap<number, string> = new Map([
+const TRIGGERS: ReadonlyMap<number, string> = new Map([
   [MessageType.Vote, "asks for votes"],
   [MessageType.VoteResp, "votes"],
   [MessageType.TimeoutNow, "hands over"],
@@ -16,7 +16,7 @@ const MOMENTS: ReadonlyMap<number, string> = new Map([
   [MessageType.Prop, "forwards a proposal"],
 ]);
 
-export class RaftSituations implements Actor {
+export class RaftCoverage implements Actor {
   readonly #cluster: Cluster;
   /** For each member, a hash of its role, its term, and the terms of its last and its last committed entry. */
   readonly #outlines = new Map<SimNode, number>();
@@ -27,12 +27,12 @@ export class RaftSituations implements Actor {
   }
 
   sent(node: SimNode, message: Message): void {
-    const name = momentOf(message);
-    if (name !== undefined) this.#cluster.moment(node, name);
-    if (node.raft.lastIndex === 0) this.#cluster.moment(node, "answers without a log");
+    const name = triggerOf(message);
+    if (name !== undefined) this.#cluster.trigger(node, name);
+    if (node.raft.lastIndex === 0) this.#cluster.trigger(node, "answers without a log");
   }
 
-  ran(node: SimNode): void {
+  afterEvent(node: SimNode): void {
     const { raft } = node;
     const outline = mix(mix(raft.role, raft.term), mix(raft.lastEntryId.term, committedTermOf(node)));
     if (this.#outlines.get(node) === outline) return;
@@ -42,7 +42,7 @@ export class RaftSituations implements Actor {
 
   /** A hash in which the members' names, their order and the size of the numbers do not count. */
   #groupOutline(): number {
-    const nodes = this.#cluster.served();
+    const nodes = this.#cluster.runningMembers();
     const term = Math.max(...nodes.map(({ raft }) => raft.term));
     const lastTerm = Math.max(...nodes.map(({ raft }) => raft.lastEntryId.term));
     const committed = Math.max(...nodes.map(({ raft }) => raft.committed));
@@ -68,10 +68,10 @@ function committedTermOf({ machine, raft }: SimNode): number {
   return machine.opened.logStorage.term(index(raft.committed)) ?? 0;
 }
 
-function momentOf({ type, term, reject, entries, context }: Message): string | undefined {
+function triggerOf({ type, term, reject, entries, context }: Message): string | undefined {
   if (reject) return type === MessageType.AppResp ? "refuses entries" : undefined;
   if (type === MessageType.Heartbeat) return context.length > 0 ? "confirms a read" : undefined;
-  if (type !== MessageType.App) return MOMENTS.get(type);
+  if (type !== MessageType.App) return TRIGGERS.get(type);
   if (entries.length === 0) return undefined;
   if (entries.some((entry) => entry.type !== EntryType.Normal)) return "replicates a change of members";
   return entries[0]!.term < term ? "replicates an earlier term" : "replicates";

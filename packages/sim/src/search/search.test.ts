@@ -7,15 +7,15 @@ import { Search } from "./search.ts";
 import { shrink } from "./shrink.ts";
 
 test("a search goes on from situations of earlier worlds, and the same seed gives the same worlds", async () => {
-  const worlds: string[][] = [[], []];
-  for (const names of worlds) {
+  const runs: string[][] = [[], []];
+  for (const names of runs) {
     const search = new Search(5, true, ["elections"]);
     for (let i = 0; i < 2; i++) names.push(formatRunSpec((await search.next()).spec));
   }
-  assert.deepEqual(worlds[0], worlds[1]);
+  assert.deepEqual(runs[0], runs[1]);
   assert.ok(
-    worlds[0]!.some((name) => name.includes("/")),
-    `${worlds[0]}`,
+    runs[0]!.some((name) => name.includes("/")),
+    `${runs[0]}`,
   );
 });
 

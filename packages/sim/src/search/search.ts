@@ -21,7 +21,7 @@ interface Situation {
 }
 
 /** Lengths are in election timeouts. A world begins with a storm, so short ones waste least; some faults take a long one. */
-const NEW_WORLD_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
+const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
 /** One incident begins in this time, and is seen through however long it takes. */
 const LIFECYCLE_SECONDS = 1;
 const BRANCH_TIMEOUTS = [4, 8, 12];
@@ -80,20 +80,20 @@ class ProfileSearch {
 
   async next(): Promise<Outcome> {
     const isBranch = this.#candidates.length > 0 && this.#branchEvents < this.#branchShare * this.events;
-    const outcome = await simulate(isBranch ? this.#branch() : this.#newWorld());
+    const outcome = await simulate(isBranch ? this.#branch() : this.#newRun());
     this.events += outcome.events;
     if (isBranch) this.#branchEvents += outcome.events;
     this.#learn(outcome);
     return outcome;
   }
 
-  #newWorld(): RunSpec {
+  #newRun(): RunSpec {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
     return runSpecOf(
       seed,
-      Math.ceil((this.#rng.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000),
+      Math.ceil((this.#rng.pick(NEW_RUN_TIMEOUTS) * electionMsOf(seed)) / 1000),
       this.#hasObservers,
     );
   }

@@ -16,14 +16,14 @@ export interface HistoryOptions {
   readonly valueCount: number;
 }
 
-export interface MadeHistory {
+export interface GeneratedHistory {
   readonly operations: Operation[];
   readonly events: WatchEvent[];
 }
 
 /** `random` gives numbers in [0, 1). */
-export function makeHistory(options: HistoryOptions, random: () => number): MadeHistory {
-  return new Maker(options, random).make();
+export function generateHistory(options: HistoryOptions, random: () => number): GeneratedHistory {
+  return new HistoryGenerator(options, random).make();
 }
 
 /** Numbers in [0, 1) that a seed repeats (xorshift32). */
@@ -38,20 +38,20 @@ export function seeded(seed: number): () => number {
 }
 
 /** The operation that a client waits for. */
-interface Underway {
+interface InFlight {
   readonly client: number;
   readonly call: number;
   readonly input: KvInput;
   output: KvOutput | null;
-  readonly fate: "answered" | "lost before" | "lost after";
+  readonly outcome: "answered" | "lost before" | "lost after";
 }
 
-class Maker {
+class HistoryGenerator {
   readonly #options: HistoryOptions;
   readonly #random: () => number;
   readonly #store: Map<string, Found> = new Map();
-  readonly #made: MadeHistory = { operations: [], events: [] };
-  readonly #underway: (Underway | null)[];
+  readonly #made: GeneratedHistory = { operations: [], events: [] };
+  readonly #underway: (InFlight | null)[];
   #revision = 1;
   #clock = 0;
   #started = 0;
@@ -62,14 +62,14 @@ class Maker {
     this.#underway = Array.from({ length: options.clientCount }, () => null);
   }
 
-  make(): MadeHistory {
+  make(): GeneratedHistory {
     while (this.#made.operations.length < this.#options.operationCount) {
       this.#clock++;
       const client = this.#below(this.#options.clientCount);
       const underway = this.#underway[client]!;
       if (underway === null) {
         if (this.#started < this.#options.operationCount) this.#underway[client] = this.#start(client);
-      } else if (underway.output === null && underway.fate !== "lost before") {
+      } else if (underway.output === null && underway.outcome !== "lost before") {
         underway.output = this.#apply(underway.input);
       } else {
         this.#finish(underway);
@@ -78,12 +78,12 @@ class Maker {
     return this.#made;
   }
 
-  #start(client: number): Underway {
+  #start(client: number): InFlight {
     this.#started++;
     const key = `k${this.#below(this.#options.keyCount)}`;
     const isUnknown = this.#random() < this.#options.unknownShare;
-    const fate = !isUnknown ? "answered" : this.#random() < 0.5 ? "lost before" : "lost after";
-    return { client, call: this.#clock, input: this.#input(key), output: null, fate };
+    const outcome = !isUnknown ? "answered" : this.#random() < 0.5 ? "lost before" : "lost after";
+    return { client, call: this.#clock, input: this.#input(key), output: null, outcome };
   }
 
   #input(key: string): KvInput {
@@ -135,9 +135,9 @@ class Maker {
     this.#made.events.push({ revision: this.#revision, key, value });
   }
 
-  #finish({ client, call, input, output, fate }: Underway): void {
+  #finish({ client, call, input, output, outcome }: InFlight): void {
     this.#underway[client] = null;
-    const isKnown = fate === "answered";
+    const isKnown = outcome === "answered";
     this.#made.operations.push({
       client,
       call,
