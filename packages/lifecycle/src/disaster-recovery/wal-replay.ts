@@ -64,8 +64,8 @@ export async function applyWholeLog(
         if (opened.consensus.appliedIndex === lastEntry.index) opened.state.whenFlushed(() => resolve(opened));
         else options.timers.after(1, look);
       };
-      const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, resting: nothing };
-      const outward = { network: () => NO_NETWORK, askVersions: nothing };
+      const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, idle: nothing };
+      const outward = { network: () => NO_NETWORK, fetchVersions: nothing };
       const opened = new Member({ ...parts, isObserver: false }, options, outward, owner);
       // It is not started: without timers it stands for no election, and lets no lease end.
       opened.consensus.begin();

@@ -127,13 +127,13 @@ export interface JoinServiceOptions {
   readonly admitObserver: (asked: ObserverRequest) => ObserverAnswer;
   readonly host: JoinHost;
   readonly client: {
-    /** GET /members. `isStranger`: something has answered, but not with a list of members. Never rejects. */
+    /** GET /members. `isOtherService`: something has answered, but not with a list of members. Never rejects. */
     members(
       urls: readonly string[],
       limitMs: number,
     ): Promise<
       | { readonly kind: "answered" }
-      | { readonly kind: "unreachable"; readonly message: string; readonly isStranger?: boolean }
+      | { readonly kind: "unreachable"; readonly message: string; readonly isOtherService?: boolean }
     >;
   };
   readonly clock: Clock;
@@ -224,7 +224,7 @@ export class JoinService {
     const { host, client } = this.#options;
     if (known === undefined) {
       const reached = await client.members([peerUrl], REACH_MS);
-      if (reached.kind === "unreachable" && reached.isStranger !== true) {
+      if (reached.kind === "unreachable" && reached.isOtherService !== true) {
         const why = `${UNREACHABLE_NEWCOMER} ${peerUrl}: ${reached.message}`;
         // A new name, or its new address, takes a while to get around.
         return isIP(parseUrl(peerUrl).host) === 0 ? { kind: "later", why } : refused(why);

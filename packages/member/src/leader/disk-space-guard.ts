@@ -78,7 +78,7 @@ export class DiskSpaceGuard {
   }
 
   /** On a follower: adds its room to an answer to a heartbeat, if that is little. */
-  tell(response: Message): void {
+  annotateHeartbeatResponse(response: Message): void {
     const { headroomBytes: roomBytes, measuredIndex } = this.#deps.volumes;
     if (roomBytes >= LOW_HEADROOM_BYTES) return;
     response.index = toIndex(measuredIndex);
@@ -86,7 +86,7 @@ export class DiskSpaceGuard {
   }
 
   /** On the leader: call with each answer to a heartbeat. */
-  heard({ from, index, rejectHint }: Message): void {
+  onHeartbeatResponse({ from, index, rejectHint }: Message): void {
     if (rejectHint > 0) this.#note(from, index, (rejectHint - 1) * KIB);
     else if (this.#headrooms.delete(from)) this.#update();
   }

@@ -21,7 +21,7 @@ class Leader {
     this.leaderLease = new LeaderLease(this, { clock, electionTicks: 10, heartbeatMs: HEARTBEAT_MS });
   }
 
-  proveLeader(waiter: ReadWaiter): void {
+  confirmLeadership(waiter: ReadWaiter): void {
     this.rounds.push(waiter);
   }
 

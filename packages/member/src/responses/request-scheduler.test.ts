@@ -73,7 +73,7 @@ test("the longer a turn's other work takes, the more time waiting requests get i
 test("time in which other processes have the CPU does not count", () => {
   const scene = new Scene();
   let elsewhereMs = 0;
-  Object.assign(scene.world, { workedMs: () => scene.world.nowMs - elsewhereMs });
+  Object.assign(scene.world, { cpuTimeMs: () => scene.world.nowMs - elsewhereMs });
   const pause = (): void => {
     scene.world.nowMs += 50;
     elsewhereMs += 50;

@@ -57,7 +57,7 @@ export function databasesIn(disk: Disk, directory: string): string[] {
   return names.sort().map((name) => `${directory}/${name}`);
 }
 
-export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "watchDamage" | "removeFile"> {
+export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onCorruption" | "removeFile"> {
   readonly #options: DatabaseSetOptions;
   readonly #disk: Disk;
   /** The directories of the open databases. */

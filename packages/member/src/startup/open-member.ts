@@ -272,7 +272,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   } else {
     const { findSurvivors, onForcing } = options;
     const { maxLearners } = settings;
-    const forced = { replay, wal, state, memberId, maxLearners, mark: marker, findSurvivors, onForcing, log };
+    const forced = { replay, wal, state, memberId, maxLearners, marker, findSurvivors, onForcing, log };
     logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
   const raft = new RawNode({

@@ -28,7 +28,7 @@ import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const KEYS = 300;
 /** So many of them are applied in each turn. */
-const BUDGET = { applyPace: 8 };
+const BUDGET = { applyBudget: 8 };
 const FIRST = Buffer.from("k");
 const END = Buffer.from("l");
 const LEASE = 7n;
@@ -86,7 +86,7 @@ test("a delete of many keys lets others through, and they see all keys until the
     assert.equal(simulated.member.state.store.keyCount, KEYS);
     assert.equal(simulated.member.state.store.revision, revision);
   });
-  assert.ok(turns >= KEYS / BUDGET.applyPace, `${turns} turns for ${KEYS} keys`);
+  assert.ok(turns >= KEYS / BUDGET.applyBudget, `${turns} turns for ${KEYS} keys`);
   assert.equal(DeleteRangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length).deleted, KEYS);
   assert.equal(count(simulated), 0);
   assert.equal(simulated.member.state.store.keyCount, 0);
@@ -144,7 +144,7 @@ test("a lease with many keys is there with all of them, or gone with all of them
     if (asked.length < 30)
       asked.push(simulated.send("/etcdserverpb.Lease/LeaseTimeToLive", LeaseTimeToLiveRequest, request));
   });
-  assert.ok(turns >= KEYS / BUDGET.applyPace, `${turns} turns for ${KEYS} keys`);
+  assert.ok(turns >= KEYS / BUDGET.applyBudget, `${turns} turns for ${KEYS} keys`);
   assert.equal(count(simulated), 0);
   assert.equal(simulated.member.state.lessor.exists(LEASE), false);
   simulated.settle();

@@ -208,11 +208,11 @@ export class StateMachine {
    * applied by now. The next call goes on from there, within an entry if necessary. Every entry must come once, in order.
    */
   apply(entries: readonly Entry[], first: number): number {
-    const { clock, applyBudget: applyPace = APPLY_BUDGET } = this.#options;
+    const { clock, applyBudget = APPLY_BUDGET } = this.#options;
     const startedMs = clock.monotonicMs();
     const applier = this.#applier;
     const budget = this.#budget;
-    budget.left = applyPace;
+    budget.left = applyBudget;
     let entryBytes = 0;
     let next = first;
     while (next < entries.length && budget.left > 0) {

@@ -26,7 +26,7 @@ beforeEach(() => {
   const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
   const parts = {
     backend,
-    logWriter: walWriter,
+    walWriter,
     logStorage,
     wal: null,
     indexFile: { saveIfDue: () => {}, abandon: () => {} },

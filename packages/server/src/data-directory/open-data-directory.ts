@@ -114,7 +114,7 @@ export async function openDataDirectory(
     }
     await databases.convert(onConverting);
     const storages = databases.open();
-    const options = { settings: config, storages, databases, memberDirectory, world: platform, created, findSurvivors };
+    const options = { settings: config, storages, databases, memberDirectory, platform, created, findSurvivors };
     const onForcing = (forcing: ForceNewClusterPlan): void =>
       recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, platform);
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };

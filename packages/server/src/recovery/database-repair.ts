@@ -85,7 +85,7 @@ function donorsAt(
   return others.map((peerUrls) => ({
     peerUrls,
     offer: (leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
-    give: async (leastIndex, path) =>
+    download: async (leastIndex, path) =>
       (await fetchDatabase(client.http, { urls: peerUrls, local, leastIndex, path })).index,
   }));
 }

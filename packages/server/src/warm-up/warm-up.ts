@@ -189,7 +189,7 @@ class MemoryMember {
   constructor(parts: MemberParts, platform: MemoryPlatform, network: MemoryNetwork) {
     const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, platform, silentLog);
     const credentials = { tokens: new NoTokens(), passwords: NO_PASSWORDS };
-    const deps = { network: (owner: PeerNetworkCallbacks) => network.join(parts.id, owner), askVersions: () => {} };
+    const deps = { network: (owner: PeerNetworkCallbacks) => network.join(parts.id, owner), fetchVersions: () => {} };
     const options = { ...memberOptionsOf(CONFIG, platformOf(platform), credentials), traffic: metrics.traffic };
     this.member = new Member(parts, options, deps, {
       flush: () => this.rpc.flush(),
