@@ -88,7 +88,7 @@ export function temporaryCertificate(): { readonly cert: string; readonly key: s
     publicKey,
     issuedAtMs: 0,
     notAfterMs: NEVER_MS,
-    isAuthority: false,
+    isCa: false,
     keyUsage: KeyUsage.DigitalSignature,
     purposes: [Purpose.Server],
     hosts: [],

@@ -76,14 +76,14 @@ export class JoinController {
    * BootstrapError if the start is refused; the cluster has not changed then.
    */
   static async begin(
-    all: Config & { readonly authority: BuiltInCaConfig },
+    all: Config & { readonly builtInCa: BuiltInCaConfig },
     makePrivate: (directory: string) => void,
     deps: JoinControllerDeps & { readonly disk: Disk },
   ): Promise<JoinController> {
     const { walDirectory, advertisePeerUrls, listenPeerUrls, builtInCa: config } = all;
     const ca = new BuiltInCa(config.directory);
     const controller = new JoinController(ca, config, advertisePeerUrls[0]!, deps);
-    const { invitation: joinToken, gathering } = config;
+    const { joinToken, autoBootstrap: gathering } = config;
     const hasWal = Wal.exists({ disk: deps.disk, directory: walDirectory });
     const plan = planStart({ hasWal, ca, token: joinToken, hasSecret: gathering !== null });
     if (plan.kind === "rejectOtherFlags") {

@@ -74,10 +74,10 @@ test("an observer that has crashed between a new authority and its certificate b
     host: hosts[0]!,
     names: [],
     givenNames: [],
-    invitation: null,
+    joinToken: null,
     impliedFlags: [],
     newPeerUrls: [],
-    gathering: null,
+    autoBootstrap: null,
   };
   const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });
   assert.ok(certificate.isBy(foreign.inviteObservers(VOTERS, NOW_MS)));

@@ -108,7 +108,7 @@ test("after discarding, an empty directory is as it was, and the place is free",
 test("an empty log directory is refused where it must not exist", async () => {
   mkdirSync(wal);
   const refuse = (paths: string): Error => new Error(paths);
-  const options = { target, walTarget: wal, takesEmptyWal: false, disk, refuse };
+  const options = { target, walTarget: wal, allowsEmptyWal: false, disk, refuse };
   await assert.rejects(StagingDirectory.prepare(options), /wal-dir/);
   assert.deepEqual(readdirSync(root), ["log"]);
 });

@@ -151,14 +151,14 @@ export class StagingDirectory {
   }
 
   #rejectOccupied(): void {
-    const { allowsEmptyWal: takesEmptyWal, refuse } = this.#options;
+    const { allowsEmptyWal: allowsEmptyWal, refuse } = this.#options;
     const wal = this.#walMove?.to ?? null;
     const leftoverWal = this.#leftoverWal();
     const ours = leftoverWal === null ? this.#tempDirectories : [...this.#tempDirectories, leftoverWal];
     const isOurs = (path: string): boolean => ours.some((each) => isInside(each, path));
     if (!isFree(this.#target, isOurs)) throw refuse("data-dir", this.#target);
     if (wal === null || wal === leftoverWal) return;
-    if (!(takesEmptyWal ? isFree(wal, isOurs) : !existsSync(wal))) throw refuse("wal-dir", wal);
+    if (!(allowsEmptyWal ? isFree(wal, isOurs) : !existsSync(wal))) throw refuse("wal-dir", wal);
   }
 
   async #lock(): Promise<void> {

@@ -218,7 +218,7 @@ export class PeerClient {
 
   /** As `Inquire` of lifecycle/src/identity/inquiry.ts. */
   async inquire(url: string, question: Question, timeoutMs: number): Promise<InquiryOutcome> {
-    const limits = { limitMs: timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
+    const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
     const outcome = await this.http.request(
       [url],

@@ -104,9 +104,9 @@ export class PeerHandler {
     if (this.#reservedBytes + reserved > POSTED_BYTES) return respond(text(503, "too many requests\n"));
     this.#reservedBytes += reserved;
     this.#introduceSender(request);
-    const { log, local, metrics, events: news, timeouts } = this.#deps;
+    const { log, local, metrics, events, timeouts } = this.#deps;
     const address = request.socket.remoteAddress;
-    const limits = { silenceMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
+    const limits = { idleTimeoutMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
     readSmallBody(request, limits, (body) => {
       this.#reservedBytes -= reserved;
       if (body === null) {
@@ -128,7 +128,7 @@ export class PeerHandler {
         return;
       }
       metrics.receivedBytes(message.from).add(body.length);
-      respond(responseFor(news.received(message, null)));
+      respond(responseFor(events.received(message, null)));
     });
   }
 

@@ -129,7 +129,7 @@ export class Remote {
   }
 }
 
-function dropped(message: Message, status: PeerStatus, { local, log, metrics, events: news }: TransportDeps): void {
+function dropped(message: Message, status: PeerStatus, { local, log, metrics, events }: TransportDeps): void {
   log.warn("dropped internal Raft message since sending buffer is full", {
     "message-type": messageTypeName(message.type),
     "local-member-id": idText(local.memberId),
@@ -138,7 +138,7 @@ function dropped(message: Message, status: PeerStatus, { local, log, metrics, ev
     "remote-peer-active": status.activeSinceMs !== null,
   });
   metrics.of(message.to).sendFailures.add();
-  news.unreachable(message.to);
+  events.unreachable(message.to);
 }
 
 /**

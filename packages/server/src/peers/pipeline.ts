@@ -86,13 +86,13 @@ export class Pipeline {
    * were removed from the cluster, which the owner hears.
    */
   problemOf(status: number, body: string, clusterId: string): string | null {
-    const { local, log, events: news } = this.#deps;
+    const { local, log, events } = this.#deps;
     const fields = { "remote-peer-id": idText(this.#peer) };
     switch (status) {
       case 204:
         return null;
       case 403:
-        news.removedFromCluster(this.#peer);
+        events.removedFromCluster(this.#peer);
         return "the member has been permanently removed from the cluster";
       case 412:
         if (body === "incompatible version") log.error("request sent was ignored by peer", fields);

@@ -39,7 +39,7 @@ export class SnapshotSender {
   }
 
   send(message: Message, peer: Peer): void {
-    const { events: news, log, metrics } = this.#deps;
+    const { events, log, metrics } = this.#deps;
     const { to } = message;
     const { failures } = metrics.of(to).snapshots;
     if (this.#slots.has(to)) {
@@ -49,7 +49,7 @@ export class SnapshotSender {
     if (this.#slots.size >= OUTGOING_SNAPSHOTS) {
       log.warn("too many snapshots are being sent", { "remote-peer-id": idText(to) });
       failures.add();
-      news.snapshotEnded(to, "failed");
+      events.snapshotEnded(to, "failed");
       return;
     }
     const slot: Slot = { transfer: null };
@@ -61,7 +61,7 @@ export class SnapshotSender {
       if (snapshot === null) {
         failures.add();
         log.warn("failed to open a database snapshot to send", { "remote-peer-id": idText(to), error });
-        if (this.#slots.get(to) === slot) news.snapshotEnded(to, "failed");
+        if (this.#slots.get(to) === slot) events.snapshotEnded(to, "failed");
         free();
       } else if (this.#slots.get(to) === slot) {
         slot.transfer = new Transfer(snapshot, form, peer, this.#deps, free);
@@ -71,7 +71,7 @@ export class SnapshotSender {
     };
     void this.#formFor(peer).then((form) => {
       if (this.#slots.get(to) !== slot) return;
-      news.openSnapshot(message, form, (error, snapshot) => opened(form, error, snapshot));
+      events.openSnapshot(message, form, (error, snapshot) => opened(form, error, snapshot));
     });
   }
 
@@ -79,7 +79,7 @@ export class SnapshotSender {
   async #formFor(peer: Peer): Promise<SnapshotForm> {
     const { dialer, local, timeouts } = this.#deps;
     const headers = requestHeaders(local);
-    const spec = { method: "GET", path: ROUTES.filesFormat.path, headers, limitMs: timeouts.readMs } as const;
+    const spec = { method: "GET", path: ROUTES.filesFormat.path, headers, timeoutMs: timeouts.readMs } as const;
     const answer = await new HttpClient(dialer).exchange(peer.picker.pick(), spec).catch(throwIfBroken);
     return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
   }
@@ -170,7 +170,7 @@ class Transfer {
     this.#isFinished = true;
     this.#ended();
     this.#count(problem === null);
-    const { log, events: news } = this.#deps;
+    const { log, events } = this.#deps;
     const { to } = this.#snapshot.message;
     this.#responseTimer?.cancel();
     this.#request.destroy();
@@ -178,13 +178,13 @@ class Transfer {
     if (problem === null) {
       this.#peer.status.activate();
       log.info("sent database snapshot", this.#fields());
-      news.snapshotEnded(to, "finished");
+      events.snapshotEnded(to, "finished");
     } else {
       log.warn("failed to send database snapshot", { ...this.#fields(), error: problem });
       this.#peer.picker.unreachable(this.#url);
       this.#peer.status.deactivate("post sendMsgSnap", problem);
-      news.unreachable(to);
-      news.snapshotEnded(to, "failed");
+      events.unreachable(to);
+      events.snapshotEnded(to, "failed");
     }
   }
 

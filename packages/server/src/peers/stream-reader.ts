@@ -205,7 +205,7 @@ export class StreamReader {
   }
 
   #rejected(request: ClientRequest, url: ServiceUrl, response: IncomingMessage): void {
-    const { local, log, events: news } = this.#deps;
+    const { local, log, events } = this.#deps;
     readSmallBody(response, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body) => {
       const text = body?.toString("utf8").trimEnd() ?? "";
       if (this.#request !== request) return;
@@ -215,8 +215,8 @@ export class StreamReader {
           break;
         case 410:
           this.#failed(request, url, "the member has been permanently removed from the cluster");
-          news.streamRejected(this.#peer, headerOf(response.headers, SUPERSEDED_HEADER));
-          news.removedFromCluster(this.#peer);
+          events.streamRejected(this.#peer, headerOf(response.headers, SUPERSEDED_HEADER));
+          events.removedFromCluster(this.#peer);
           this.#retryAfter(REMOVED_INTERVAL_MS);
           break;
         case 404:

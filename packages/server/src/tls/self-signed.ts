@@ -82,7 +82,7 @@ export function makeSelfSigned(options: SelfSignedOptions): { certificatePem: st
     ...options,
     subject: NAME,
     publicKey,
-    isAuthority: true,
+    isCa: true,
     keyUsage: KeyUsage.DigitalSignature | KeyUsage.KeyEncipherment | KeyUsage.CrlSign,
     purposes: [Purpose.Server],
   };
