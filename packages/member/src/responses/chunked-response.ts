@@ -135,7 +135,7 @@ class ChunkedBody implements BodySource {
     this.#call = call;
     this.#written = written;
     this.#beganMs = member.options.clock.monotonicMs();
-    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.memoryBytes, 0);
+    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
     // The answer's length has been announced, so an error can't take the place of the rest.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
   }

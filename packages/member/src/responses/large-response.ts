@@ -177,7 +177,7 @@ class MeasureStep extends ResponseStep {
   constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
     super(member, call, response.revision);
     this.#response = response;
-    this.heldBytes = response.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
+    this.heldBytes = response.lists.reduce((sum, records) => sum + records.heldBytes, 0);
   }
 
   protected override work(): boolean {
@@ -214,7 +214,7 @@ class VerifyStep extends ResponseStep {
   constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
     super(member, call, response.revision);
     this.#response = response;
-    this.heldBytes = response.lists.reduce((sum, records) => sum + records.memoryBytes, 0);
+    this.heldBytes = response.lists.reduce((sum, records) => sum + records.heldBytes, 0);
   }
 
   protected override work(): boolean {

@@ -94,12 +94,12 @@ test("memory of evicted chunks is used again, for records of every size", () => 
 test("only flushed chunks are evicted, and a batch in flight is not", () => {
   const log = new RecordBuffer(64, 0);
   add(log, 2, 0, "a".repeat(40));
-  const cut = log.endPosition;
-  const regions = log.regionsBefore(cut);
+  const info = log.endPosition;
+  const regions = log.regionsBefore(info);
   for (let i = 3; i < 20; i++) add(log, i, 0, "b".repeat(40));
   const bytes = Buffer.from(regions[0]!.shared).subarray(regions[0]!.start + FRAME_HEADER_BYTES, regions[0]!.end);
   assert.equal(bytes.toString(), "a".repeat(40));
-  log.flushedTo(cut);
+  log.flushedTo(info);
   assert.equal(unflushed(log).length, 17);
 });
 
@@ -107,15 +107,15 @@ test("a cut in the middle of a chunk separates what is flushed from what is not"
   const log = new RecordBuffer(1024, 1024);
   add(log, 2, 0, "a");
   add(log, 2, 1, "b", true);
-  const cut = log.endPosition;
+  const info = log.endPosition;
   add(log, 3, 0, "c");
   assert.deepEqual(
-    log.regionsBefore(cut).map((region) => [region.start, region.end]),
+    log.regionsBefore(info).map((region) => [region.start, region.end]),
     [[0, 48]],
   );
   assert.deepEqual(unflushed(log), ["2/0 a", "2/1t b", "3/0 c"]);
   assert.deepEqual(unflushed(log, 2, 1), ["2/1t b", "3/0 c"]);
-  log.flushedTo(cut);
+  log.flushedTo(info);
   assert.deepEqual(unflushed(log), ["3/0 c"]);
   const first = { main: 0, sub: 0 };
   assert.equal(log.firstUnflushed(first), true);

@@ -88,7 +88,7 @@ export interface Storage {
    */
   writeSnapshot(
     path: string,
-    done: (error: Error | null, cut: SnapshotInfo | null) => void,
+    done: (error: Error | null, info: SnapshotInfo | null) => void,
     options?: SnapshotOptions,
   ): SnapshotTask;
   /** Reads from the disk what scans take from memory: the dictionaries of files. Throws {@link StorageCorruptError}. */

@@ -62,7 +62,7 @@ interface KeyState {
   newest: RecordPosition;
   isTombstone: boolean;
   /** Whether that change is one of those that the catalog has as living. */
-  isCatalogued: boolean;
+  isCataloged: boolean;
   /** The newest put whose bytes can be read; null if there is none, or the key was deleted since. */
   value: RecordPosition | null;
   /** The newest complete state or checkpoint has the key. */
@@ -102,12 +102,12 @@ export function mergeKeys(
   const listedRevision = Math.max(0, checkpoint?.lastMain ?? 0, ...states.map(({ revision }) => revision));
   const revision = Math.max(files.revision, listedRevision);
   const keys = new KeyStates();
-  keys.addRecords(files.state.records(), { isCatalogued: true, isListed: false });
-  keys.addRecords(files.foundRecords(), { isCatalogued: false, isListed: false });
+  keys.addRecords(files.state.records(), { isCataloged: true, isListed: false });
+  keys.addRecords(files.foundRecords(), { isCataloged: false, isListed: false });
   for (const state of states)
-    keys.addRecords(state.records(), { isCatalogued: false, isListed: state.revision === listedRevision });
+    keys.addRecords(state.records(), { isCataloged: false, isListed: state.revision === listedRevision });
   const donors = donorFiles.map((each) => new Donor(each, revision));
-  for (const donor of donors) keys.addRecords(donor.records(), { isCatalogued: false, isListed: false });
+  for (const donor of donors) keys.addRecords(donor.records(), { isCataloged: false, isListed: false });
   if (checkpoint !== null) keys.addCheckpoint(checkpoint, checkpoint.lastMain === listedRevision);
   const holes = donors.reduce((left: readonly Hole[], donor) => donor.remainderOf(left), files.holes);
   const donorKeys = donors.map((donor) => ({ donor, heldKeys: keys.newestAmong(donor.records()) }));
@@ -118,7 +118,7 @@ export function mergeKeys(
     const { newest } = state;
     const isInHole = holeAt(files.holes, newest) !== undefined;
     const isBeyondCatalog = newest.main > files.state.revision;
-    const isCompacted = !state.isCatalogued && !isInHole && !isBeyondCatalog;
+    const isCompacted = !state.isCataloged && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
     // A donor's compaction has dropped this record, so a later change exists. Unless a hole hides it, that was a deletion.
     const dropper = donorKeys.find(
@@ -132,7 +132,7 @@ export function mergeKeys(
       losses.set(key, { kind: "value", revision: newest.main, olderRevision: state.value?.main ?? 0 });
     } else if (dropper !== undefined) {
       losses.set(key, { kind: "deletion", revision: newest.main });
-    } else if (!state.isCatalogued && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
+    } else if (!state.isCataloged && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
       // A compaction removes a deleted key without a trace, and the hole cannot show whether this record was dropped.
       const isKnownToLive = donorKeys.some(({ donor, heldKeys }) => {
         const main = Math.max(newest.main, donor.settledRevision + 1);
@@ -191,7 +191,7 @@ class KeyStates {
     return textOf(bytes.subarray(this.#view.keyStart, this.#view.keyEnd));
   }
 
-  addRecords(records: Iterable<StoredRecord>, origin: Pick<KeyState, "isCatalogued" | "isListed">): void {
+  addRecords(records: Iterable<StoredRecord>, origin: Pick<KeyState, "isCataloged" | "isListed">): void {
     for (const record of records) {
       if (record.bytes.length === 0) continue;
       const position = { main: record.main, sub: record.sub };
@@ -220,7 +220,7 @@ class KeyStates {
         index.copyKey(slot, key, 0);
         const node = index.newest(slot);
         const position = { main: index.main(node), sub: index.sub(node) };
-        const state = this.#add(textOf(key), position, index.isTombstone(node), { isCatalogued: false, isListed });
+        const state = this.#add(textOf(key), position, index.isTombstone(node), { isCataloged: false, isListed });
         // A value from before the key was deleted and created again is no older value of it.
         if (state.newest === position && (state.value?.main ?? 0) < index.createRevision(slot)) state.value = null;
         return true;
@@ -232,16 +232,16 @@ class KeyStates {
     key: string,
     newest: RecordPosition,
     isTombstone: boolean,
-    origin: Pick<KeyState, "isCatalogued" | "isListed">,
+    origin: Pick<KeyState, "isCataloged" | "isListed">,
   ): KeyState {
     let state = this.all.get(key);
     if (state === undefined) {
-      state = { newest, isTombstone, isCatalogued: origin.isCatalogued, value: null, isListed: false };
+      state = { newest, isTombstone, isCataloged: origin.isCataloged, value: null, isListed: false };
       this.all.set(key, state);
     } else if (comparePositions(state.newest, newest) < 0) {
       state.newest = newest;
       state.isTombstone = isTombstone;
-      state.isCatalogued = origin.isCatalogued;
+      state.isCataloged = origin.isCataloged;
     }
     state.isListed ||= origin.isListed;
     return state;

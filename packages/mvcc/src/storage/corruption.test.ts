@@ -157,13 +157,13 @@ test("a sector that the disk cannot read is damage, and a shortage of descriptor
 });
 
 test("a file that is missing or cut short is found at the start, and nothing is removed", async () => {
-  const cut = (storages: SimulatedStorages, path: string): void =>
+  const info = (storages: SimulatedStorages, path: string): void =>
     storages.disk.open(path, "write").truncate(storages.disk.contents(path).length - 1);
   const harms: [RegExp, (storages: SimulatedStorages) => void][] = [
     [/revisions 2 to 101: the file is missing/, (storages) => storages.disk.remove(storages.files()[0]!)],
-    [/revisions 2 to 101: the file has \d+ of \d+ bytes/, (storages) => cut(storages, storages.files()[0]!)],
+    [/revisions 2 to 101: the file has \d+ of \d+ bytes/, (storages) => info(storages, storages.files()[0]!)],
     [/manifest .* the file is missing/, (storages) => storages.disk.remove(MANIFEST)],
-    [/manifest .* the file is cut short/, (storages) => cut(storages, MANIFEST)],
+    [/manifest .* the file is cut short/, (storages) => info(storages, MANIFEST)],
   ];
   for (const [message, harm] of harms) {
     const storages = new SimulatedStorages(1, FILE_BYTES);

@@ -40,7 +40,7 @@ export function neededBytesOf(files: readonly RevisionFile[]): number {
  * The file with those of its neighbours that are joined to it, so that files do not become ever smaller and more. A neighbour may
  * bring twice as much as there is already: a record is then copied for this reason only a few times in its life.
  */
-export function withNeighbours(
+export function withNeighbors(
   files: readonly RevisionFile[],
   file: RevisionFile,
   sealedBytes: number,

@@ -85,7 +85,7 @@ interface Snapshot {
   readonly kind: "snapshot";
   readonly path: string;
   readonly options: SnapshotOptions;
-  readonly done: (error: Error | null, cut: SnapshotInfo | null) => void;
+  readonly done: (error: Error | null, info: SnapshotInfo | null) => void;
   running: SnapshotTask | null;
   isCancelled: boolean;
 }

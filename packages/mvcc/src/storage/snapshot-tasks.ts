@@ -50,9 +50,9 @@ function writeSnapshot(platform: StorageDisk, task: TaskOf<"write">, checkCancel
   const { disk } = platform;
   const file = disk.open(task.path, "create");
   try {
-    const cut = withFile(file, () => writeInto(file, platform, task, checkCancelled));
+    const info = withFile(file, () => writeInto(file, platform, task, checkCancelled));
     if (task.lifetime === "durable") disk.syncDirectory(parentOf(task.path));
-    return cut;
+    return info;
   } catch (error) {
     disk.remove(task.path);
     throw error;
@@ -94,12 +94,12 @@ function writeInto(
     scanRecords: (main, sub, visitor) => reader.scan(main, sub, visitor),
   };
   try {
-    const cut =
+    const info =
       form === "files"
         ? snapshotInfoOf(contents, catalog.files.at(-1)?.lastMain ?? 0, packFiles(catalog, reader, file, check))
         : writeDatabase(contents, file, check);
     if (lifetime === "durable") file.sync();
-    return cut;
+    return info;
   } finally {
     reader.close();
   }

@@ -23,7 +23,7 @@ import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { isInRange, type StorageBatch, StorageCorruptError, type UnreadableDrop } from "../backend/storage.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./file-rewrite.ts";
+import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbors } from "./file-rewrite.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
   appendEdit,
@@ -351,7 +351,7 @@ class WritableDatabase {
     const files = this.#toRewrite();
     if (files[0] === undefined) return null;
     const sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
-    let sources = withNeighbours(this.#catalog.files, files[0], sealedBytes, (other) => !this.#corruptFiles.has(other));
+    let sources = withNeighbors(this.#catalog.files, files[0], sealedBytes, (other) => !this.#corruptFiles.has(other));
     if (this.#platform.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
       sources = files.sort((one, other) => neededBytesOf([one]) - neededBytesOf([other])).slice(0, 1);
     }

@@ -49,7 +49,7 @@ export class RangeSorter {
     return this.rows.length >= this.#bufferedRowsMax;
   }
 
-  get memoryBytes(): number {
+  get heldBytes(): number {
     return this.rows.length * SORTED_ROW_BYTES;
   }
 

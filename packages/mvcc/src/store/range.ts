@@ -177,8 +177,8 @@ export class RangeScan extends RangeWalk {
   }
 
   /** Memory that the keys found so far take. */
-  get memoryBytes(): number {
-    if (this.#sorter !== null) return this.#sorter.memoryBytes;
+  get heldBytes(): number {
+    if (this.#sorter !== null) return this.#sorter.heldBytes;
     return this.#nodes.length * NODE_BYTES * (this.#slots === null ? 1 : 2);
   }
 

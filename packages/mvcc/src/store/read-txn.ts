@@ -83,10 +83,9 @@ export class ReadTxn {
   }
 
   /** Memory that the results found so far take. */
-  get memoryBytes(): number {
+  get heldBytes(): number {
     let total = 0;
-    for (let i = 0; i <= this.#nextRange && i < (this.#ranges?.length ?? 0); i++)
-      total += this.#ranges![i]!.memoryBytes;
+    for (let i = 0; i <= this.#nextRange && i < (this.#ranges?.length ?? 0); i++) total += this.#ranges![i]!.heldBytes;
     return total;
   }
 

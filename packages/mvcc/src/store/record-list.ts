@@ -43,7 +43,7 @@ export class RecordList {
   }
 
   /** Memory that the list itself takes, without its records. */
-  get memoryBytes(): number {
+  get heldBytes(): number {
     return this.length * NODE_BYTES * (this.#slots === null ? 1 : 2);
   }
 

@@ -128,7 +128,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   }
 
   get heldBytes(): number {
-    return this.#scan?.memoryBytes ?? this.#part?.records.memoryBytes ?? 0;
+    return this.#scan?.heldBytes ?? this.#part?.records.heldBytes ?? 0;
   }
 
   step(): boolean {

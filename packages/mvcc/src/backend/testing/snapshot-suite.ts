@@ -54,9 +54,9 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
       const storage = harness.open();
       await commit(storage, sample());
       const path = harness.path("snapshot");
-      const cut = await writeSnapshot(storage, path);
+      const info = await writeSnapshot(storage, path);
       const bytes = harness.readFile(path)!;
-      const { confState, ...rest } = cut;
+      const { confState, ...rest } = info;
       assert.deepEqual(rest, {
         appliedIndex: 77,
         appliedTerm: 3,
@@ -74,7 +74,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
       }
       assert.deepEqual(tableOf(copy, "meta"), { ...tableOf(storage, "meta"), storageVersion: "3.7.0" });
       const again = harness.path("again");
-      assert.deepEqual(await writeSnapshot(copy, again), cut);
+      assert.deepEqual(await writeSnapshot(copy, again), info);
       assert.ok(harness.readFile(again)!.equals(bytes), "the same state gives the same bytes");
       await close(copy);
       await close(storage);
@@ -98,9 +98,9 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
   suiteTest("an empty storage has a snapshot with all buckets in it", async (harness) => {
     const storage = harness.open();
     const path = harness.path("snapshot");
-    const cut = await writeSnapshot(storage, path);
+    const info = await writeSnapshot(storage, path);
     const sizeBytes = harness.readFile(path)!.length;
-    assert.deepEqual(cut, {
+    assert.deepEqual(info, {
       appliedIndex: 0,
       appliedTerm: 0,
       confState: null,
@@ -127,8 +127,8 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
       });
       await commit(storage, batchOf(records));
     }
-    const cut = await writeSnapshot(storage, harness.path("snapshot"));
-    assert.equal(cut.revision, 9001);
+    const info = await writeSnapshot(storage, harness.path("snapshot"));
+    assert.equal(info.revision, 9001);
     const copy = await harness.readSnapshot(harness.path("snapshot")).read;
     assert.ok(JSON.stringify(collect(copy)) === JSON.stringify(collect(storage)), "the same records");
     await close(copy);
@@ -170,11 +170,11 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     const storage = harness.open();
     const records = Array.from({ length: 2000 }, (_, i) => [`${i + 2}/0`, record(i + 2)] as const);
     await commit(storage, batchOf(records, ["cluster a=1"]));
-    const cuts: Promise<SnapshotInfo>[] = [];
+    const infos: Promise<SnapshotInfo>[] = [];
     const others: Promise<void>[] = [];
     let main = 5000;
     for (let i = 0; i < 3; i++) {
-      cuts.push(writeSnapshot(storage, harness.path(`${i}`)));
+      infos.push(writeSnapshot(storage, harness.path(`${i}`)));
       others.push(defragment(storage));
       for (let j = 0; j < 4; j++) {
         main++;
@@ -182,9 +182,9 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
       }
     }
     await Promise.all(others);
-    for (const [i, cut] of (await Promise.all(cuts)).entries()) {
+    for (const [i, info] of (await Promise.all(infos)).entries()) {
       const file = bucketsOf(harness.readFile(harness.path(`${i}`))!);
-      assert.equal(cut.revision, Object.keys(file.key!).length === 2000 ? 2001 : Number(file.cluster!.a));
+      assert.equal(info.revision, Object.keys(file.key!).length === 2000 ? 2001 : Number(file.cluster!.a));
     }
     assert.equal(collect(storage).length, 2012);
     await close(storage);
@@ -313,7 +313,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
 
 export function writeSnapshot(storage: Storage, path: string, options?: SnapshotOptions): Promise<SnapshotInfo> {
   return new Promise((resolve, reject) => {
-    storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)), options);
+    storage.writeSnapshot(path, (error, info) => (error === null ? resolve(info!) : reject(error)), options);
   });
 }
 
