@@ -19,7 +19,7 @@ import {
 import { assert, type Disk, type Log } from "@quorate/platform";
 import type { Databases } from "../state-machine/databases.ts";
 
-export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onDamage"> {
+export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorruption"> {
   /** The member's directory, in which those of the databases lie. */
   readonly directory: string;
   readonly log: Log;

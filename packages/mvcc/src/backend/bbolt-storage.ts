@@ -61,7 +61,7 @@ export class BboltStorage implements Storage {
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void {
     const revision = this.#revision;
     this.#visit(RECORDS, (bytes, keyStart, keyEnd, valueEnd) => {
-      if (!isRevisionKey(bytes, keyStart, keyEnd)) this.#failKey(bytes, keyStart, keyEnd, "the key is no revision");
+      if (!isRevisionKey(bytes, keyStart, keyEnd)) this.#failKey(bytes, keyStart, keyEnd, "the key is not a revision");
       readRevisionKey(bytes, keyStart, keyEnd, revision);
       if (!Number.isSafeInteger(revision.main) || !Number.isSafeInteger(revision.sub)) {
         this.#failKey(bytes, keyStart, keyEnd, "the revision is out of range");
@@ -97,15 +97,15 @@ export class BboltStorage implements Storage {
   }
 
   commit(): void {
-    assert(false, "a file is only read");
+    assert(false, "a bbolt storage is read-only");
   }
 
   defragment(): void {
-    assert(false, "a file is only read");
+    assert(false, "a bbolt storage is read-only");
   }
 
   writeSnapshot(): SnapshotTask {
-    assert(false, "a file is only read");
+    assert(false, "a bbolt storage is read-only");
     return { cancel: () => {} };
   }
 

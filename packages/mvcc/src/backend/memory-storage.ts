@@ -126,7 +126,7 @@ export class MemoryStorage implements Storage {
 
   /** There is no disk to write it to. */
   writeSnapshot(): never {
-    throw new BrokenInvariant("no snapshot is asked of a storage in memory");
+    throw new BrokenInvariant("an in-memory storage cannot write snapshots");
   }
 
   /** Commits need nothing that could be released. */
@@ -142,7 +142,7 @@ export class MemoryStorage implements Storage {
 
   /** Completes the oldest operation under way; false if there is none. Only without `schedule`. */
   step(): boolean {
-    assert(this.#schedule === null, "steps are taken by hand or scheduled, not both");
+    assert(this.#schedule === null, "operations complete either manually or by schedule, not both");
     return this.#completeFirst();
   }
 

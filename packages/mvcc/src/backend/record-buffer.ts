@@ -159,7 +159,7 @@ export class RecordBuffer {
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number, span: RecordSpan): void {
     assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), "revisions ascend");
     assert(sub >= 0 && sub <= SUB_MAX, "a sub revision is below 2^31");
-    assert(sizeBytes <= RECORD_BYTES_MAX, "a record is as long as an entry at most");
+    assert(sizeBytes <= RECORD_BYTES_MAX, "a record is no longer than a Raft entry");
     const frame = frameBytes(sizeBytes);
     let chunk = this.#active;
     if (chunk === null || chunk.used + frame > chunk.capacity) chunk = this.#startChunk(frame, main, sub);
@@ -180,9 +180,9 @@ export class RecordBuffer {
     const slot = Math.floor(position / this.#chunkBytes) - this.#firstSlot;
     if (slot < 0) return false;
     const chunk = this.#slots[slot];
-    assert(chunk !== undefined, "a position is before the end of the log");
+    assert(chunk !== undefined, "a position is before the end of the record buffer");
     const at = chunk.origin + (position - chunk.base);
-    assert(chunk.frames.is(at, main, sub, isTombstone), "the frame at a position is of the revision asked for");
+    assert(chunk.frames.is(at, main, sub, isTombstone), "the frame at a position has the requested revision");
     span.buffer = chunk.frames.bytes;
     span.start = at + FRAME_HEADER_BYTES;
     span.end = span.start + chunk.frames.sizeBytes(at);

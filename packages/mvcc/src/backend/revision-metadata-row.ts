@@ -60,7 +60,7 @@ export class MetadataRowWriter {
 
   /** Revisions ascend. Hot: once for each write. */
   add(revision: number, timeMs: number, user: string, address: string, request: RevisionRequestKind): void {
-    assert(revision > this.#last, "stamps ascend");
+    assert(revision > this.#last, "revision metadata is added in ascending order");
     if (this.#first === 0) this.#first = revision;
     const skipped = revision === this.#first ? 0 : revision - this.#last - 1;
     const isNew = (user !== this.#user || address !== this.#address) && this.#changeAuthor(user, address);

@@ -46,11 +46,11 @@ function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> 
     "a key too long": [fileOf({ ...minimal(), lease: { ["k".repeat(1025)]: "" } }), /1025 bytes, allowed are 1024/],
     "a user of another name": [
       fileOf({ ...minimal(), authUsers: { ["k".repeat(1025)]: named("k".repeat(1026)) } }),
-      /bucket authUsers.*the record is of another name/,
+      /bucket authUsers.*the record has a different name/,
     ],
     "a long name without a record": [
       fileOf({ ...minimal(), authRoles: { ["k".repeat(1025)]: "\xff" } }),
-      /bucket authRoles.*the record is damaged/,
+      /bucket authRoles.*the record is corrupt/,
     ],
     "a name that is none": [
       fileOf({ ...minimal(), authUsers: { ["\xff".repeat(33)]: "" } }),

@@ -256,7 +256,7 @@ class DatabaseReader {
     this.#reader.visit(Buffer.from(RECORDS), {
       visit: (bytes, keyStart, keyEnd, valueEnd) => {
         if (!isRevisionKey(bytes, keyStart, keyEnd)) {
-          this.#failRow(RECORDS, bytes.subarray(keyStart, keyEnd), "the key is no revision");
+          this.#failRow(RECORDS, bytes.subarray(keyStart, keyEnd), "the key is not a revision");
         }
         readRevisionKey(bytes, keyStart, keyEnd, revision);
         const { main, sub, isTombstone } = revision;
@@ -287,10 +287,10 @@ class DatabaseReader {
       // This error means that the bytes are no KeyValue; any other is a mistake of ours.
       if (!(error instanceof RecordCorruptError)) throw error;
       const { cause } = error;
-      return `the record is no KeyValue${cause instanceof MalformedMessage ? `: ${cause.message}` : ""}`;
+      return `the record is not a KeyValue${cause instanceof MalformedMessage ? `: ${cause.message}` : ""}`;
     }
     if (isTombstone) return null;
-    if (view.modRevision !== main) return `the record says it is of revision ${view.modRevision}`;
+    if (view.modRevision !== main) return `the record has mod_revision ${view.modRevision}`;
     if (view.createRevision < 1 || view.createRevision > main) return `created at revision ${view.createRevision}`;
     return view.version < 1 ? `version ${view.version}` : null;
   }
@@ -317,7 +317,7 @@ class DatabaseReader {
         const name = Buffer.from(key).toString("latin1");
         this.#checkKeySize("meta", key);
         if (name === CONSISTENT_INDEX || name === TERM) {
-          if (numberOf(value) === null) this.#failRow("meta", key, "its value is no number of 8 bytes below 2^53");
+          if (numberOf(value) === null) this.#failRow("meta", key, "its value is not an 8-byte number below 2^53");
           last.push([key, value]);
           return true;
         }
@@ -331,7 +331,8 @@ class DatabaseReader {
 
   #checkCompaction(key: Uint8Array, value: Uint8Array): void {
     const isRevision = value.length === REVISION_KEY_BYTES && isRevisionKey(value, 0, value.length);
-    if (!isRevision || numberOf(value.subarray(0, 8)) === null) this.#failRow("meta", key, "its value is no revision");
+    if (!isRevision || numberOf(value.subarray(0, 8)) === null)
+      this.#failRow("meta", key, "its value is not a revision");
   }
 
   /** Checks that the record states the name for which its key is a stand-in, or will get one. */
@@ -343,10 +344,10 @@ class DatabaseReader {
       name = nameInRecord(table, value);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
-      this.#failRow(table, key, `the record is damaged: ${error.message}`);
+      this.#failRow(table, key, `the record is corrupt: ${error.message}`);
     }
     const expected = isHashed && name.length > KEY_BYTES_MAX ? rowKeyOfName(name) : name;
-    if (Buffer.compare(expected, key) !== 0) this.#failRow(table, key, "the record is of another name");
+    if (Buffer.compare(expected, key) !== 0) this.#failRow(table, key, "the record has a different name");
   }
 
   #checkKeySize(table: Table, key: Uint8Array): void {

@@ -253,7 +253,7 @@ export class SnapshotCorruptError extends Error {
   readonly detail: string;
   constructor(path: string, location: string, detail: string) {
     super(`snapshot ${path} is damaged at ${location}: ${detail}`);
-    this.name = "SnapshotDamagedError";
+    this.name = "SnapshotCorruptError";
     this.path = path;
     this.location = location;
     this.detail = detail;
@@ -315,7 +315,7 @@ export class StorageCorruptError extends Error {
   constructor(path: string, offset: number, detail: string, revisions: RevisionRange | null = null) {
     const hit = revisions === null ? "" : `, in revisions ${revisions.first} to ${revisions.last}`;
     super(`database ${path} is damaged at offset ${offset}${hit}: ${detail}`);
-    this.name = "StorageDamagedError";
+    this.name = "StorageCorruptError";
     this.path = path;
     this.offset = offset;
     this.detail = detail;

@@ -226,7 +226,7 @@ export class CheckpointReader {
 
   #keyLength(): number {
     const remainingBytes = this.#block.length - this.#at - KEY_HEADER_BYTES;
-    if (remainingBytes < 0) this.#reject("a key is cut short");
+    if (remainingBytes < 0) this.#reject("a key is truncated");
     const length = this.#view.getUint32(this.#at, true);
     if (length === 0 || length > remainingBytes) this.#reject("a key's length is impossible");
     return length;
@@ -239,7 +239,7 @@ export class CheckpointReader {
     let newer = NONE;
     for (let i = 0; i < count; i++) {
       if (!this.#nextUnit() || this.#block.length - this.#at < SAVED_NODE_BYTES)
-        this.#reject("a revision is cut short");
+        this.#reject("a revision is truncated");
       const node = nodes.load(this.#view, this.#at, NONE);
       if (node === NONE) this.#reject("a revision's flags are impossible");
       this.#at += SAVED_NODE_BYTES;

@@ -126,7 +126,7 @@ export class DatabaseFiles {
     const format = formatOf(this.#disk, this.directory);
     if (format === FORMAT) return;
     if (format !== null && ANY_FORMAT.test(format)) throw new StorageVersionError(this.directory, format, FORMAT);
-    const detail = format === null ? "the file is missing" : "it states the format of no release";
+    const detail = format === null ? "the file is missing" : "it does not name a known storage format";
     this.corruptions.push({ path: `${this.directory}/version`, offset: 0, detail, severity: "recoverable" });
   }
 
@@ -280,7 +280,7 @@ function* readBlock(
   }
   const isPresent = fileReader !== null && end <= fileReader.sizeBytes;
   if (isPresent)
-    report({ path: fileReader.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
+    report({ path: fileReader.path, offset, detail: "a block fails its checksum", severity: "unreadable" });
   const likelyKeys = isPresent
     ? fileReader
         .likelyKeysAt(offset, end)

@@ -51,7 +51,7 @@ export function readManifestCommits(disk: Disk, directory: string): ManifestRead
   const bytes = withFile(disk.open(path, "read"), (file) => readOrZeroes(file, 0, file.sizeBytes()));
   const hasEnd = bytes.length >= END_BYTES && isIntact(bytes.subarray(0, END_BYTES), 0, 0);
   const confirmedEnd = hasEnd ? bytes.readDoubleLE(0) : bytes.length;
-  if (!hasEnd) report(0, "the note of where the commits end is corrupt", "harmless");
+  if (!hasEnd) report(0, "the header with the end offset of the commits is corrupt", "harmless");
   const commits: Commit[] = [];
   let isComplete = true;
   let at = HEAD_BYTES;
@@ -69,13 +69,13 @@ export function readManifestCommits(disk: Disk, directory: string): ManifestRead
       continue;
     }
     isComplete = false;
-    if (bytes.length >= confirmedEnd) report(at, "a commit does not have its checksum", "unreadable");
+    if (bytes.length >= confirmedEnd) report(at, "a commit fails its checksum", "unreadable");
     do at++;
     while (at < bytes.length && intactEnd(bytes, at) < 0);
   }
   if (bytes.length < confirmedEnd || (commits.length === 0 && isComplete)) {
     isComplete = false;
-    report(bytes.length, "the file is cut short", "unreadable");
+    report(bytes.length, "the file is truncated", "unreadable");
   }
   return { commits, isComplete, corruptions };
 }

@@ -125,7 +125,7 @@ export class RevisionFileReader {
       return last.dictionaryBytes;
     }
     const offset = states.findLast((state) => differenceOf(state) === 0)?.dictionaryBytes ?? 0;
-    this.#report({ path, offset, detail: "the dictionary does not have its checksum", severity: "unreadable" });
+    this.#report({ path, offset, detail: "the dictionary fails its checksum", severity: "unreadable" });
     return offset;
   }
 

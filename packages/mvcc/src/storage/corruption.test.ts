@@ -92,7 +92,7 @@ test("a rotten block names its revisions, and all others are read", async () => 
   assert.deepEqual(unreadable(storage), [92, 93, 94, 95, 96, 97, 98, 99, 100, 101]);
   assert.match(
     storages.corruptions[0]!.message,
-    /0001\.rev is damaged at offset \d+, in revisions 92 to 101: a block does not/,
+    /0001\.rev is damaged at offset \d+, in revisions 92 to 101: a block fails its checksum/,
   );
   assert.equal(collect(storage, 0, 0, 90).length, 90);
   assert.throws(() => collect(storage), StorageCorruptError);
@@ -163,7 +163,7 @@ test("a file that is missing or cut short is found at the start, and nothing is 
     [/revisions 2 to 101: the file is missing/, (storages) => storages.disk.remove(storages.files()[0]!)],
     [/revisions 2 to 101: the file has \d+ of \d+ bytes/, (storages) => info(storages, storages.files()[0]!)],
     [/manifest .* the file is missing/, (storages) => storages.disk.remove(MANIFEST)],
-    [/manifest .* the file is cut short/, (storages) => info(storages, MANIFEST)],
+    [/manifest .* the file is truncated/, (storages) => info(storages, MANIFEST)],
   ];
   for (const [message, harm] of harms) {
     const storages = new SimulatedStorages(1, FILE_BYTES);

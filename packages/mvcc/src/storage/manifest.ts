@@ -154,7 +154,7 @@ function parse(path: string, bytes: Buffer, confirmedEnd: number): ManifestConte
     at = end;
   }
   if (edits[0] === undefined || at < confirmedEnd) {
-    const detail = bytes.length < confirmedEnd ? "the file is cut short" : "a commit does not have its checksum";
+    const detail = bytes.length < confirmedEnd ? "the file is truncated" : "a commit fails its checksum";
     throw new StorageCorruptError(path, at, detail);
   }
   const firstEnd = HEAD_BYTES + LENGTH_BYTES + edits[0].length + CHECKSUM_BYTES;

@@ -105,7 +105,7 @@ function readHead(snapshot: DiskFile): Buffer {
   );
   snapshot.read(head, head.length, 0);
   if (isIntact(head, 0, 0)) return head;
-  throw new SnapshotCorruptError(snapshot.path, "its beginning", "the list of files does not have its checksum");
+  throw new SnapshotCorruptError(snapshot.path, "its beginning", "the list of files fails its checksum");
 }
 
 function checkFile(reader: RecordReader, file: RevisionFile, snapshotPath: string): void {

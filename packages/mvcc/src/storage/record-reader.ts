@@ -136,7 +136,7 @@ export class RecordReader {
     const dictionary = Buffer.allocUnsafe(file.dictionaryBytes);
     this.#fill(file, dictionary, 0);
     if (crc32(dictionary) === file.dictionaryChecksum) return dictionary;
-    throw file.corruptionError(this.#directory, "the dictionary does not have its checksum");
+    throw file.corruptionError(this.#directory, "the dictionary fails its checksum");
   }
 
   isCached(file: RevisionFile, block: number): boolean {
@@ -218,7 +218,7 @@ export class RecordReader {
 
   #checked(file: RevisionFile, block: number, bytes: Uint8Array): Uint8Array {
     if (isIntact(bytes, file.id, file.offsetOf(block))) return bytes;
-    throw file.corruptionError(this.#directory, "a block does not have its checksum", block);
+    throw file.corruptionError(this.#directory, "a block fails its checksum", block);
   }
 
   #fill(file: RevisionFile, into: Uint8Array, offset: number, block?: number): void {
@@ -228,7 +228,7 @@ export class RecordReader {
     } catch (error) {
       throw this.#asCorruption(error, file, block);
     }
-    if (readBytes < into.length) throw file.corruptionError(this.#directory, "the file is cut short", block);
+    if (readBytes < into.length) throw file.corruptionError(this.#directory, "the file is truncated", block);
   }
 
   #decompress(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
@@ -238,7 +238,7 @@ export class RecordReader {
       open.decompressor = new Decompressor(this.dictionaryOf(file));
     this.#decompressedStart = open.decompressor.recordStart;
     const record = open.decompressor.decompress(bytes, start, end, sizeBytes);
-    if (record === null) throw file.corruptionError(this.#directory, "a record cannot be expanded", block);
+    if (record === null) throw file.corruptionError(this.#directory, "a record cannot be decompressed", block);
     return record;
   }
 

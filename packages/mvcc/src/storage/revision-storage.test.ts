@@ -298,7 +298,7 @@ test("a new manifest whose name lacks space is given up, and the storage goes on
 test("a caller of an earlier release is told that a commit without space has failed", async (t) => {
   const storages = new SimulatedStorages(1);
   const { disk } = storages;
-  const answers = t.mock.method(StorageWriter.prototype, "answer");
+  const answers = t.mock.method(StorageWriter.prototype, "handle");
   const storage = storages.open();
   disk.capacityBytes = 400_000;
   await assert.rejects(fill(storage, 2, 1000), { kind: "StorageFull" });
@@ -468,5 +468,5 @@ test("a database whose disk has room for half as much again goes on for ever, an
   );
   await fill(storage, 50_000, 50_001);
   await storages.idle();
-  assert.deepEqual(storages.warnings, ["the space of compacted revisions does not come back"]);
+  assert.deepEqual(storages.warnings, ["cannot reclaim the disk space of compacted revisions"]);
 });

@@ -221,14 +221,14 @@ export class RevisionStorage implements Storage {
   }
 
   commit(batch: StorageBatch, done: Done): void {
-    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    assert(!this.#isClosing, "a closed storage receives no requests");
     assert(this.#commit === null, "one commit at a time");
     this.#commit = { batch, done };
     this.#advance();
   }
 
   defragment(done: Done): void {
-    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    assert(!this.#isClosing, "a closed storage receives no requests");
     const shared = this.#maintenanceQueue.find((each) => each.kind === "defragmentation");
     if (shared === undefined) this.#maintenanceQueue.push({ kind: "defragmentation", callers: [done], isBegun: false });
     else shared.callers.push(done);
@@ -236,7 +236,7 @@ export class RevisionStorage implements Storage {
   }
 
   writeSnapshot(path: string, done: Snapshot["done"], options: SnapshotOptions = {}): SnapshotTask {
-    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    assert(!this.#isClosing, "a closed storage receives no requests");
     const snapshot: Snapshot = { kind: "snapshot", path, options, done, running: null, isCancelled: false };
     this.#maintenanceQueue.push(snapshot);
     this.#advance();
@@ -348,7 +348,7 @@ export class RevisionStorage implements Storage {
       if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});
       if (response.kind === "done") this.#applyReport(response, request);
       else {
-        const operation = request.kind === "commit" ? "commit" : "give space back";
+        const operation = request.kind === "commit" ? "commit" : "reclaim space";
         this.#failure = new StorageFailedError(operation, response.problem.detail, response.problem.code);
         this.#report(response.problem);
       }
@@ -389,14 +389,14 @@ export class RevisionStorage implements Storage {
     this.#report(obstacle);
     if (obstacle.damage !== undefined || this.#isShortageLogged) return;
     this.#isShortageLogged = true;
-    this.#log.warn("the space of compacted revisions does not come back", { error: obstacle.detail });
+    this.#log.warn("cannot reclaim the disk space of compacted revisions", { error: obstacle.detail });
   }
 
   /** True if the problem is one that {@link #rewriteManifest} ends. A thread reads the manifest before it changes anything. */
   #detectCorruptManifest({ damage, detail }: SerializedError): boolean {
     if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
     if (!this.#isManifestCorrupt && this.#manifestRewritesLeft-- <= 0) return false;
-    this.#log.warn("the database's manifest is damaged, and is written anew from memory", { error: detail });
+    this.#log.warn("the database's manifest is corrupt; rewriting it from memory", { error: detail });
     this.#isManifestCorrupt = true;
     return true;
   }
@@ -415,7 +415,7 @@ export class RevisionStorage implements Storage {
     } catch (error) {
       const problem = serializeError(error);
       if (error instanceof OutOfSpace) return problem;
-      this.#failure = new StorageFailedError("write its manifest anew", problem.detail, problem.code);
+      this.#failure = new StorageFailedError("rewrite its manifest", problem.detail, problem.code);
     }
     this.#isManifestCorrupt = false;
     return null;

@@ -229,10 +229,10 @@ function encodeRevision(revision: number): Uint8Array {
 }
 
 function decodeRevision(bytes: Uint8Array): number {
-  assert(bytes.length === REVISION_KEY_BYTES, "a noted revision has 17 bytes");
+  assert(bytes.length === REVISION_KEY_BYTES, "a stored compact revision has 17 bytes");
   const revision: Revision = { main: 0, sub: 0, isTombstone: false };
   readRevisionKey(bytes, 0, bytes.length, revision);
-  assert(Number.isSafeInteger(revision.main), "a noted revision is below 2^53");
+  assert(Number.isSafeInteger(revision.main), "a stored compact revision is below 2^53");
   return revision.main;
 }
 
@@ -321,7 +321,7 @@ class RecordSweep implements RecordVisitor {
       this.blockingError = error;
       return true;
     }
-    log.warn("a compaction drops corrupt records, none of which it needs", { error });
+    log.warn("a compaction is dropping corrupt records that it does not need", { error });
     backend.dropUnreadable({ path: error.path, records: range });
     this.hashing = null;
     this.#corrupt = null;

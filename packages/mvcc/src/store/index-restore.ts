@@ -255,7 +255,7 @@ export function readCheckpoint(storage: Storage, reader: CheckpointReader): Chec
     throw new CheckpointMismatchError(`storage has no record ${lastMain}_${lastSub}`);
   }
   if (crc32c(span.buffer, 0, span.start, span.end) !== header.recordChecksum) {
-    throw new CheckpointMismatchError(`record ${lastMain}_${lastSub} is another one in storage`);
+    throw new CheckpointMismatchError(`record ${lastMain}_${lastSub} differs in storage`);
   }
   const { scheduled, finished } = storedCompactions(storage);
   if (header.compacted > finished) {
@@ -300,12 +300,12 @@ function removeCompacted(index: KeyIndex, finished: number): void {
 
 function readHeader(read: CheckpointReader): CheckpointHeader {
   const bytes = Buffer.from(read(HEADER_BYTES));
-  if (bytes.length !== HEADER_BYTES) throw new CheckpointMismatchError("it is cut short");
+  if (bytes.length !== HEADER_BYTES) throw new CheckpointMismatchError("it is truncated");
   if (MAGIC.compare(bytes, 0, 8) !== 0 || bytes.readUInt32LE(8) !== FORMAT) {
-    throw new CheckpointMismatchError("it is of another format");
+    throw new CheckpointMismatchError("it has an unknown format");
   }
   if (crc32c(bytes, 0, 0, HEADER_BYTES - 4) !== bytes.readUInt32LE(HEADER_BYTES - 4)) {
-    throw new CheckpointMismatchError("its header is damaged");
+    throw new CheckpointMismatchError("its header is corrupt");
   }
   const compacted = bytes.readDoubleLE(32);
   assert(Number.isSafeInteger(compacted), "a checkpoint's checksum covers only what was written");

@@ -139,7 +139,7 @@ export class WriteTxn {
   }
 
   listen(listener: CommitListener): void {
-    assert(this.#listener === null, "one listener hears commits");
+    assert(this.#listener === null, "the store has only one commit listener");
     this.#listener = listener;
   }
 
@@ -224,7 +224,7 @@ export class WriteTxn {
         valueEnd,
         lease,
       );
-      assert(end === span.end, "a record fills the room made for it");
+      assert(end === span.end, "a record fills its reserved space exactly");
     } else {
       const valueLength = valueEnd - valueStart;
       valueTarget.buffer = buffer;

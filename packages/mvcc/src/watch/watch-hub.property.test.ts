@@ -45,12 +45,19 @@ const command = fc.oneof(
     }),
   },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("cancel" as const), watcher: index }) },
-  { weight: 2, arbitrary: fc.record({ do: fc.constant("open" as const), room: fc.constantFrom(0, 1, 2, 5, 1000) }) },
+  {
+    weight: 2,
+    arbitrary: fc.record({ do: fc.constant("open" as const), capacity: fc.constantFrom(0, 1, 2, 5, 1000) }),
+  },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("close" as const), stream: index }) },
   { weight: 14, arbitrary: fc.record({ do: fc.constant("step" as const) }) },
   {
     weight: 6,
-    arbitrary: fc.record({ do: fc.constant("drain" as const), stream: index, room: fc.constantFrom(1, 2, 5, 1000) }),
+    arbitrary: fc.record({
+      do: fc.constant("drain" as const),
+      stream: index,
+      capacity: fc.constantFrom(1, 2, 5, 1000),
+    }),
   },
   { weight: 2, arbitrary: fc.record({ do: fc.constant("compact" as const), back: fc.nat({ max: 12 }) }) },
   {
@@ -127,7 +134,7 @@ test("every watcher gets exactly its events, in order, each revision whole, what
             if (watched.length > 0) hub.cancel(watched[each.watcher % watched.length]!.watcher);
             break;
           case "open":
-            open(each.room);
+            open(each.capacity);
             break;
           case "close":
             if (at === undefined) break;
@@ -139,7 +146,7 @@ test("every watcher gets exactly its events, in order, each revision whole, what
             break;
           case "drain":
             if (at === undefined) break;
-            at.sink.capacity = each.room;
+            at.sink.capacity = each.capacity;
             at.sink.drain(hub, at.stream);
             break;
           case "compact": {

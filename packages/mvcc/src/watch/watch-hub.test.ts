@@ -15,10 +15,10 @@ class Fixture {
   readonly sink: RecordingSink;
   readonly stream: WatchStream;
 
-  constructor(options: Partial<WatchHubOptions> & { room?: number; puts?: number } = {}) {
+  constructor(options: Partial<WatchHubOptions> & { capacity?: number; puts?: number } = {}) {
     for (let i = 0; i < (options.puts ?? 0); i++) this.store.put("k", `v${i + 2}`, null);
     this.hub = new WatchHub({ ...options, source: this.store });
-    this.sink = new RecordingSink(options.room);
+    this.sink = new RecordingSink(options.capacity);
     this.stream = this.hub.openStream(this.sink);
   }
 
@@ -271,7 +271,7 @@ test("a compacted watcher hears exactly once, keeps its id until cancelled and b
 
 test("a slow watcher that falls behind a compaction is told as soon as its stream has room, once", () => {
   // covers: WT-01
-  const fixture = new Fixture({ room: 1 });
+  const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
   for (let i = 2; i <= 6; i++) fixture.put("k", `v${i}`);
   assert.equal(watcher.state, "unsynced");
@@ -288,7 +288,7 @@ test("a slow watcher that falls behind a compaction is told as soon as its strea
 });
 
 test("what watchers have yet to be told is counted for each that is behind", () => {
-  const fixture = new Fixture({ room: 1 });
+  const fixture = new Fixture({ capacity: 1 });
   fixture.watch("k");
   fixture.put("k", "v2");
   assert.equal(fixture.hub.undeliveredRevisions, 0);
@@ -303,7 +303,7 @@ test("what watchers have yet to be told is counted for each that is behind", () 
 });
 
 test("a slow watcher whose next revision is the compacted one loses nothing", () => {
-  const fixture = new Fixture({ room: 1 });
+  const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
   for (let i = 2; i <= 6; i++) fixture.put("k", `v${i}`);
   fixture.store.compact(3);
@@ -314,7 +314,7 @@ test("a slow watcher whose next revision is the compacted one loses nothing", ()
 });
 
 test("what a stream refuses waits in history, and comes in order and at once when it drains", () => {
-  const fixture = new Fixture({ room: 1 });
+  const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
   for (let i = 2; i <= 5; i++) fixture.put("k", `v${i}`);
   assert.equal(watcher.state, "unsynced");
@@ -333,7 +333,7 @@ test("what a stream refuses waits in history, and comes in order and at once whe
 
 test("a slow reader is given a bounded piece of what it missed at a time", () => {
   // covers: WT-16
-  const fixture = new Fixture({ room: 1, replayEventsSizeBytes: 300 });
+  const fixture = new Fixture({ capacity: 1, replayEventsSizeBytes: 300 });
   const watcher = fixture.watch("k");
   for (let i = 2; i <= 11; i++) fixture.put("k", "x".repeat(80)); // about 100 bytes encoded
   for (let i = 0; i < 4; i++) {
@@ -347,7 +347,7 @@ test("a slow reader is given a bounded piece of what it missed at a time", () =>
 });
 
 test("a full stream does not hold up another stream's watchers of the same key", () => {
-  const fixture = new Fixture({ room: 0 });
+  const fixture = new Fixture({ capacity: 0 });
   const stuck = fixture.watch("k");
   const sink = new RecordingSink();
   const free = fixture.watch("k", {}, fixture.hub.openStream(sink));
@@ -487,7 +487,7 @@ test("watchers far behind do not starve those that are nearly there", () => {
 });
 
 test("history is read only for streams that take it", () => {
-  const fixture = new Fixture({ puts: 50, room: 0 });
+  const fixture = new Fixture({ puts: 50, capacity: 0 });
   fixture.watch("k", { startRevision: 2 });
   fixture.hub.step();
   const { visitedCount } = fixture.store;
@@ -541,7 +541,7 @@ test("after a snapshot every watcher goes on where it was: nothing again, nothin
 
 test("a quiet watcher that had everything is not behind a compaction, neither after a snapshot nor once refused", () => {
   // covers: WT-01, WT-02
-  const fixture = new Fixture({ room: 1 });
+  const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
   for (let i = 0; i < 5; i++) fixture.put("other", "1"); // to revision 6
   fixture.store.compact(6);
@@ -572,7 +572,7 @@ test("after a snapshot that was compacted past a watcher, the watcher is told", 
 });
 
 test("a watcher whose stream is full keeps its place over a snapshot", () => {
-  const fixture = new Fixture({ room: 0 });
+  const fixture = new Fixture({ capacity: 0 });
   const watcher = fixture.watch("k");
   fixture.put("k", "v2");
   const snapshot = fixture.store.snapshot();
@@ -586,7 +586,7 @@ test("a watcher whose stream is full keeps its place over a snapshot", () => {
 
 test("progress of a stream is told only when every watcher has everything, whether or not anything matched", () => {
   // covers: WT-05, WT-06 (etcd#17566)
-  const fixture = new Fixture({ puts: 5, room: 1 });
+  const fixture = new Fixture({ puts: 5, capacity: 1 });
   const { hub, stream } = fixture;
   assert.equal(hub.streamProgress(stream), 0); // no watchers
   const silent = fixture.watch("never");
@@ -627,7 +627,7 @@ test("a watcher from beyond every revision is silent for ever and harms nothing"
 });
 
 test("a cancelled watcher gets nothing more in whatever state it was", () => {
-  const fixture = new Fixture({ puts: 3, room: 1 });
+  const fixture = new Fixture({ puts: 3, capacity: 1 });
   const synced = fixture.watch("k");
   const refused = fixture.watch("k");
   const unsynced = fixture.watch("k", { startRevision: 2 });
@@ -913,7 +913,7 @@ test("a sink that calls the hub back breaks an invariant, whatever it calls", ()
     (hub, _, full) => hub.drained(full),
   ];
   for (const call of calls) {
-    const fixture = new Fixture({ room: 0 });
+    const fixture = new Fixture({ capacity: 0 });
     fixture.watch("full");
     fixture.put("full", "1");
     assert.equal(fixture.stream.isBlocked, true);

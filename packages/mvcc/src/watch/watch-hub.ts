@@ -373,7 +373,7 @@ export class DuplicateWatchIdError extends Rejection {
 export class TooManyWatchersError extends Rejection {
   readonly kind = "TooManyWatchers";
   constructor(limit: number) {
-    super(`watch create: the member has ${limit} watchers, which is as many as it keeps`);
+    super(`watch create: the member has ${limit} watchers, which is its limit`);
     this.name = "TooManyWatchersError";
   }
 }

@@ -48,7 +48,7 @@ export class WatcherRegistry {
 
   /** The watcher has caught up with the synced ones, or wants nothing before a future revision. */
   sync(watcher: Watcher): void {
-    assert(watcher.state === "unsynced", "only who was behind catches up");
+    assert(watcher.state === "unsynced", "only an unsynced watcher becomes synced");
     this.#move(watcher, "synced");
   }
 
@@ -78,7 +78,7 @@ export class WatcherRegistry {
   }
 
   setBlocked(stream: WatchStream, isBlocked: boolean): void {
-    assert(stream.isBlocked !== isBlocked, "a stream blocks and drains by turns");
+    assert(stream.isBlocked !== isBlocked, "a stream alternates between blocked and drained");
     stream.isBlocked = isBlocked;
     if (stream.unsynced.length === 0) return;
     if (isBlocked) this.ready.remove(stream);

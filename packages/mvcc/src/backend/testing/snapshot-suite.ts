@@ -49,7 +49,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
   };
 
   suiteTest(
-    "a snapshot is etcd's database of what is committed, and read again it is the same storage",
+    "a snapshot is an etcd database of the committed state, and restoring it yields the same storage",
     async (harness) => {
       const storage = harness.open();
       await commit(storage, sample());
@@ -81,7 +81,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     },
   );
 
-  suiteTest("a storage read from a snapshot is committed to and reopened like any other", async (harness) => {
+  suiteTest("a storage restored from a snapshot accepts commits and defragmentation", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     await writeSnapshot(storage, harness.path("snapshot"));
@@ -95,7 +95,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(copy);
   });
 
-  suiteTest("an empty storage has a snapshot with all buckets in it", async (harness) => {
+  suiteTest("the snapshot of an empty storage contains all buckets", async (harness) => {
     const storage = harness.open();
     const path = harness.path("snapshot");
     const info = await writeSnapshot(storage, path);
@@ -116,7 +116,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("many records of all sizes come through", async (harness) => {
+  suiteTest("many records of all sizes survive a snapshot round trip", async (harness) => {
     const storage = harness.open();
     const sizes = [0, 100, 4000, 5000, 70_000, 9 * 1024 * 1024];
     for (let round = 0; round < 3; round++) {
@@ -153,7 +153,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("a file that is there already is not touched", async (harness) => {
+  suiteTest("an existing file is not overwritten", async (harness) => {
     const storage = harness.open();
     const path = harness.path("snapshot");
     harness.writeFile(path, Buffer.from("mine"));
@@ -165,7 +165,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("commits, defragmentations and snapshots asked for together are all answered", async (harness) => {
+  suiteTest("concurrent commits, defragmentations and snapshots all complete", async (harness) => {
     // covers: SN-03 (etcd#20553)
     const storage = harness.open();
     const records = Array.from({ length: 2000 }, (_, i) => [`${i + 2}/0`, record(i + 2)] as const);
@@ -190,25 +190,28 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("users and roles whose names are too long for a table travel under their names", async (harness) => {
-    const long = ["a", "c", "\x7f"].map((letter) => letter.repeat(2000));
-    const authUsers = Object.fromEntries(["b", ...long, "z"].map((name) => [name, named(name)]));
-    const authRoles = { [long[0]!]: named(long[0]!), [long[2]!]: named(long[2]!) };
-    const file = fileOf({ ...minimal(), authRoles, authUsers });
-    harness.writeFile(harness.path("sent"), file);
-    const storage = await harness.readSnapshot(harness.path("sent")).read;
-    for (const name of long) {
-      const key = rowKeyOfName(Buffer.from(name));
-      assert.equal(Buffer.from(storage.get("authUsers", key)!).toString("latin1"), named(name));
-    }
-    await writeSnapshot(storage, harness.path("again"));
-    const { authRoles: rolesAgain, authUsers: usersAgain } = bucketsOf(harness.readFile(harness.path("again"))!);
-    assert.deepEqual([usersAgain, rolesAgain], [authUsers, authRoles]);
-    assert.deepEqual(Object.keys(usersAgain!), [long[0], "b", long[1], "z", long[2]], "in the order of names");
-    await close(storage);
-  });
+  suiteTest(
+    "users and roles whose names are too long for a table key are stored under their full names in a snapshot",
+    async (harness) => {
+      const long = ["a", "c", "\x7f"].map((letter) => letter.repeat(2000));
+      const authUsers = Object.fromEntries(["b", ...long, "z"].map((name) => [name, named(name)]));
+      const authRoles = { [long[0]!]: named(long[0]!), [long[2]!]: named(long[2]!) };
+      const file = fileOf({ ...minimal(), authRoles, authUsers });
+      harness.writeFile(harness.path("sent"), file);
+      const storage = await harness.readSnapshot(harness.path("sent")).read;
+      for (const name of long) {
+        const key = rowKeyOfName(Buffer.from(name));
+        assert.equal(Buffer.from(storage.get("authUsers", key)!).toString("latin1"), named(name));
+      }
+      await writeSnapshot(storage, harness.path("again"));
+      const { authRoles: rolesAgain, authUsers: usersAgain } = bucketsOf(harness.readFile(harness.path("again"))!);
+      assert.deepEqual([usersAgain, rolesAgain], [authUsers, authRoles]);
+      assert.deepEqual(Object.keys(usersAgain!), [long[0], "b", long[1], "z", long[2]], "in the order of names");
+      await close(storage);
+    },
+  );
 
-  suiteTest("a role whose name no file takes as a key travels all the same", async (harness) => {
+  suiteTest("a role whose name is too long for a bbolt key survives a snapshot round trip", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const name = "r".repeat(40_000);
@@ -222,7 +225,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("a snapshot that is cancelled leaves no file, and the storage goes on", async (harness) => {
+  suiteTest("a cancelled snapshot leaves no file, and the storage stays usable", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const path = harness.path("snapshot");
@@ -248,7 +251,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("closing gives up the snapshots under way and calls for them first", async (harness) => {
+  suiteTest("close cancels pending snapshots and runs their callbacks first", async (harness) => {
     const storage = harness.open();
     await commit(storage, sample());
     const order: string[] = [];
@@ -275,7 +278,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
     await close(storage);
   });
 
-  suiteTest("a bucket other than the records and the meta may be missing", async (harness) => {
+  suiteTest("buckets other than key and meta may be missing", async (harness) => {
     const { key, meta } = minimal();
     harness.writeFile(harness.path("old"), fileOf({ key: key!, meta: meta! }));
     const storage = await harness.readSnapshot(harness.path("old")).read;
@@ -284,7 +287,7 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
   });
 
   suiteTest(
-    "a file that is none of etcd's databases is refused by name and place, and nothing is left of it",
+    "a file that is not an etcd database is rejected with its path and the location, leaving no directory",
     async (harness) => {
       // covers: WA-14
       const path = harness.path("bad");

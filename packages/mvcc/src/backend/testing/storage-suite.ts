@@ -29,7 +29,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     });
   };
 
-  suiteTest("an empty storage has nothing", async (harness) => {
+  suiteTest("an empty storage has no records and no rows", async (harness) => {
     const storage = harness.open();
     assert.deepEqual(collect(storage), []);
     assert.equal(storage.readRecord(1, 0, false, new RecordSpan()), false);
@@ -40,25 +40,22 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest(
-    "after a rest it reads and commits as before, and may rest, defragment and close at any time",
-    async (harness) => {
-      const storage = harness.open();
-      storage.releaseIdleResources();
-      await commit(storage, batchOf([["2/0", "two"]], []));
-      storage.releaseIdleResources();
-      storage.releaseIdleResources();
-      assert.equal(read(storage, 2, 0), "two");
-      await commit(storage, batchOf([["3/0", "three"]], []));
-      assert.deepEqual(collect(storage), ["2/0 two", "3/0 three"]);
-      storage.releaseIdleResources();
-      await promised((done) => storage.defragment(done));
-      storage.releaseIdleResources();
-      await close(storage);
-    },
-  );
+  suiteTest("reads, commits, defragmentation and close work after idle resources are released", async (harness) => {
+    const storage = harness.open();
+    storage.releaseIdleResources();
+    await commit(storage, batchOf([["2/0", "two"]], []));
+    storage.releaseIdleResources();
+    storage.releaseIdleResources();
+    assert.equal(read(storage, 2, 0), "two");
+    await commit(storage, batchOf([["3/0", "three"]], []));
+    assert.deepEqual(collect(storage), ["2/0 two", "3/0 three"]);
+    storage.releaseIdleResources();
+    await promised((done) => storage.defragment(done));
+    storage.releaseIdleResources();
+    await close(storage);
+  });
 
-  suiteTest("a commit is read back from done on, and after reopening", async (harness) => {
+  suiteTest("a commit is readable once done is called, and after reopening", async (harness) => {
     let storage = harness.open();
     const batch = batchOf(
       [
@@ -122,7 +119,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("scans start anywhere and stop when told", async (harness) => {
+  suiteTest("a scan starts at any revision and stops when the visitor returns false", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -178,7 +175,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("a visitor's error ends the scan and nothing else", async (harness) => {
+  suiteTest("a visitor's error aborts the scan and leaves the storage usable", async (harness) => {
     const storage = harness.open();
     await commit(
       storage,
@@ -199,31 +196,34 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("dropped records go; absent ones, and ones of the same batch, may be dropped", async (harness) => {
-    const storage = harness.open();
-    await commit(
-      storage,
-      batchOf([
-        ["2/0", "a"],
-        ["2/1t", "b"],
-        ["3/0", "c"],
-      ]),
-    );
-    await commit(storage, {
-      ...batchOf([
-        ["4/0", "d"],
-        ["5/0", "e"],
-      ]),
-      drops: dropsOf("2/0", "2/1t", "4/0", "9/0"),
-    });
-    assert.deepEqual(collect(storage), ["3/0 c", "5/0 e"]);
-    await commit(storage, { ...batchOf([]), drops: dropsOf("5/0") });
-    await commit(storage, batchOf([["6/0", "f"]]));
-    assert.deepEqual(collect(storage), ["3/0 c", "6/0 f"]);
-    await close(storage);
-  });
+  suiteTest(
+    "dropped records are removed; a batch may also drop absent records and its own records",
+    async (harness) => {
+      const storage = harness.open();
+      await commit(
+        storage,
+        batchOf([
+          ["2/0", "a"],
+          ["2/1t", "b"],
+          ["3/0", "c"],
+        ]),
+      );
+      await commit(storage, {
+        ...batchOf([
+          ["4/0", "d"],
+          ["5/0", "e"],
+        ]),
+        drops: dropsOf("2/0", "2/1t", "4/0", "9/0"),
+      });
+      assert.deepEqual(collect(storage), ["3/0 c", "5/0 e"]);
+      await commit(storage, { ...batchOf([]), drops: dropsOf("5/0") });
+      await commit(storage, batchOf([["6/0", "f"]]));
+      assert.deepEqual(collect(storage), ["3/0 c", "6/0 f"]);
+      await close(storage);
+    },
+  );
 
-  suiteTest("records of every size come back whole, up to 17 MiB", async (harness) => {
+  suiteTest("records of every size up to 17 MiB are read back intact", async (harness) => {
     const storage = harness.open();
     const rng = new Rng(1);
     const sizes = [0, 1, 7, 8, 2000, 4080, 4096, 65_536, 1_600_000, 17 * 1024 * 1024];
@@ -279,7 +279,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     },
   );
 
-  suiteTest("reads and commits asked for during a defragmentation are answered", async (harness) => {
+  suiteTest("reads and commits issued during a defragmentation complete", async (harness) => {
     // covers: ST-12 AP-03
     let storage = harness.open();
     const records = Array.from({ length: 3000 }, (_, i): NewRecord => [`${i + 2}/0`, `v${i}`]);
@@ -303,52 +303,49 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest(
-    "commits go on during a defragmentation, and nothing of what they add, change and drop is lost",
-    async (harness) => {
-      let storage = harness.open();
-      const records = Array.from({ length: 3000 }, (_, i): NewRecord => [`${i + 2}/0`, `v${i}`]);
-      await commit(storage, batchOf(records, ["meta index=1", "meta old=1"]));
-      for (let round = 0; round < 3; round++) {
-        let isOver = false;
-        const isDefragmented = defragment(storage).finally(() => {
-          isOver = true;
-        });
-        const from = 10_000 * (round + 1);
-        let count = 0;
-        for (; !isOver || count < 5; count++) {
-          const at = from + 10 * count;
-          const added: NewRecord[] = [
-            [`${at}/0`, "new"],
-            [`${at + 1}/0`, "dropped again"],
-          ];
-          await commit(storage, batchOf(added, [`meta index=${at}`, `lease l${round}x${count}=1`]));
-          const drops = dropsOf(`${at + 1}/0`, `${count + 2 + 500 * round}/0`);
-          await commit(storage, { ...batchOf([], [`meta last=${at}`]), drops });
-        }
-        await isDefragmented;
-        if (round === 1) {
-          await close(storage);
-          storage = harness.open();
-        }
-        const found = collect(storage, from, 0);
-        assert.deepEqual(
-          found,
-          Array.from({ length: count }, (_, i) => `${from + 10 * i}/0 new`),
-        );
-        assert.equal(collect(storage, 2 + 500 * round, 0, 1)[0]!.split(" ")[0], `${2 + 500 * round + count}/0`);
-        const rows: string[] = [];
-        storage.scan("lease", (key) => rows.push(Buffer.from(key).toString()));
-        assert.equal(rows.filter((row) => row.startsWith(`l${round}x`)).length, count);
-        const newest = String(from + 10 * (count - 1));
-        assert.equal(storage.get("meta", Buffer.from("index"))?.toString(), newest);
-        assert.equal(storage.get("meta", Buffer.from("last"))?.toString(), newest);
+  suiteTest("commits continue during a defragmentation, and none of their changes is lost", async (harness) => {
+    let storage = harness.open();
+    const records = Array.from({ length: 3000 }, (_, i): NewRecord => [`${i + 2}/0`, `v${i}`]);
+    await commit(storage, batchOf(records, ["meta index=1", "meta old=1"]));
+    for (let round = 0; round < 3; round++) {
+      let isOver = false;
+      const isDefragmented = defragment(storage).finally(() => {
+        isOver = true;
+      });
+      const from = 10_000 * (round + 1);
+      let count = 0;
+      for (; !isOver || count < 5; count++) {
+        const at = from + 10 * count;
+        const added: NewRecord[] = [
+          [`${at}/0`, "new"],
+          [`${at + 1}/0`, "dropped again"],
+        ];
+        await commit(storage, batchOf(added, [`meta index=${at}`, `lease l${round}x${count}=1`]));
+        const drops = dropsOf(`${at + 1}/0`, `${count + 2 + 500 * round}/0`);
+        await commit(storage, { ...batchOf([], [`meta last=${at}`]), drops });
       }
-      await close(storage);
-    },
-  );
+      await isDefragmented;
+      if (round === 1) {
+        await close(storage);
+        storage = harness.open();
+      }
+      const found = collect(storage, from, 0);
+      assert.deepEqual(
+        found,
+        Array.from({ length: count }, (_, i) => `${from + 10 * i}/0 new`),
+      );
+      assert.equal(collect(storage, 2 + 500 * round, 0, 1)[0]!.split(" ")[0], `${2 + 500 * round + count}/0`);
+      const rows: string[] = [];
+      storage.scan("lease", (key) => rows.push(Buffer.from(key).toString()));
+      assert.equal(rows.filter((row) => row.startsWith(`l${round}x`)).length, count);
+      const newest = String(from + 10 * (count - 1));
+      assert.equal(storage.get("meta", Buffer.from("index"))?.toString(), newest);
+      assert.equal(storage.get("meta", Buffer.from("last"))?.toString(), newest);
+    }
+    await close(storage);
+  });
 
-  suiteTest("what waits goes before what is asked for later, one thing at a time", async (harness) => {
+  suiteTest("commits complete in order when a defragmentation is queued between them", async (harness) => {
     const storage = harness.open();
     const order: string[] = [];
     let isSecondCommitted: Promise<void> | null = null;
@@ -372,7 +369,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("a batch is read from done on by one who has been reading all the time", async (harness) => {
+  suiteTest("a reader that polls during a commit sees the batch once done is called", async (harness) => {
     const storage = harness.open();
     for (let main = 2; main < 60; main++) {
       let isCommitted = false;
@@ -392,7 +389,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("defragmenting again and again, with commits in between, keeps everything", async (harness) => {
+  suiteTest("repeated defragmentation with commits in between loses nothing", async (harness) => {
     const storage = harness.open();
     for (let round = 0; round < 4; round++) {
       await commit(storage, batchOf([[`${10 + round}/0`, `r${round}`]], [`meta index=${round}`]));
@@ -403,7 +400,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
     await close(storage);
   });
 
-  suiteTest("close waits for the commit under way", async (harness) => {
+  suiteTest("close waits for the commit in progress", async (harness) => {
     const storage = harness.open();
     const isCommitted = commit(storage, batchOf([["2/0", "a"]]));
     await Promise.all([isCommitted, close(storage)]);
