@@ -1,10 +1,11 @@
 /**
- * What does the backend cost? Commit throughput of batches of 10,000 records of 300 bytes, what the event loop feels of
- * them, and reads and scans from memory and from storage.
+ * Benchmarks the backend: commit throughput for batches of 10,000 records of 300 bytes, event-loop stalls during a
+ * commit, and reads and scans from memory and from storage.
  *
  *     node packages/mvcc/bench/backend.ts [directory]
  *
- * The directory (default: a temporary one) should be on the disk to be measured. Answers are recorded at the end.
+ * The directory (default: a temporary one) should be on the disk to be measured. Results are recorded at the end of
+ * this file.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -28,7 +29,7 @@ let backend = new Backend({ storage });
 
 const record = Buffer.alloc(RECORD_BYTES, 7);
 let main = 1;
-/** Whatever is read ends here, so that nothing is optimised away. */
+/** Accumulates the bytes read, so that the compiler cannot optimize the reads away. */
 let sink = 0;
 
 let appendMs = 0;
@@ -124,7 +125,7 @@ function flush(): Promise<void> {
   });
 }
 
-/** Turns the loop until the promise settles; the longest turn in milliseconds. */
+/** Spins the event loop until the promise settles. Returns the longest iteration, in milliseconds. */
 async function longestTurnUntil(settled: Promise<void>): Promise<number> {
   let isSettled = false;
   void settled.then(() => {
@@ -140,8 +141,8 @@ async function longestTurnUntil(settled: Promise<void>): Promise<number> {
 }
 
 /*
- * Answers. Node 24.21, 2 virtual cores, virtio disk; medians of three runs. The records are all equal, so they compress to a few bytes and
- * the storage's cache holds them all: bench/cold-reads.ts asks about the other case.
+ * Results. Node 24.21, 2 virtual cores, virtio disk; medians of three runs. The records are identical, so they compress
+ * to a few bytes and all fit in the storage's cache. bench/cold-reads.ts measures cache misses.
  *
  *     create and open a new directory                  4.5 ms
  *     open an existing one                             4.0 ms

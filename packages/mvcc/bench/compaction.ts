@@ -1,7 +1,7 @@
 /**
- * What a compaction costs a store on disk that is being written: 100k keys of 34 bytes with values of 256, 400k random
- * puts, then a compaction of everything, over and over; a batch goes to disk after every 50k puts or 24k dropped
- * records. CPU is of both threads together. Run: node packages/mvcc/bench/compaction.ts
+ * Benchmarks compaction of an on-disk store. Each round does 400k random puts over 100k keys (34-byte keys, 256-byte
+ * values), then compacts the whole history. A batch is flushed after every 50k puts or 24k dropped records. CPU time is
+ * the sum of both threads. Run: node packages/mvcc/bench/compaction.ts
  */
 
 import { mkdtempSync, rmSync } from "node:fs";

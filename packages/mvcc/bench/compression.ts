@@ -1,6 +1,7 @@
 /**
- * How small do Kubernetes' objects get, and what does it cost to get one back: compressed each by itself against a dictionary, and
- * deflated in blocks? The answers stand in docs/internals/decisions/0012-revision-files.md. Run: node packages/mvcc/bench/compression.ts
+ * Benchmarks compression ratio and decompression time for Kubernetes objects: per-record dictionary compression
+ * compared with deflate in blocks. The results are in docs/decisions/0012-revision-files.md. Run: node
+ * packages/mvcc/bench/compression.ts
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { LEASES } from "../../../bench/load/lease-resource.ts";

@@ -1,10 +1,10 @@
 /**
- * What does the key index cost per key and per operation? Prints nanoseconds per operation and bytes per key.
+ * Benchmarks the key index. Prints nanoseconds per operation and bytes per key.
  *
  *   node packages/mvcc/bench/key-index.ts [keys, default 1000000]
  *
- * Keys are 34 bytes: "/registry/pods/" and a 19-digit number, scattered (random) or counting (ascending). At a million keys a find is a chain of reads that miss the caches, so the time of one such read on this
- * machine is printed last.
+ * Keys are 34 bytes: "/registry/pods/" and a 19-digit number, in random or ascending order. At a million keys a lookup
+ * is a chain of CPU cache misses, so the last line of output is the cost of one cache miss on this machine.
  */
 import { measure, report } from "../../../bench/timing.ts";
 import { KeyIndex } from "../src/key-index/key-index.ts";
@@ -15,9 +15,9 @@ const BATCH = 100_000;
 
 const KEY_COUNT = Number(process.argv[2] ?? 1_000_000);
 const key = Buffer.alloc(KEY_BYTES);
-let escaped = 0; // results must be used, or the work may be optimised away
+let escaped = 0; // results must be used, or the work may be optimized away
 
-/** The i-th key: i itself, or i scattered over all numbers below 2^32 without repetition. */
+/** Writes the i-th key into `key`. Its number is i, or a pseudo-random permutation of i if `isScattered`. */
 function setKey(i: number, isScattered: boolean): void {
   let number = isScattered ? scatter(i) : i;
   for (let at = KEY_BYTES - 1; at >= 15; at--) {

@@ -1,13 +1,13 @@
 /**
- * What a put and a get cost inside the store, without network, log or disk: the share of the request's budget that is
- * ours. Run: node packages/mvcc/bench/store.ts
+ * Benchmarks put and get inside the store, excluding network, WAL and disk. Run: node packages/mvcc/bench/store.ts
  *
- * Keys of 34 bytes, values of 256, random over 100k keys. A put is a transaction of its own with a flush to memory
- * every 100k. Best and median of several rounds; other work on the machine only adds.
+ * Keys are 34 bytes and values 256, chosen at random from 100k keys. Each put is its own transaction, with a flush to
+ * in-memory storage every 100k puts. Prints the best and the median round, since other load on the machine only adds
+ * time.
  *
- * Node 24.21, 2 busy cores (load 3):  put 1.9 µs best, 2.5 median · get 0.85, 1.0 · get and copy 1.6, 1.7
- * range of all 0.7, 0.9 a key · compaction of 1M revisions 1.05 s in 2000 steps. Most of a put and a get is the search
- * for the key, which a put does twice (its own, and the index's).
+ * Node 24.21, 2 busy cores (load 3), best and median: put 1.9 and 2.5 µs; get 0.85 and 1.0; get and copy 1.6 and 1.7;
+ * full range 0.7 and 0.9 per key. Compacting 1M revisions takes 1.05 s in 2000 steps. The key lookup dominates both put
+ * and get.
  */
 
 import { silentLog } from "@quorate/platform";
@@ -18,7 +18,7 @@ const KEY_BYTES = 34;
 const ROUND = 100_000;
 const ROUNDS = 9;
 
-/** Keys one after the other, with a shared prefix and a spread-out tail, as clients' keys are. */
+/** All keys, concatenated. Like real keys, they share a prefix and differ in the suffix. */
 const keys = Buffer.alloc(KEY_COUNT * KEY_BYTES);
 for (let i = 0; i < KEY_COUNT; i++) {
   keys.write(`/registry/pods/default/${String((i * 7919) % KEY_COUNT).padStart(11, "0")}`, i * KEY_BYTES, "latin1");
@@ -54,7 +54,7 @@ function getRound(): void {
   }
 }
 
-/** A get whose record is copied into an answer. */
+/** Runs gets and copies each record, as encoding a response would. */
 function copyRound(): void {
   for (let i = 0; i < ROUND; i++) {
     const at = picks[ROUND - 1 - i]! * KEY_BYTES;
@@ -64,7 +64,7 @@ function copyRound(): void {
   }
 }
 
-/** Counts and frames everything, then copies it out: what a range of all keys costs a key. */
+/** Runs a range over all keys, measures the encoded size, and copies every record out. */
 function rangeRound(): void {
   const result = store.range(ALL);
   result.records.framedBytes();
@@ -105,7 +105,7 @@ function flush(): void {
     if (error !== null) throw error;
   });
   while (storage.step()) {
-    // One commit.
+    // Each step completes one commit.
   }
 }
 

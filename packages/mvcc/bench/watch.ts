@@ -1,11 +1,12 @@
 /**
- * What does a commit cost per watcher, before any bytes go to a socket? Prints nanoseconds.
+ * Benchmarks the per-watcher cost of a commit, excluding socket writes. Prints nanoseconds.
  *
  *   node packages/mvcc/bench/watch.ts
  *
- * The sink counts and takes everything, the store gives the same record of 256 bytes each time: what is left is the hub.
- * The budget is 300 ns a watcher. One 2-core machine, Node 24.21: 8 (100 streams × 100), 11 (10,000 × 1), 11 (a range, with
- * prev_kv); per commit 0.6 µs with one watcher, 1.3 µs if it matches one of 10,000 ranges beside 10,000 keys.
+ * The sink accepts and counts every delivery, and the stub store always returns the same 256-byte record, so only the
+ * hub is measured. The target is 300 ns per watcher. On a 2-core machine with Node 24.21, per watcher: 8 ns (100
+ * streams × 100), 11 (10,000 × 1), 11 (a range, with prev_kv). Per commit: 0.6 µs with one watcher, 1.3 µs when the key
+ * matches one of 10,000 ranges and 10,000 single keys are watched too.
  */
 import { report, timesOf } from "../../../bench/timing.ts";
 import type { RecordSpan } from "../src/backend/storage.ts";
@@ -61,7 +62,7 @@ function hubWith({ streams, perStream, rangeEnd, prevKv }: Watchers): WatchHub {
   return hub;
 }
 
-/** Nanoseconds that a commit takes. */
+/** Returns the median duration of a commit, in nanoseconds. */
 function commitNs(hub: WatchHub, commitCount: number): number {
   let revision = 1;
   const commit = (): void => {

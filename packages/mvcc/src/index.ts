@@ -1,15 +1,15 @@
 /**
- * The multi-version key-value state of one member. The server, the lessor and the tools import it from here.
+ * The multi-version key-value store of one member. The server, the lessor and the tools import it from here.
  *
  *     store/      revisions, transactions, ranges, compaction, hashes
- *     watch/      watchers of commits and of history
- *     space/      which keys and revisions take the space
- *     key-index/  which keys there are and at which revisions, in packed memory
- *     backend/    records and small tables: readable at once, durable a little later
- *     storage/    the same on a disk: files of consecutive revisions, in compressed and checked blocks
- *     salvage/    what can still be read of those files when they are corrupt; imported as @quorate/mvcc/salvage
+ *     watch/      watchers, and delivery of new and historical events
+ *     space/      space usage by key prefix and by revision
+ *     key-index/  the in-memory index of keys and their revisions
+ *     backend/    the write-behind buffer for records and metadata tables
+ *     storage/    the on-disk engine: files of consecutive revisions, in compressed, checksummed blocks
+ *     salvage/    recovers the readable parts of corrupt files; imported as @quorate/mvcc/salvage
  *
- * It knows nothing of lease expiry, of authorisation, or of sockets.
+ * This package does not handle lease expiry, authorization or networking.
  */
 export * from "./backend/index.ts";
 export * from "./space/index.ts";

@@ -1,20 +1,19 @@
 /**
- * Holds the applied state: readable at once from memory, and made durable a little later, in batches that end between
- * entries. The store, the lessor, auth and membership write into it while entries are applied. The member decides when
- * to flush, and cuts the log only up to `flushedIndex`.
+ * The write-behind layer for applied state. Changes are readable from memory immediately and become durable later, in
+ * batches that end on Raft entry boundaries. The store, lessor, auth and membership write here while entries are
+ * applied. The member decides when to flush, and truncates the WAL only up to `flushedIndex`.
  *
  *     append, drop, put ──▶ open ──applied(index)──▶ sealed ──flush──▶ in flight ──done──▶ storage
  *                          this entry              whole entries       one batch
  *
  * Invariants:
- *  - a batch holds all effects of the entries up to its index, nothing of later ones, and that index and term
- *    themselves. So after a crash storage is exactly the state at `flushedIndex`, and no entry is applied twice or left
- *    out;
- *  - a record leaves memory only when storage has it, so every record is readable at every moment;
- *  - a dropped record is hidden from scans at once, whether storage still has it or not;
- *  - after a failed flush nothing is flushed again: the system may take pages that it failed to write for clean, so
- *    another sync could succeed without them. Reading and applying go on until the member ends. A flush that found the volume
- *    full has not failed in this sense: its batch is sealed again, and is part of the next one.
+ * - A batch contains all effects of the entries up to its index, no effects of later entries, and that index and term.
+ *   After a crash, storage is therefore exactly the state at `flushedIndex`, and no entry is applied twice or skipped.
+ * - A record is evicted from memory only after it is in storage, so every record is always readable.
+ * - A dropped record is hidden from scans immediately, even while it is still in storage.
+ * - A failed flush is never retried: the OS may mark the unwritten pages clean, so a second fsync could succeed without
+ *   them. Reads and applies continue until the member exits. A full disk is the exception: that batch is requeued and
+ *   becomes part of the next one.
  */
 import { assert, copyBytes } from "@quorate/platform";
 import { CompactedRevisionList } from "./compacted-revision-list.ts";
@@ -35,26 +34,29 @@ import {
 
 export interface BackendOptions {
   storage: Storage;
-  /** Size of the record log's pieces, a multiple of 8. Default 1 MiB. */
+  /** The chunk size of the record buffer, in bytes; a multiple of 8. Default 1 MiB. */
   chunkBytes?: number;
-  /** Memory for records that storage already has, in whole chunks. Default 64 MiB. */
+  /** The memory for caching flushed records, in bytes, used in whole chunks. Default 64 MiB. */
   cacheBytes?: number;
 }
 
 const DEFAULT_CHUNK_BYTES = 1024 * 1024;
 const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
 
-/** An entry with more records than this has deleted keys that existed: no request brings so many. */
+/** An entry with more records than this is a mass delete: no request is large enough to put this many keys. */
 const LARGE_ENTRY_RECORDS = 250_000;
 
-/** Keys of the table "meta", as etcd has them: 8 bytes, big-endian. */
+/** Keys in the table "meta". As in etcd, their values are 8-byte big-endian integers. */
 const CONSISTENT_INDEX: Uint8Array = Buffer.from("consistent_index");
 const TERM: Uint8Array = Buffer.from("term");
 
 export class Backend {
   readonly storage: Storage;
   readonly revisionMetadata: RevisionMetadataTable;
-  /** True while a transaction is open, perhaps for many turns: nothing may be sealed. Set by the store. */
+  /**
+   * True while a write transaction is open, which may span many event-loop turns. Nothing may be sealed meanwhile. Set
+   * by the store.
+   */
   isTxnOpen = false;
   readonly #recordBuffer: RecordBuffer;
   readonly #reserved = new RecordSpan();
@@ -62,7 +64,7 @@ export class Backend {
 
   #openChanges = new TableChanges();
   #sealedChanges = new TableChanges();
-  /** Records dropped since the last flush began; the first #sealedDrops belong to whole entries. */
+  /** Records dropped since the last flush began. The first #sealedDrops of them belong to fully applied entries. */
   #drops = new CompactedRevisionList();
   #sealedDrops = 0;
   readonly #unreadableDrops: UnreadableDrop[] = [];
@@ -70,7 +72,7 @@ export class Backend {
   #writtenRecords = 0;
   #sealedRecordCount = 0;
   #sealedPosition = 0;
-  /** Bytes of large entries that are sealed but not being flushed yet. */
+  /** The size of the large entries that are sealed but not yet being flushed, in bytes. */
   #sealedLargeBytes = 0;
 
   #appliedIndex: number;
@@ -101,7 +103,7 @@ export class Backend {
     this.#appliedTerm = this.#flushedTerm;
   }
 
-  /** Index of the last entry whose effects are complete here. */
+  /** The index of the last fully applied Raft entry. */
   get appliedIndex(): number {
     return this.#appliedIndex;
   }
@@ -110,7 +112,9 @@ export class Backend {
     return this.#appliedTerm;
   }
 
-  /** Index of the last entry whose effects are durable in storage: the log may be cut up to it. */
+  /**
+   * The index of the last Raft entry whose effects are durable in storage. The WAL may be truncated up to this index.
+   */
   get flushedIndex(): number {
     return this.#flushedIndex;
   }
@@ -123,7 +127,7 @@ export class Backend {
     return this.#isFlushing;
   }
 
-  /** Records, drops and table changes that are not durable yet, those in flight included. */
+  /** The number of records, drops and table changes that are not yet durable, including the batch in flight. */
   get unflushedCount(): number {
     return this.#recordCount + this.#flushingRecordCount + this.#unflushedDrops + this.unflushedChanges;
   }
@@ -132,22 +136,22 @@ export class Backend {
     return this.#drops.length + this.#flushingDrops.length + this.#unreadableDrops.length;
   }
 
-  /** Records added since the backend was made. */
+  /** The number of records added since the backend was created. */
   get writtenRecords(): number {
     return this.#writtenRecords;
   }
 
-  /** Records dropped since the last flush began, which the next one removes from storage. */
+  /** The number of records dropped since the last flush began. The next flush removes them from storage. */
   get pendingDrops(): number {
     return this.#drops.length;
   }
 
-  /** Table changes that are not durable yet. */
+  /** The number of table changes that are not yet durable. */
   get unflushedChanges(): number {
     return this.#openChanges.count + this.#sealedChanges.count + this.#flushingChangeCount;
   }
 
-  /** Memory that everything not durable yet takes. */
+  /** The memory used by all changes that are not yet durable, in bytes. */
   get unflushedBytes(): number {
     return (
       this.#recordBuffer.endPosition -
@@ -160,8 +164,8 @@ export class Backend {
   }
 
   /**
-   * The part of {@link unflushedBytes} that belongs to entries which each deleted very many keys. It is in memory
-   * already, so making other writes wait until it is flushed would gain nothing.
+   * The part of {@link unflushedBytes} that belongs to mass deletes. That memory is already allocated, so throttling
+   * other writes until it is flushed would not help.
    */
   get largeEntryBytes(): number {
     return this.#sealedLargeBytes + this.#flushingLargeBytes + this.#openLargeBytes;
@@ -172,17 +176,17 @@ export class Backend {
     return openRecords > LARGE_ENTRY_RECORDS ? this.#recordBuffer.endPosition - this.#sealedPosition : 0;
   }
 
-  /** Size of the storage as it is told to clients: never less than what is in use. */
+  /** Returns the database size reported to clients, which is never less than the size in use. */
   sizeBytes(): number {
     return Math.max(this.storage.sizeBytes(), this.sizeInUseBytes());
   }
 
-  /** Bytes of the storage in use, with everything that is not durable yet. */
+  /** Returns the database size in use, including changes that are not yet durable. */
   sizeInUseBytes(): number {
     return this.storage.sizeInUseBytes() + this.unflushedBytes;
   }
 
-  /** Copies the record into memory; returns its position. Revisions ascend strictly. */
+  /** Copies the record into the record buffer and returns its position. Revisions must be strictly ascending. */
   append(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): number {
     const span = this.reserve(main, sub, isTombstone, end - start);
     copyBytes(bytes, start, end, span.buffer, span.start);
@@ -190,9 +194,9 @@ export class Backend {
   }
 
   /**
-   * Adds a record whose `sizeBytes` bytes the caller writes into the span itself, before it calls anything else here. Only a
-   * put's long value may be written later, while the backend is held: its place is neither moved nor sealed until then. The
-   * span is one reused object, valid until the next reserve or append.
+   * Adds a record of `sizeBytes` and returns a span that the caller must fill before its next call to the backend. Only
+   * a put's long value may be written later, while the transaction is open: the space is neither moved nor sealed until
+   * then. The span object is reused and is valid until the next reserve or append.
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number): RecordSpan {
     assert(!this.#isScanning, "nothing is added during a scan");
@@ -202,15 +206,15 @@ export class Backend {
     return this.#reserved;
   }
 
-  /** Removes a record for a compaction: scans no longer show it, and the next batch removes it from storage. */
+  /** Removes a compacted record. Scans skip it immediately, and the next batch removes it from storage. */
   drop(main: number, sub: number, isTombstone: boolean): void {
     assert(!this.#isScanning, "nothing is dropped during a scan");
     this.#drops.add(main, sub, isTombstone);
   }
 
   /**
-   * Removes the records that a StorageDamagedError has named, for a compaction that keeps none of them. Call it between entries. Scans
-   * that come to them fail until the next batch is durable.
+   * Removes the records reported by a StorageCorruptError, for a compaction that keeps none of them. Must be called
+   * between Raft entries. Scans that reach these records fail until the next batch is durable.
    */
   dropUnreadable(drop: UnreadableDrop): void {
     assert(!this.isTxnOpen && !this.#isScanning, "unreadable records are dropped between entries");
@@ -218,7 +222,7 @@ export class Backend {
   }
 
   /**
-   * Sets a key of a small table; null removes it. Key and value are copied.
+   * Sets a key in a metadata table; a null value deletes the key. Key and value are copied.
    * @throws TableKeySizeError
    */
   put(table: Table, key: Uint8Array, value: Uint8Array | null): void {
@@ -227,8 +231,8 @@ export class Backend {
   }
 
   /**
-   * Seals everything before this call as the effects of the entries up to `index`. Must be called after every entry,
-   * whatever came of it. Work between entries, such as a slice of a compaction, is sealed by repeating the current
+   * Seals all changes so far as the effects of the Raft entries up to `index`. Must be called after every entry,
+   * whatever its outcome. Work done between entries, such as a compaction step, is sealed by repeating the current
    * index.
    */
   applied(index: number, term: number): void {
@@ -245,25 +249,25 @@ export class Backend {
   }
 
   /**
-   * Points `span` at the record, in memory if it is still held at `position`, else as read from storage. Borrowed until
-   * the next call of any method here. The record must exist.
+   * Points `span` at the record: in memory if it is still buffered at `position`, otherwise read from storage. The
+   * bytes are borrowed until the next call to the backend. The record must exist.
    */
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): void {
-    // Storage lends one buffer: the record read would overwrite the one that the visitor is looking at.
+    // Storage reuses one read buffer, so a read would overwrite the record that the scan's visitor is using.
     assert(!this.#isScanning, "nothing is read during a scan");
     if (position >= 0 && this.#recordBuffer.read(position, main, sub, isTombstone, span)) return;
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");
   }
 
-  /** As Storage.fetchRecord, for a record that may still be in memory at `position`. */
+  /** Like Storage.fetchRecord, but does nothing if the record is still in memory at `position`. */
   fetch(position: number, main: number, sub: number, done: () => void): boolean {
     return position < this.#recordBuffer.firstPosition && this.storage.fetchRecord(main, sub, done);
   }
 
   /**
-   * Shows the visitor all records from (main, sub) on, ascending, each once, until it returns false. Synchronous; a
-   * caller may stop and go on from the next revision any time later. The bytes are borrowed until `visit` returns.
-   * `visit` must not call anything here.
+   * Visits each record from (main, sub) on, in ascending order, until the visitor returns false. The scan is
+   * synchronous; a caller may stop and later resume at the next revision. The bytes are borrowed until `visit` returns.
+   * `visit` must not call the backend.
    */
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void {
     assert(!this.#isScanning, "scans do not nest");
@@ -282,15 +286,15 @@ export class Backend {
     }
   }
 
-  /** Whether a compaction dropped the record, so that storage may still have it but scans must not show it. */
+  /** True if a compaction dropped the record. Storage may still contain it, but scans must skip it. */
   isDropped(main: number, sub: number, isTombstone: boolean): boolean {
     return this.#drops.has(main, sub, isTombstone) || this.#flushingDrops.has(main, sub, isTombstone);
   }
 
   /**
-   * Starts one durable commit of everything up to the last `applied`. One at a time. `done` is never called
-   * synchronously; after an error the process should end, and every later flush reports the same error. After a
-   * {@link StorageFullError} everything is as before the call.
+   * Starts a durable commit of everything up to the last `applied` call. Only one flush may run at a time, and `done`
+   * is never called synchronously. After an error the process should exit, and every later flush reports the same
+   * error. After a {@link StorageFullError} the state is as it was before the call.
    */
   flush(done: (error: Error | null) => void): void {
     assert(!this.#isFlushing, "one flush at a time");
@@ -312,7 +316,7 @@ export class Backend {
     this.revisionMetadata.takeChanges((key, value) => changes.put("stamps", key, value));
     const unreadableDrops = this.#unreadableDrops.splice(0);
     const hasDrops = this.#sealedDrops > 0 || unreadableDrops.length > 0;
-    // Without changes the batch is empty, and storage completes it without touching the disk.
+    // If nothing changed, the batch stays empty and storage completes it without disk I/O.
     if (this.#sealedRecordCount > 0 || hasDrops || changes.count > 0 || this.#isAppliedAhead()) {
       changes.put("meta", CONSISTENT_INDEX, bigEndian64(index));
       if (term > 0) changes.put("meta", TERM, bigEndian64(term));
@@ -344,7 +348,7 @@ export class Backend {
         return;
       }
       if (error !== null) {
-        // The batch stays counted and readable: it is still in memory alone, and will never be flushed.
+        // The batch stays counted and readable: it exists only in memory and will never be flushed.
         this.#hasFailed = true;
         done(error);
         return;
@@ -357,7 +361,7 @@ export class Backend {
     });
   }
 
-  /** Puts the batch in flight, whose table changes these are, in front of what was sealed since. */
+  /** Requeues the in-flight batch ahead of everything sealed since. `changes` are that batch's table changes. */
   #requeueBatch(changes: TableChanges): void {
     changes.mergeFrom(this.#sealedChanges);
     this.#sealedChanges = changes;
@@ -404,18 +408,18 @@ export class Backend {
 
 const EMPTY_BATCH: StorageBatch = { regions: [], recordCount: 0, drops: new Float64Array(0), changes: [] };
 
-/** Memory that one drop takes in a batch. */
+/** The memory that one dropped revision takes in a batch, in bytes. */
 const DROP_BYTES = 16;
 
 /**
- * Joins storage and memory in one scan. Storage may already show records of the batch in flight, which memory shows as
- * well. So the part from storage ends before the first record that is not flushed.
+ * Merges storage and memory into one scan. Records of the in-flight batch may be visible in both, so the storage phase
+ * stops before the first unflushed record.
  */
 class MergingVisitor implements RecordVisitor {
   readonly #backend: Backend;
   #visitor: RecordVisitor | null = null;
   #limit = { main: Number.POSITIVE_INFINITY, sub: 0 };
-  /** True once the caller's visitor has ended the scan. */
+  /** True once the caller's visitor has stopped the scan. */
   isEnded = false;
 
   constructor(backend: Backend) {
@@ -428,7 +432,7 @@ class MergingVisitor implements RecordVisitor {
     if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
   }
 
-  /** Lifts the limit, for the part of the scan that comes from memory. */
+  /** Removes the upper bound, for the phase of the scan that reads from memory. */
   startMemoryPhase(): void {
     this.#limit.main = Number.POSITIVE_INFINITY;
     this.#limit.sub = 0;
@@ -456,8 +460,8 @@ function bigEndian64(value: number): Uint8Array {
 }
 
 /**
- * Pending changes of the small tables, the last one of each key. Keys and values are copied, because the caller may
- * reuse its memory.
+ * Pending changes to the metadata tables, keeping only the latest change per key. Keys and values are copied, because
+ * the caller may reuse its buffers.
  */
 class TableChanges {
   readonly #byKey = new Map<string, TableChange>();
@@ -467,7 +471,7 @@ class TableChanges {
     return this.#byKey.size;
   }
 
-  /** Bytes of keys and values held. */
+  /** The total size of the pending keys and values, in bytes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
@@ -477,7 +481,7 @@ class TableChanges {
     this.#set({ table, key: new Uint8Array(key), value: value === null ? null : new Uint8Array(value) });
   }
 
-  /** Takes over all changes of `newer`, which replace those of the same keys here, and empties it. */
+  /** Moves all changes from `newer` into this set, replacing changes to the same keys, and empties `newer`. */
   mergeFrom(newer: TableChanges): void {
     for (const change of newer.#byKey.values()) this.#set(change);
     newer.#byKey.clear();
@@ -497,7 +501,7 @@ class TableChanges {
   }
 }
 
-/** Table names hold no slash, so the first one ends the table; latin1 keeps every byte of the key apart. */
+/** Returns a unique map key for a change: table names contain no slash, and latin1 preserves every byte of the key. */
 function nameOf(change: TableChange): string {
   const { table, key } = change;
   return `${table}/${Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1")}`;

@@ -1,7 +1,6 @@
 /**
- * Storage over a bbolt file, read in place and never changed: for tools that look at a snapshot, or at the database of
- * an etcd that is stopped. Nothing is copied. While it is read, the file is checked to have the form of a bbolt file,
- * and its records to have revisions for keys.
+ * Read-only Storage over a bbolt file, for tools that inspect a snapshot or the database of a stopped etcd. The file is
+ * read in place, without copying. Reads validate the bbolt structure and check that record keys are revisions.
  */
 import { BboltDamagedError, BboltReader, type BboltSource } from "@quorate/bbolt";
 import { assert } from "@quorate/platform";
@@ -23,9 +22,9 @@ export class BboltStorage implements Storage {
   readonly #revision: Revision = { main: 0, sub: 0, isTombstone: false };
 
   /**
-   * The source is read for as long as the storage is in use.
-   * @param path names the file in errors.
-   * @throws SnapshotDamagedError
+   * The source must stay open while the storage is in use.
+   * @param path the file name to report in errors.
+   * @throws SnapshotCorruptError
    */
   constructor(path: string, source: BboltSource) {
     this.#path = path;
@@ -55,9 +54,7 @@ export class BboltStorage implements Storage {
     return true;
   }
 
-  /**
-   * Always reads the file from its first record on, and skips those before (main, sub): meant for scans of all records.
-   */
+  /** Always reads from the first record and skips those before (main, sub), so it is efficient only for full scans. */
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void {
     const revision = this.#revision;
     this.#visit(RECORDS, (bytes, keyStart, keyEnd, valueEnd) => {
@@ -87,7 +84,7 @@ export class BboltStorage implements Storage {
     return this.#reader.sizeBytes;
   }
 
-  /** Nothing is written here, so no quota asks. */
+  /** Returns 0: this size is used only for the quota, which does not apply to a read-only file. */
   tableBytes(): number {
     return 0;
   }
@@ -111,7 +108,7 @@ export class BboltStorage implements Storage {
 
   releaseIdleResources(): void {}
 
-  /** The caller closes the source. */
+  /** Does not close the source; the caller does that. */
   close(done: (error: Error | null) => void): void {
     done(null);
   }

@@ -1,13 +1,16 @@
 /**
- * Revisions that a compaction removed and that storage still has or is about to get. It is a list in order of arrival,
- * which becomes part of a batch, and a hash table over it, with which scans hide them. Both are outside the JavaScript
- * heap, because one compaction can drop millions.
+ * The revisions that a compaction has dropped but that are not yet removed from storage. Holds a list in insertion
+ * order, which goes into the next batch, and a hash table over the list, which scans use to skip these revisions. Both
+ * are outside the JavaScript heap, because one compaction can drop millions of revisions.
  *
- * Each entry is a pair of numbers (main, sub × 2 + 1 if a tombstone), as StorageBatch.drops wants them. The hash table
- * uses open addressing with linear probing over entry numbers + 1, and is at most half full.
+ * Each entry is a pair (main, sub × 2 + 1 if a tombstone), the format of StorageBatch.drops. The hash table stores
+ * entry number + 1, uses open addressing with linear probing, and is at most half full.
  */
 export class CompactedRevisionList {
-  /** Each flush makes lists, and most stay empty. Arrays of up to 64 bytes cost the runtime no allocation of their own. */
+  /**
+   * Starts small because each flush creates lists that mostly stay empty, and typed arrays of up to 64 bytes need no
+   * separate allocation.
+   */
   #pairs = new Float64Array(2 * 4);
   #table = new Int32Array(2 * 4);
   #length = 0;
@@ -16,7 +19,7 @@ export class CompactedRevisionList {
     return this.#length;
   }
 
-  /** Adds a revision; adding it twice is allowed and counts twice. */
+  /** Adds a revision. Duplicates are allowed and are counted twice. */
   add(main: number, sub: number, isTombstone: boolean): void {
     this.#addPair(main, sub * 2 + (isTombstone ? 1 : 0));
   }
@@ -33,17 +36,17 @@ export class CompactedRevisionList {
     }
   }
 
-  /** The pairs, copied. */
+  /** Returns a copy of the entries, in the format of StorageBatch.drops. */
   toPairs(): Float64Array {
     return this.#pairs.slice(0, this.#length * 2);
   }
 
-  /** Adds all entries of a list that was made later. */
+  /** Appends all entries of a newer list. */
   append(later: CompactedRevisionList): void {
     for (let i = 0; i < later.#length; i++) this.#addPair(later.#pairs[i * 2]!, later.#pairs[i * 2 + 1]!);
   }
 
-  /** Moves the first `count` entries to a new list; the others stay. */
+  /** Removes the first `count` entries and returns them as a new list. */
   takeFirst(count: number): CompactedRevisionList {
     const taken = new CompactedRevisionList();
     const rest = new CompactedRevisionList();
@@ -80,7 +83,7 @@ export class CompactedRevisionList {
   }
 }
 
-/** Revisions are close to consecutive, so the multiplications spread numbers that differ little. */
+/** Hashes a revision. Revisions are nearly consecutive, so the multiplications spread close values apart. */
 function hash(main: number, second: number): number {
   let h = Math.imul(main | 0, 0x9e3779b1) ^ Math.imul((main / 0x1_0000_0000) | 0, 0x85ebca6b);
   h = Math.imul(h ^ (second | 0), 0xc2b2ae35);

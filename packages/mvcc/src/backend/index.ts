@@ -1,4 +1,4 @@
-/** Records and small tables: readable at once, durable a little later. See backend.ts. */
+/** The write-behind backend for records and metadata tables. Start with backend.ts. */
 export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { rowKeyOfName } from "./long-auth-name-key.ts";

@@ -1,15 +1,15 @@
 /**
- * Keys for rows of the tables authUsers and authRoles whose name is longer than a table's key may be. Our own services
- * refuse such names, but etcd's accept them, and the log of a cluster with members of both kinds must be applied. The
- * database keeps such a row under a stand-in; a bbolt file, in which databases travel, has it under the name itself,
- * unless that is longer than bbolt's keys may be.
+ * Row keys for users and roles whose names exceed the key size limit of the tables authUsers and authRoles. Quorate's
+ * API rejects such names, but etcd's accepts them, so they can appear in the Raft log of a mixed cluster. The database
+ * stores such a row under a hash of the name. A bbolt snapshot stores it under the name itself, unless the name also
+ * exceeds bbolt's key size limit.
  *
- *     stand-in   0xff  SHA-256 of the name      33 bytes; no name begins so, because names are UTF-8
+ *     hashed key   0xff  SHA-256 of the name      33 bytes; cannot collide with a name, because names are UTF-8
  *
- * Nothing is lost: the row's value, etcd's record of a user or role, states the name as well.
+ * The name is not lost: the row's value, etcd's User or Role message, contains it too.
  *
- * Only what reads and writes bbolt files needs the names in records, and with them the messages of the API. The threads that commit
- * and defragment start sooner without those, so this is not part of revision-key.ts.
+ * This is separate from revision-key.ts because decoding names needs the API's message codecs. Only the bbolt reader
+ * and writer need that, and the commit and defragmentation threads start faster without it.
  */
 import { createHash } from "node:crypto";
 import { Role, User } from "@quorate/api/messages";
@@ -18,23 +18,22 @@ import { TABLE_KEY_BYTES_MAX, type Table } from "./storage.ts";
 const HASHED_KEY_PREFIX = 0xff;
 const HASHED_KEY_BYTES = 33;
 
-/** The key of a user's or role's row: its name if that is short enough, otherwise a stand-in. */
+/** Returns the row key for a user or role: the name if it is short enough, otherwise its hashed key. */
 export function rowKeyOfName(name: Uint8Array): Uint8Array {
   if (name.length <= TABLE_KEY_BYTES_MAX) return name;
   return Buffer.concat([Buffer.of(HASHED_KEY_PREFIX), createHash("sha256").update(name).digest()]);
 }
 
-/** Whether a row's key is a stand-in for its name. */
+/** True if the row key is a hashed user or role name. */
 export function isHashedNameKey(table: Table, key: Uint8Array): boolean {
   return isUserOrRoleTable(table) && key.length === HASHED_KEY_BYTES && key[0] === HASHED_KEY_PREFIX;
 }
 
-/** Whether the rows of the table are users or roles. */
 export function isUserOrRoleTable(table: Table): boolean {
   return table === "authUsers" || table === "authRoles";
 }
 
-/** The name in a record of authUsers or authRoles, borrowed from it. Throws what decoding throws. */
+/** Returns the name in an encoded User or Role, borrowed from `record`. Throws if decoding fails. */
 export function nameInRecord(table: Table, record: Uint8Array): Uint8Array {
   return (table === "authUsers" ? User : Role).decode(record).name;
 }

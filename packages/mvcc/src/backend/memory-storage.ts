@@ -1,9 +1,10 @@
 /**
- * Storage in memory, for tests and the warm-up. What a real disk would keep is a {@link MemoryImage}: it changes only
- * when a commit completes, survives `crash()`, and a new MemoryStorage over it is the reopened store. The owner chooses
- * when a commit completes (`step`, or `schedule`), so a seed can replay it.
+ * In-memory Storage, for tests and the JIT warm-up. A {@link MemoryImage} plays the role of the disk: it changes only
+ * when a commit completes and survives `crash()`, and a new MemoryStorage over the same image simulates a reopen. The
+ * caller controls when a commit completes (`step` or `schedule`), so runs are deterministic.
  *
- * A commit reads its batch when it completes, as late as allowed, so that tests notice memory that is reused too early.
+ * A commit reads its batch only on completion, the latest moment allowed, so that tests catch buffers that are reused
+ * too early.
  */
 import { assert, BrokenInvariant } from "@quorate/platform";
 import { FRAME_HEADER_BYTES, FrameView } from "./record-frame.ts";
@@ -30,7 +31,7 @@ export interface MemoryStorageOptions {
 export class MemoryStorage implements Storage {
   readonly image: MemoryImage;
   readonly #schedule: ((complete: () => void) => void) | null;
-  /** Operations in order of arrival; one runs at a time, as on a real storage's worker. */
+  /** Pending operations in FIFO order. They run one at a time, as on the worker thread of a real storage. */
   readonly #queue: (() => void)[] = [];
   #isClosed = false;
   #isCommitting = false;
@@ -124,12 +125,12 @@ export class MemoryStorage implements Storage {
     });
   }
 
-  /** There is no disk to write it to. */
+  /** Not supported: there is no disk to write a snapshot to. */
   writeSnapshot(): never {
     throw new BrokenInvariant("an in-memory storage cannot write snapshots");
   }
 
-  /** Commits need nothing that could be released. */
+  /** Does nothing: in-memory commits hold no resources. */
   releaseIdleResources(): void {}
 
   close(done: (error: Error | null) => void): void {
@@ -140,22 +141,22 @@ export class MemoryStorage implements Storage {
     });
   }
 
-  /** Completes the oldest operation under way; false if there is none. Only without `schedule`. */
+  /**
+   * Completes the oldest pending operation, or returns false if there is none. Not allowed with the `schedule` option.
+   */
   step(): boolean {
     assert(this.#schedule === null, "operations complete either manually or by schedule, not both");
     return this.#completeFirst();
   }
 
-  /**
-   * Makes the next commit that completes fail with this cause. Nothing of it, nor of any later one, reaches the image.
-   */
+  /** Makes the next commit fail with this cause. Neither that commit nor any later one changes the image. */
   failNextCommit(cause: Error): void {
     this.#nextFailure = cause;
   }
 
   /**
-   * Ends the storage as a crash of the process would: operations under way never complete, no callback is called, and
-   * no method may be called any more.
+   * Simulates a process crash: pending operations never complete, no callback runs, and no method may be called
+   * afterwards.
    */
   crash(): void {
     this.#isClosed = true;
@@ -175,7 +176,7 @@ export class MemoryStorage implements Storage {
   #completeFirst(): boolean {
     const work = this.#queue[0];
     if (work === undefined) return false;
-    // The operation stays in the queue while it runs, so that one which it starts is not scheduled twice.
+    // Dequeue only after running, so that an operation enqueued by this one is not scheduled twice.
     work();
     this.#queue.shift();
     return true;
@@ -194,11 +195,11 @@ interface StoredRecord {
 }
 
 /**
- * The state that the simulated disk keeps. Like a file, it does not shrink when records are removed, only when it is
- * compacted.
+ * The contents of the simulated disk. Like a real file, it shrinks only when it is defragmented, not when records are
+ * removed.
  */
 export class MemoryImage implements SnapshotTarget {
-  /** Ascending. */
+  /** The stored records, in ascending revision order. */
   records: StoredRecord[] = [];
   readonly #tables = new Map<Table, Map<string, Uint8Array>>();
   #sizeBytes = 0;
@@ -217,7 +218,7 @@ export class MemoryImage implements SnapshotTarget {
     return this.#tableBytes;
   }
 
-  /** Entries of a table by the lower-case hex of their keys. */
+  /** Returns a table's rows, keyed by the lowercase hex of their keys. */
   table(table: Table): Map<string, Uint8Array> {
     let entries = this.#tables.get(table);
     if (entries === undefined) {
@@ -244,7 +245,7 @@ export class MemoryImage implements SnapshotTarget {
     this.#sizeBytes = Math.max(this.#sizeBytes, this.sizeInUseBytes);
   }
 
-  /** Adds a record of a snapshot, greater than every record before. */
+  /** Adds a record from a snapshot. Its revision must be greater than all previous ones. */
   addRecord(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
     const record = { main, sub, isTombstone, bytes: Uint8Array.from(bytes.subarray(start, end)) };
     this.records.push(record);
@@ -252,7 +253,7 @@ export class MemoryImage implements SnapshotTarget {
     this.#sizeBytes = Math.max(this.#sizeBytes, this.sizeInUseBytes);
   }
 
-  /** Adds a row of a snapshot, whose key must not be there yet. */
+  /** Adds a table row from a snapshot. Its key must not exist yet. */
   addRow(table: Table, key: Uint8Array, value: Uint8Array): void {
     this.table(table).set(hex(key), Uint8Array.from(value));
     this.#tableBytes += key.length + value.length;
@@ -276,7 +277,7 @@ export class MemoryImage implements SnapshotTarget {
           "new records are greater than the stored ones",
         );
         const start = at + FRAME_HEADER_BYTES;
-        // A Uint8Array of our own: slice() of shared memory would be shared as well.
+        // Copy into a plain Uint8Array: slice() of a Buffer over shared memory would still be shared.
         const bytes = Uint8Array.from(frames.bytes.subarray(start, start + frames.sizeBytes(at)));
         this.records.push({ main, sub, isTombstone: frames.isTombstone(at), bytes });
         this.#recordBytes += RECORD_KEY_BYTES + bytes.length;
@@ -304,7 +305,7 @@ function hex(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("hex");
 }
 
-/** Index of the first record with a revision >= (main, sub). */
+/** Returns the index of the first record with a revision >= (main, sub). */
 function firstAtOrAfter(records: readonly StoredRecord[], main: number, sub: number): number {
   let low = 0;
   let high = records.length;

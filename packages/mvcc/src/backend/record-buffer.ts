@@ -1,27 +1,26 @@
 /**
- * The newest records, in memory: all that storage does not have yet, and before them as many flushed records as the
- * cache has room for. The backend appends and reads; the commit worker reads the same memory, because chunks are
- * shared.
+ * An append-only memory buffer of the newest records: all unflushed records, preceded by as many flushed records as fit
+ * in the cache. The backend appends and reads. The commit worker reads the same chunks, which are in shared memory.
  *
  *     evicted            flushed: a cache            not flushed            free
  *   ┄┄┄┄┄┄┄┄┄┄┄┄┬──────────────────────────┬───────────────────────────┬┄┄┄┄┄┄┄┄
- *               first                      flushed                     end        positions, growing for ever
+ *               first                      flushed                     end        positions, always increasing
  *   chunks:     [──────────][──────────][──────────][──────────][────────┄┄]
  *
- * A position is a place in an endless sequence of bytes, which holds the frames of record-frame.ts. The sequence is cut
- * into slots of `chunkBytes`; a chunk covers one slot, or as many as one large record needs. A frame that does not fit
- * into the rest of a chunk starts the next one.
+ * A position is an offset in an unbounded virtual byte sequence of frames (record-frame.ts). The sequence is divided
+ * into slots of `chunkBytes`. A chunk covers one slot, or as many as one large record needs. A frame that does not fit
+ * in the rest of a chunk starts the next chunk.
  *
  * Invariants:
- *  - revisions ascend strictly with positions;
- *  - a position is never used twice, so a stale one is recognised by being before `first`;
- *  - only chunks that lie wholly before `flushed` are evicted, oldest first, and their memory is reused for new ones.
+ * - Revisions increase strictly with position.
+ * - Positions are never reused, so a position below `first` is known to be stale.
+ * - Only chunks entirely below `flushed` are evicted, oldest first, and their memory is reused for new chunks.
  */
 import { assert } from "@quorate/platform";
 import { FRAME_HEADER_BYTES, FrameView, frameBytes, SUB_MAX } from "./record-frame.ts";
 import type { RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
 
-/** A run of slots: `arena.shared[origin, origin + slots × slotBytes)`. */
+/** Consecutive slots of an arena: `arena.shared[origin, origin + slots × slotBytes)`. */
 interface MemoryRange {
   readonly arena: Arena;
   readonly origin: number;
@@ -29,15 +28,15 @@ interface MemoryRange {
 }
 
 /**
- * Shared memory for the record log, cut into slots and reused. The runtime does not count shared memory when it decides
- * whether to collect garbage, so memory that is released may never be freed. Therefore none is released: what the log
- * gives back is given out again, and the total is the most that was ever in use at once.
+ * Allocates the record buffer's shared memory in reusable slots. V8 ignores shared memory when it decides whether to
+ * collect garbage, so a discarded SharedArrayBuffer may never be freed. Arenas are therefore kept and reused, and their
+ * total size equals the peak usage.
  *
- *     arena of 16 slots   [■■■■■■■■■□□□■■□□]   taken and free
+ *     arena of 16 slots   [■■■■■■■■■□□□■■□□]   allocated and free
  *     arena of 16 slots   [■□□□□□□□□□□□□□□□]
- *     arena of 40 slots   [■■■■■■■■■■■■■■■■ …]  made for one large record
+ *     arena of 40 slots   [■■■■■■■■■■■■■■■■ …]  created for one large record
  *
- * The system provides an arena's memory only when it is written.
+ * The OS commits an arena's pages only when they are first written.
  */
 class ChunkMemory {
   readonly #slotBytes: number;
@@ -49,7 +48,7 @@ class ChunkMemory {
     this.#slotBytes = slotBytes;
   }
 
-  /** Size of all arenas, taken or free. */
+  /** The total size of all arenas, including free slots, in bytes. */
   get reservedBytes(): number {
     let slots = 0;
     for (const arena of this.#arenas) slots += arena.isTaken.length;
@@ -82,7 +81,7 @@ const ARENA_SLOTS = 16;
 class Arena {
   readonly shared: SharedArrayBuffer;
   readonly frames: FrameView;
-  /** 1 for each slot that is taken. */
+  /** 1 for each allocated slot, 0 for each free slot. */
   readonly isTaken: Uint8Array;
 
   constructor(slots: number, slotBytes: number) {
@@ -91,7 +90,7 @@ class Arena {
     this.isTaken = new Uint8Array(slots);
   }
 
-  /** Index of the first of `slots` free slots in a row; -1 if there are none. */
+  /** Returns the index of the first run of `slots` consecutive free slots, or -1 if there is none. */
   findFree(slots: number): number {
     let free = 0;
     for (let slot = 0; slot < this.isTaken.length; slot++) {
@@ -102,14 +101,14 @@ class Arena {
   }
 }
 
-/** The largest record: as long as a log entry may be, 512 MiB, and the revisions that a record states besides. */
+/** The maximum record size: the maximum Raft entry size of 512 MiB, plus space for the record's revision fields. */
 export const RECORD_BYTES_MAX: number = 512 * 1024 * 1024 + 4096;
 
 export class RecordBuffer {
   readonly #chunkBytes: number;
   readonly #cacheBytes: number;
   readonly #memory: ChunkMemory;
-  /** The chunk of each slot from #firstSlot on; a large chunk is in several entries. */
+  /** The chunk for each slot, starting at #firstSlot. A large chunk appears once for each slot that it covers. */
   #slots: Chunk[] = [];
   #firstSlot = 0;
   /** The chunk being filled; null before the first record. */
@@ -122,7 +121,7 @@ export class RecordBuffer {
 
   /**
    * @param chunkBytes a multiple of 8.
-   * @param cacheBytes memory to keep in chunks when all is flushed; what is not flushed is kept whatever it takes.
+   * @param cacheBytes the memory limit for chunks once everything is flushed. Unflushed records are kept regardless.
    */
   constructor(chunkBytes: number, cacheBytes: number) {
     this.#chunkBytes = chunkBytes;
@@ -130,32 +129,32 @@ export class RecordBuffer {
     this.#memory = new ChunkMemory(chunkBytes);
   }
 
-  /** The position at which the next frame starts if it fits into the chunk. */
+  /** The position of the next frame, if it fits in the current chunk. */
   get endPosition(): number {
     return this.#end;
   }
 
-  /** Storage has everything before this position. */
+  /** All records before this position are in storage. */
   get flushedPosition(): number {
     return this.#flushed;
   }
 
-  /** Records before this position are no longer held. */
+  /** Records before this position have been evicted. */
   get firstPosition(): number {
     return this.#firstSlot * this.#chunkBytes;
   }
 
-  /** Memory in chunks, whether filled or not. */
+  /** The total capacity of the chunks in use, in bytes. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
 
-  /** Memory taken from the system: the most that was ever held. */
+  /** The memory allocated from the OS, in bytes. It never shrinks. */
   get reservedBytes(): number {
     return this.#memory.reservedBytes;
   }
 
-  /** Makes room for a record and points `span` at it. The caller fills it as `Backend.reserve` says. */
+  /** Allocates space for a record and points `span` at it. The caller fills it as described for `Backend.reserve`. */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number, span: RecordSpan): void {
     assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), "revisions ascend");
     assert(sub >= 0 && sub <= SUB_MAX, "a sub revision is below 2^31");
@@ -175,7 +174,7 @@ export class RecordBuffer {
     this.#lastSub = sub;
   }
 
-  /** Points `span` at the record; false if it has been evicted. The position must be one that `reserve` gave. */
+  /** Points `span` at the record, or returns false if it has been evicted. `position` must come from `reserve`. */
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
     const slot = Math.floor(position / this.#chunkBytes) - this.#firstSlot;
     if (slot < 0) return false;
@@ -190,7 +189,7 @@ export class RecordBuffer {
     return true;
   }
 
-  /** The records not yet flushed before position `to`, as regions for a batch; borrowed until {@link flushedTo}. */
+  /** Returns the unflushed records before position `to` as the regions of a batch, borrowed until {@link flushedTo}. */
   regionsBefore(to: number): RecordRegion[] {
     const regions: RecordRegion[] = [];
     let position = this.#flushed;
@@ -207,8 +206,7 @@ export class RecordBuffer {
   }
 
   /**
-   * Tells the log that storage has everything before `position`, and that readers see it there. Evicts what the cache
-   * has no room for.
+   * Marks all records before `position` as readable from storage, then evicts the chunks that exceed the cache size.
    */
   flushedTo(position: number): void {
     assert(position <= this.#end, "the flushed position is at most the end");
@@ -216,7 +214,7 @@ export class RecordBuffer {
     while (this.#memoryBytes > this.#cacheBytes && this.#evictFirst());
   }
 
-  /** Writes the revision of the first record that is not flushed to `into`; false if there is none. */
+  /** Writes the revision of the first unflushed record to `into`. Returns false if there is none. */
   firstUnflushed(into: { main: number; sub: number }): boolean {
     const frame = this.#firstFrameFrom(this.#flushed);
     if (frame === null) return false;
@@ -226,12 +224,12 @@ export class RecordBuffer {
     return true;
   }
 
-  /** Shows the visitor the records that are not flushed, from (main, sub) on; false if it ended the scan. */
+  /** Visits the unflushed records from (main, sub) on. Returns false if the visitor stopped the scan. */
   scanUnflushed(main: number, sub: number, visitor: RecordVisitor): boolean {
     const frame = this.#firstFrameFrom(this.#flushed);
     if (frame === null) return true;
     let { chunk, at } = frame;
-    // A chunk is skipped as a whole if the next one still begins at or before the wanted revision.
+    // Skip a whole chunk if the next chunk starts at or before the requested revision.
     for (let next = this.#chunkAfter(chunk); next !== null; next = this.#chunkAfter(chunk)) {
       if (next.firstMain > main || (next.firstMain === main && next.firstSub > sub)) break;
       chunk = next;
@@ -266,7 +264,7 @@ export class RecordBuffer {
     return chunk;
   }
 
-  /** Evicts the oldest chunk if it is wholly flushed and not the one being filled; false if it cannot. */
+  /** Evicts the oldest chunk if it is fully flushed and not being filled. Returns false otherwise. */
   #evictFirst(): boolean {
     const chunk = this.#slots[0];
     if (chunk === undefined || chunk === this.#active || chunk.base + chunk.used > this.#flushed) return false;
@@ -274,7 +272,7 @@ export class RecordBuffer {
     this.#firstSlot += chunk.range.slots;
     this.#memoryBytes -= chunk.capacity;
     this.#memory.release(chunk.range);
-    // The end of a chunk's frames and the start of the next slot are the same place, between two frames.
+    // No frame lies between a chunk's last frame and the next slot, so #flushed can advance over that gap.
     if (this.#flushed < this.firstPosition) this.#flushed = this.firstPosition;
     return true;
   }
@@ -290,7 +288,7 @@ export class RecordBuffer {
     return this.#chunkAt(chunk.base + chunk.capacity);
   }
 
-  /** The first frame at or after a position that lies between frames; null at the end of the log. */
+  /** Returns the first frame at or after `position`, which must be a frame boundary; null at the end of the buffer. */
   #firstFrameFrom(position: number): { chunk: Chunk; at: number } | null {
     if (position === this.#end) return null;
     const chunk = this.#chunkAt(position);
@@ -302,7 +300,7 @@ export class RecordBuffer {
   }
 }
 
-/** Frames in `range`, from its origin on; `base` is the position of the first. */
+/** A memory range filled with frames, starting at its origin. `base` is the position of the first frame. */
 class Chunk {
   readonly range: MemoryRange;
   readonly frames: FrameView;

@@ -1,6 +1,6 @@
 /**
- * The frame in which a record lies in memory. The record log writes frames, the backend scans them, and the commit
- * worker reads them out of shared memory. Frames never reach a disk, so numbers are in the machine's byte order.
+ * The in-memory layout of a record. The record buffer writes frames, the backend scans them, and the commit worker
+ * reads them from shared memory. Frames are never written to disk, so numbers use the native byte order.
  *
  *        0            4            8                     16              16 + size, rounded up to 8
  *        ┌────────────┬────────────┬─────────────────────┬──────────────┬┄┄┄┄┄┄┐
@@ -15,7 +15,7 @@ export const FRAME_HEADER_BYTES = 16;
 /** The largest sub revision. A transaction runs out of memory long before it. */
 export const SUB_MAX = 0x7fff_ffff;
 
-/** Views over one piece of memory that holds frames. */
+/** Typed views over a memory region that contains record frames. */
 export class FrameView {
   /** A Buffer, because its copy() is several times faster than set() when large records come from shared memory. */
   readonly bytes: Buffer;
@@ -51,18 +51,18 @@ export class FrameView {
     return (this.#words[(at >>> 2) + 1]! & 1) === 1;
   }
 
-  /** Whether the frame holds exactly this revision. */
+  /** True if the frame at `at` holds exactly this revision. */
   is(at: number, main: number, sub: number, isTombstone: boolean): boolean {
     return this.main(at) === main && this.#words[(at >>> 2) + 1] === sub * 2 + (isTombstone ? 1 : 0);
   }
 
-  /** Where the next frame starts. */
+  /** Returns the offset of the next frame. */
   next(at: number): number {
     return at + frameBytes(this.#words[at >>> 2]!);
   }
 }
 
-/** Bytes a frame of this record takes, header and padding included. */
+/** Returns the size of the frame for a record of `sizeBytes`, including header and padding. */
 export function frameBytes(sizeBytes: number): number {
   return FRAME_HEADER_BYTES + Math.ceil(sizeBytes / 8) * 8;
 }

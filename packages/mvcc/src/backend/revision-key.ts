@@ -1,21 +1,22 @@
 /**
- * The key of a record on disk. It is byte for byte etcd's, and its bytewise order is the order of revisions:
+ * Encodes a revision as the key of a record. The encoding is identical to etcd's, and keys sort bytewise in revision
+ * order:
  *
  *     0          8     9          17
  *     │ main, BE │ '_' │ sub, BE  │ 't' only if a tombstone
  */
 
-/** A record's place among all changes. Hot code keeps one and refills it. */
+/** Identifies one change in the history. Hot paths reuse a single instance. */
 export interface Revision {
   main: number;
   sub: number;
   isTombstone: boolean;
 }
 
-/** Length of a key; one more for a tombstone. */
+/** The length of an encoded revision, in bytes. A tombstone's key is one byte longer. */
 export const REVISION_KEY_BYTES = 17;
 
-/** Writes the key at `at`; returns the position after it. */
+/** Writes the encoded revision at `at` and returns the offset after it. */
 export function writeRevisionKey(to: Uint8Array, at: number, main: number, sub: number, isTombstone: boolean): number {
   writeBigEndian64(to, at, main);
   to[at + 8] = UNDERSCORE;
@@ -25,14 +26,14 @@ export function writeRevisionKey(to: Uint8Array, at: number, main: number, sub: 
   return at + REVISION_KEY_BYTES + 1;
 }
 
-/** Whether `from[at, end)` has the form of a key. Its numbers may still be too large to be exact. */
+/** True if `from[at, end)` is a well-formed revision key. Its numbers may still exceed 2^53. */
 export function isRevisionKey(from: Uint8Array, at: number, end: number): boolean {
   if (from[at + 8] !== UNDERSCORE) return false;
   const length = end - at;
   return length === REVISION_KEY_BYTES || (length === REVISION_KEY_BYTES + 1 && from[end - 1] === LETTER_T);
 }
 
-/** Reads the key in `from[at, end)`. */
+/** Decodes the revision key in `from[at, end)` into `into`. */
 export function readRevisionKey(from: Uint8Array, at: number, end: number, into: Revision): void {
   into.main = readBigEndian64(from, at);
   into.sub = readBigEndian64(from, at + 9);

@@ -1,28 +1,31 @@
 /**
- * The stamps of some hundred revisions, as one row of the table "stamps". A stamp takes two to four bytes, because it has only the
- * differences from the one before it. All numbers are varints.
+ * Encodes the metadata of a few hundred revisions as one row of the table "stamps". Entries are delta-encoded and take
+ * two to four bytes each. All numbers are varints.
  *
  *     key     the first revision, 8 bytes, big-endian
- *     value   last revision − first │ earliest time │ latest time − earliest │ stamp …
- *     stamp   author × 16 + (8 if revisions are skipped) + request │ [revisions skipped] │ time │ [user │ address]
+ *     value   last revision − first │ earliest time │ latest time − earliest │ entry …
+ *     entry   author × 16 + (8 if revisions are skipped) + request │ [revisions skipped] │ time │ [user │ address]
  *
- * Authors are numbered in the order in which they appear in the row, and the first stamp of each has its two texts, with their
- * lengths. A time is 0 if it is unknown, and otherwise 1 + the zigzag form of its distance from the last known one, in ms.
+ * Authors are numbered in order of first appearance in the row. An author's first entry carries the user and address as
+ * length-prefixed strings. The time is 0 if unknown, and otherwise 1 + the zigzag-encoded difference from the last
+ * known time, in ms.
  */
 
 import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
-/** The kinds of request that make a revision. A kind is stored as its place in this list, which has room for eight. */
+/**
+ * The kinds of request that create a revision. A kind is stored as its index in this list, and the format allows eight.
+ */
 export const REVISION_REQUEST_KINDS = ["put", "delete", "txn", "lease-revoke", "lease-expiry"] as const;
 export type RevisionRequestKind = (typeof REVISION_REQUEST_KINDS)[number];
 
-/** When a revision was asked for, by whom and how. */
+/** The audit record of a revision: when it was requested, by which client, and by what kind of request. */
 export interface RevisionMetadata {
   readonly revision: number;
-  /** Unix time in ms, by the clock of the member that took the request; 0: unknown. */
+  /** Unix time in ms, by the clock of the member that received the request; 0 if unknown. */
   readonly timeMs: number;
-  /** "" if nobody was logged in. */
+  /** The authenticated user, or "" if there was none. */
   readonly user: string;
   /** The client's IP address, or "local" for a Unix socket; "" if it is unknown or there was no client. */
   readonly address: string;
@@ -32,7 +35,7 @@ export interface RevisionMetadata {
 export interface MetadataRow {
   readonly first: number;
   readonly last: number;
-  /** The least and the greatest of the known times (ms); both 0 if none is known. */
+  /** The earliest and latest known times in the row, in ms. Both are 0 if no time is known. */
   readonly earliestMs: number;
   readonly latestMs: number;
   readonly value: Uint8Array;
@@ -49,7 +52,7 @@ export class MetadataRowWriter {
   #earliestMs = 0;
   #latestMs = 0;
   #timeMs = 0;
-  /** The author of the last stamp, who mostly is that of the next. */
+  /** Caches the author of the previous entry, which is usually also the author of the next. */
   #user: string | null = null;
   #address = "";
   #author = 0;
@@ -58,7 +61,7 @@ export class MetadataRowWriter {
     return this.#entries.position;
   }
 
-  /** Revisions ascend. Hot: once for each write. */
+  /** Appends an entry. Revisions must be ascending. Hot path: called once per write. */
   add(revision: number, timeMs: number, user: string, address: string, request: RevisionRequestKind): void {
     assert(revision > this.#last, "revision metadata is added in ascending order");
     if (this.#first === 0) this.#first = revision;
@@ -72,7 +75,7 @@ export class MetadataRowWriter {
     this.#last = revision;
   }
 
-  /** The row as it is now. It needs a stamp, and more may be added afterwards. */
+  /** Encodes the entries so far as a row. Requires at least one entry; more may be added afterwards. */
   row(): MetadataRow {
     const value = new Writer(this.sizeBytes + 32);
     value.varint(this.#last - this.#first);
@@ -82,7 +85,7 @@ export class MetadataRowWriter {
     return rowOf(this.#first, value.bytes());
   }
 
-  /** Returns true if the row does not have this author yet. */
+  /** Selects the current author. Returns true if the author is new to this row. */
   #changeAuthor(user: string, address: string): boolean {
     const name = `${address.length} ${address}${user}`;
     const known = this.#authors.get(name);
@@ -102,7 +105,7 @@ export class MetadataRowWriter {
   }
 }
 
-/** `value` is copied. */
+/** Parses the header of a stored row. `value` is copied. */
 export function rowOf(first: number, value: Uint8Array): MetadataRow {
   const reader = readerOf(value);
   const last = first + reader.uint64();

@@ -1,16 +1,17 @@
 /**
- * When each revision was made, and by whom. The applier adds a stamp for every revision, compactions take those away whose last record
- * they drop, and the backend writes what has changed into the table "stamps" with each batch.
+ * Records when each revision was created and by whom. The applier adds an entry for every revision, a compaction
+ * removes the entries of revisions that have no records left, and the backend writes the changed rows to the table
+ * "stamps" with each batch.
  *
- *     add ──▶ open row ──full──▶ rows, ascending ──compaction──▶ thinned, and joined with their neighbours
+ *     add ──▶ open row ──full──▶ rows, ascending ──compaction──▶ pruned, and merged with their neighbors
  *
- * Stamps are no part of a record, so hashes are those of etcd. Where rows begin depends on a member's restarts, and only what they say
- * is equal among members. A revision has no stamp if an earlier release applied it, or if it came in a snapshot of etcd's form, which
- * has no place for this table.
+ * The metadata is stored apart from the records, so hashes match etcd's. Row boundaries depend on a member's restarts;
+ * only the decoded entries are equal across members. A revision has no metadata if an earlier release applied it, or if
+ * it arrived in a bbolt snapshot, which lacks this table.
  *
  * Invariants:
- *  - a stamp is added when its entry is complete, so a batch has the stamps of its revisions and no others;
- *  - a stamp stays for as long as a record of its revision does: a key that was last written long ago still has it.
+ * - Metadata is added once its Raft entry is fully applied, so a batch has the metadata of exactly its own revisions.
+ * - Metadata is kept as long as any record of its revision, so a key that was last written long ago still has it.
  */
 import {
   decodeRow,
@@ -22,39 +23,39 @@ import {
 } from "./revision-metadata-row.ts";
 import type { Storage } from "./storage.ts";
 
-/** Each batch writes the open row anew, so rows are small. */
+/** The target row size. Rows are small because each batch rewrites the open row. */
 const ROW_BYTES = 1024;
 
-/** Where a time lies among the revisions. Members' clocks differ, so the times of revisions need not ascend. */
+/** The revisions around a given time. Members' clocks differ, so revision times are not necessarily monotonic. */
 export interface RevisionsAtTime {
-  /** The last revision that is known to be older; 0 if there is none. */
+  /** The last revision known to be older than the time; 0 if there is none. */
   readonly revisionBefore: number;
-  /** No revision below this one is known to be as new as the time or newer. At most `revisionBefore` + 1. */
+  /** No revision below this one is known to be at or after the time. At most `revisionBefore` + 1. */
   readonly firstRevisionSince: number;
-  /** The first revision that is known to be as new as the time or newer; 0 if there is none. */
+  /** The first revision known to be at or after the time; 0 if there is none. */
   readonly revisionAfter: number;
 }
 
 export class RevisionMetadataTable {
-  /** All but the open one. */
+  /** The sealed rows: all except the open row. */
   readonly #rows: MetadataRow[] = [];
   #open = new MetadataRowWriter();
   #hasOpenChanged = false;
-  /** By their first revisions, the rows that the next batch writes, or removes (null). */
+  /** The rows that the next batch writes, or deletes (null), keyed by their first revision. */
   readonly #changed = new Map<number, MetadataRow | null>();
 
   constructor(storage: Pick<Storage, "scan">) {
     storage.scan("stamps", (key, value) => this.#rows.push(rowOf(Number(Buffer.from(key).readBigUInt64BE()), value)));
   }
 
-  /** Revisions ascend. Hot: once for each write. */
+  /** Records the metadata of a revision. Revisions must be ascending. Hot path: called once per write. */
   add(revision: number, timeMs: number, user: string, address: string, request: RevisionRequestKind): void {
     this.#open.add(revision, timeMs, user, address, request);
     this.#hasOpenChanged = true;
     if (this.#open.sizeBytes >= ROW_BYTES) this.#seal();
   }
 
-  /** The stamps of those among these revisions that have one, in ascending order. */
+  /** Returns the metadata of the given revisions in ascending order, omitting revisions that have none. */
   of(revisions: Iterable<number>): RevisionMetadata[] {
     const wanted = [...new Set(revisions)].sort((a, b) => a - b);
     const found: RevisionMetadata[] = [];
@@ -72,8 +73,8 @@ export class RevisionMetadataTable {
   }
 
   /**
-   * `timeMs` is Unix time, above 0. A row with a time beyond `credibleUntilMs` has met a wrong clock, and is not taken for proof that
-   * its revisions are new.
+   * Finds the revisions around `timeMs` (Unix time, above 0). A row with a time after `credibleUntilMs` was written
+   * under a wrong clock, and is not accepted as evidence that its revisions are recent.
    */
   revisionsAtTime(timeMs: number, credibleUntilMs: number = Number.POSITIVE_INFINITY): RevisionsAtTime {
     const rows = this.#allRows();
@@ -86,13 +87,13 @@ export class RevisionMetadataTable {
     return { revisionBefore, firstRevisionSince, revisionAfter: since?.revision ?? 0 };
   }
 
-  /** Begins to follow a compaction at this revision. One at a time; one that is given up takes nothing away that it should not. */
+  /** Starts pruning for a compaction at this revision. Only one sweep may run at a time; abandoning one is safe. */
   sweep(compactRevision: number): MetadataSweep {
     this.#seal();
     return new MetadataSweep(this.#rows, this.#changed, compactRevision);
   }
 
-  /** Tells what has changed in the table since the last call; null removes a row. */
+  /** Calls `put` for each row changed since the last call. A null value deletes the row. */
   takeChanges(put: (key: Uint8Array, value: Uint8Array | null) => void): void {
     if (this.#hasOpenChanged) {
       const row = this.#open.row();
@@ -121,12 +122,14 @@ export class RevisionMetadataTable {
   }
 }
 
-/** Thins each row once the compaction has passed its end, so the work is spread over the compaction's slices. */
+/**
+ * Prunes each row once the compaction has passed its last revision, which spreads the work over the compaction's steps.
+ */
 export class MetadataSweep {
   readonly #rows: MetadataRow[];
   readonly #changed: Map<number, MetadataRow | null>;
   readonly #compactRevision: number;
-  /** The place of the row that the compaction is in or before, and the revisions of it that keep a record. */
+  /** The index of the current or next row of the compaction, and that row's revisions that keep a record. */
   #at = 0;
   readonly #kept = new Set<number>();
 
@@ -136,13 +139,13 @@ export class MetadataSweep {
     this.#compactRevision = compactRevision;
   }
 
-  /** Call for each record up to the compaction's revision, in ascending order. */
+  /** Must be called for each record up to the compaction revision, in ascending order. */
   visit(revision: number, isKept: boolean): void {
     while (this.#at < this.#rows.length && this.#rows[this.#at]!.last < revision) this.#pruneRow();
     if (isKept && revision >= (this.#rows[this.#at]?.first ?? Number.MAX_VALUE)) this.#kept.add(revision);
   }
 
-  /** Call after the last record. */
+  /** Prunes the remaining rows. Must be called after the last record. */
   finish(): void {
     while (this.#at < this.#rows.length && this.#rows[this.#at]!.first <= this.#compactRevision) this.#pruneRow();
   }
@@ -164,7 +167,10 @@ export class MetadataSweep {
     }
   }
 
-  /** Puts a row of these stamps, if there are any, in the place of the next `count` rows, and goes on behind it. */
+  /**
+   * Replaces the next `count` rows with one row of these entries (or with no row if there are none), and advances past
+   * it.
+   */
   #replace(count: number, entries: readonly RevisionMetadata[]): void {
     const writer = new MetadataRowWriter();
     for (const { revision, timeMs, user, address, request } of entries)

@@ -1,17 +1,17 @@
 /**
- * Writes a whole database as a bbolt file, and reads one: the form in which databases travel to other members and to
- * etcd's tools, byte for byte as etcd keeps them. packages/bbolt knows how a bbolt file is built.
+ * Writes and reads a whole database as a bbolt file, byte-compatible with etcd's. Snapshots for other members and for
+ * etcd's tools use this format. packages/bbolt implements the file structure.
  *
- *     bucket "key"      history key ─▶ record          the other buckets      as the small tables have them
+ *     bucket "key"      revision key ─▶ record         other buckets          the rows of the metadata tables
  *     bucket "meta"     consistent_index, term, confState, scheduledCompactRev, finishedCompactRev, storageVersion
  *
- * All ten buckets are written, empty ones too, because etcd crashes on a missing one. A file that is read is checked
- * against these rules first, so that no store is ever built over contents that etcd could not have written:
+ * All ten buckets are written, even if empty, because etcd crashes on a missing bucket. The reader validates these
+ * rules, so that a store is never built from contents that etcd could not have written:
  *
- *  - buckets are etcd's. An unknown one is refused: a member that left it out would differ from the others;
- *  - records ascend, there is one for each revision, and each is a KeyValue that belongs to its key. The only exception
- *    is an empty record, with which a restore raises the revision ("revision bump"); it is kept as it is;
- *  - the numbers in "meta" have the size and range that their readers expect.
+ * - Only etcd's buckets exist. An unknown bucket is rejected, because a member that skipped it would diverge.
+ * - Records are in ascending order, one per revision, and each is a KeyValue consistent with its key. The only
+ *   exception is the empty record that a restore writes to bump the revision, which is kept unchanged.
+ * - The numbers in "meta" have the size and range that their readers expect.
  */
 
 import {
@@ -46,15 +46,18 @@ const CONF_STATE = "confState";
 const STORAGE_VERSION = "storageVersion";
 const COMPACTIONS: readonly string[] = ["scheduledCompactRev", "finishedCompactRev"];
 
-/** The storage version of a database that does not state one. */
+/** The storage version assumed for a database that does not record one. */
 const DEFAULT_STORAGE_VERSION = "3.7.0";
-/** The storage version of a database that was made ready for etcd 3.5, whose files do not state one. */
+/**
+ * The storage version of a database downgraded for etcd 3.5. It is omitted from the file, because 3.5 does not record a
+ * version.
+ */
 const IMPLICIT_STORAGE_VERSION = "3.5.0";
 
 /** The revision of a store that was never written to. */
 const FIRST_REVISION = 1;
 
-/** Bytes written between two calls of the progress check: about a millisecond's work. */
+/** The number of bytes written between two progress checks: about a millisecond of work. */
 const CHECK_INTERVAL_BYTES = 1024 * 1024;
 
 /** The committed state to write. It must not change while it is read. */
@@ -63,7 +66,7 @@ export interface SnapshotContents {
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void;
 }
 
-/** Called now and then with the number of bytes done so far; throws to end the work. */
+/** Called periodically with the number of bytes processed so far. Throws to abort the work. */
 export type ProgressCheck = (doneBytes: number) => void;
 
 /** Thrown by a progress check when the snapshot was cancelled. */
@@ -75,12 +78,14 @@ export class SnapshotCancelled extends Error {
   }
 }
 
-/** Writes the database to the sink, in pages of 4096 bytes. Throws what sink and check throw. */
+/** Writes the database to the sink in 4096-byte pages. Propagates errors from `sink` and `check`. */
 export function writeDatabase(contents: SnapshotContents, sink: BboltSink, check: ProgressCheck): SnapshotInfo {
   return new DatabaseWriter(contents, sink, check).run();
 }
 
-/** Describes a snapshot of `sizeBytes` that has these tables, and records up to the revision `lastMain`. */
+/**
+ * Builds the SnapshotInfo for a snapshot of `sizeBytes` with these tables and with records up to revision `lastMain`.
+ */
 export function snapshotInfoOf(
   contents: Pick<SnapshotContents, "scan">,
   lastMain: number,
@@ -98,7 +103,7 @@ export function snapshotInfoOf(
   };
 }
 
-/** The rows of "meta" as a bbolt file has them, by their keys as latin1. */
+/** Returns the rows of "meta" as they appear in a bbolt file, keyed by their keys as latin1 strings. */
 function metaOf(contents: Pick<SnapshotContents, "scan">): Map<string, Uint8Array> {
   const rows = new Map<string, Uint8Array>([[STORAGE_VERSION, Buffer.from(DEFAULT_STORAGE_VERSION)]]);
   contents.scan("meta", (key, value) => rows.set(Buffer.from(key).toString("latin1"), Uint8Array.from(value)));
@@ -133,7 +138,7 @@ class DatabaseWriter implements RecordVisitor {
     return snapshotInfoOf(this.#contents, this.#lastMain, this.#writer.finish());
   }
 
-  /** Called by the scan of the records. */
+  /** Writes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const keyEnd = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
     this.#put(this.#revisionKey, keyEnd, bytes, start, end);
@@ -142,9 +147,8 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   /**
-   * Writes a small table. Rows with stand-ins for long names (long-auth-name-key.ts) are written under their names, in the
-   * order of those. Where a name is too long for the file as well, its row is written under the stand-in, which sorts
-   * after all names.
+   * Writes a metadata table. Rows with hashed keys (long-auth-name-key.ts) are written under their full names, in name
+   * order. If a name is too long for bbolt as well, the row keeps its hashed key, which sorts after all names.
    */
   #writeTable(table: Table): void {
     const named: [name: Uint8Array, value: Uint8Array][] = [];
@@ -169,7 +173,10 @@ class DatabaseWriter implements RecordVisitor {
     for (const [key, value] of nameless) this.#put(key, key.length, value, 0, value.length);
   }
 
-  /** Writes the rows at the end of the list whose names come before the key, and removes them from it; null: all. */
+  /**
+   * Pops and writes the rows of `named` (sorted descending) whose names sort before `key`, or all rows if `key` is
+   * null.
+   */
   #writeNamed(named: [name: Uint8Array, value: Uint8Array][], key: Uint8Array | null): void {
     while (named.length > 0) {
       const [name, value] = named.at(-1)!;
@@ -200,8 +207,8 @@ class DatabaseWriter implements RecordVisitor {
 }
 
 /**
- * Takes the contents of a file that is read, in this order: records ascending, then the rows of the tables. All bytes
- * are borrowed until return.
+ * Receives the contents of a snapshot: first the records in ascending order, then the table rows. All bytes are
+ * borrowed until the method returns.
  */
 export interface SnapshotTarget {
   addRecord(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void;
@@ -209,10 +216,10 @@ export interface SnapshotTarget {
 }
 
 /**
- * Reads a database into the target. The rows that state its applied index and term come last of all, so that an
- * unfinished target has none.
- * @param path names the file in errors.
- * @throws SnapshotDamagedError; what source and target throw.
+ * Reads a bbolt database into the target. The rows with the applied index and term come last, so that an incomplete
+ * target has neither.
+ * @param path the file name to report in errors.
+ * @throws SnapshotCorruptError, and errors from `source` and `target`.
  */
 export function readDatabase(path: string, source: BboltSource, target: SnapshotTarget): void {
   try {
@@ -276,7 +283,7 @@ class DatabaseReader {
     });
   }
 
-  /** Checks the record of the current revision; returns what is wrong with it, or null. */
+  /** Validates the record of the current revision. Returns a description of the problem, or null if it is valid. */
   #problemOf(bytes: Uint8Array, start: number, end: number): string | null {
     const { main, sub, isTombstone } = this.#revision;
     if (start === end) return isTombstone || sub !== 0 ? "a record without contents" : null;
@@ -284,7 +291,7 @@ class DatabaseReader {
     try {
       view.parse(bytes, start, end, main, sub);
     } catch (error) {
-      // This error means that the bytes are no KeyValue; any other is a mistake of ours.
+      // RecordCorruptError means that the bytes are not a KeyValue. Any other error is a bug.
       if (!(error instanceof RecordCorruptError)) throw error;
       const { cause } = error;
       return `the record is not a KeyValue${cause instanceof MalformedMessage ? `: ${cause.message}` : ""}`;
@@ -335,7 +342,7 @@ class DatabaseReader {
       this.#failRow("meta", key, "its value is not a revision");
   }
 
-  /** Checks that the record states the name for which its key is a stand-in, or will get one. */
+  /** For a hashed key, or a name long enough to be hashed, checks that the name in the record matches the key. */
   #checkName(table: Table, key: Uint8Array, value: Uint8Array): void {
     const isHashed = isHashedNameKey(table, key);
     if (key.length <= TABLE_KEY_BYTES_MAX && !isHashed) return;
@@ -364,7 +371,7 @@ class DatabaseReader {
   }
 }
 
-/** Reads eight big-endian bytes; null if there are not eight, or the number is not exact. */
+/** Decodes an 8-byte big-endian integer. Returns null if the length is wrong or the value exceeds 2^53 - 1. */
 function numberOf(bytes: Uint8Array): number | null {
   if (bytes.length !== 8) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, 8);

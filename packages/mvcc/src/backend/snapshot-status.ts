@@ -2,7 +2,7 @@
  * The status of a snapshot file, computed as `etcdutl snapshot status` does:
  *
  *     hash       crc32c( for each bucket by name: its name, then for each pair by key: key, value )
- *     revision   main revision of the last record          keys    those whose last record is no tombstone
+ *     revision   main revision of the last record          keys    keys whose last record is not a tombstone
  */
 import { BboltReader, type BboltSource } from "@quorate/bbolt";
 import { crc32c } from "@quorate/crc32c";
@@ -13,14 +13,14 @@ export interface SnapshotStatus {
   readonly hash: number;
   readonly revision: number;
   readonly totalKeys: number;
-  /** Size of the database in the file, without the digest that may follow it. */
+  /** The size of the database in bytes, excluding the digest that may follow it in the file. */
   readonly sizeBytes: number;
-  /** Such as "3.7.0"; empty before etcd 3.6. */
+  /** The storage version, such as "3.7.0". Empty for files from before etcd 3.6. */
   readonly storageVersion: string;
 }
 
 /**
- * Checks the whole file, then reads it. Memory grows with the number of keys.
+ * Validates the whole file, then computes its status. Memory use grows with the number of keys.
  * @throws BboltDamagedError, RecordCorruptError
  */
 export function statusOfSnapshot(source: BboltSource): SnapshotStatus {
@@ -33,7 +33,7 @@ export function statusOfSnapshot(source: BboltSource): SnapshotStatus {
     const holdsRecords = Buffer.from(name).toString("latin1") === "key";
     reader.visit(name, {
       visit: (bytes, keyStart, keyEnd, valueEnd) => {
-        // A value follows its key immediately.
+        // The value directly follows the key, so one call hashes both.
         hash = crc32c(bytes, hash, keyStart, valueEnd);
         if (holdsRecords) counting.take(bytes, keyStart, keyEnd, valueEnd);
         return true;
@@ -63,7 +63,7 @@ class KeyCount {
     }
     const { main, sub, isTombstone } = this.#read(bytes, keyStart, keyEnd);
     this.revision = main;
-    // A record without contents raises the revision after a restore; etcd counts its empty key.
+    // A restore writes an empty record to bump the revision. etcd counts it as a key with an empty name.
     let key = "";
     if (valueEnd > keyEnd) {
       const view = this.#view;
@@ -80,7 +80,7 @@ class KeyCount {
   }
 }
 
-/** The bucket of records has a key that is no revision. */
+/** Thrown when a key in the bucket "key" is not a valid revision. */
 export class SnapshotKeyError extends Error {
   readonly kind = "SnapshotKey";
   constructor(hex: string) {

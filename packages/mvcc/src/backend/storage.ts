@@ -1,19 +1,19 @@
 /**
- * The interface of durable state: one ordered set of records and a few small tables, changed in batches that take
- * effect as a whole or not at all. RevisionStorage (../storage) keeps them on a disk, MemoryStorage in memory for tests
- * and the warm-up; both pass the claims of storage-suite.ts and snapshot-suite.ts.
+ * The interface to durable state: an ordered set of records and a few small metadata tables, changed in atomic batches.
+ * RevisionStorage (../storage) implements it on disk, and MemoryStorage in memory for tests and the JIT warm-up.
+ * storage-suite.ts and snapshot-suite.ts are its conformance tests.
  *
- * Invariants that every implementation keeps:
- *  - reads see whole batches only: before `done` the state before (or, at the implementation's choice, already the new
- *    one), from `done(null)` on the new one;
- *  - after `done(error)` of a commit nothing is ever committed again. A failed sync is not retried: the operating
- *    system reports it once and then takes the lost pages for clean. Reads go on. The one exception is
- *    {@link StorageFullError}, with which no sync has failed and nothing has changed;
- *  - a read returns the bytes that were committed, or throws {@link StorageCorruptError}.
+ * Invariants of every implementation:
+ * - Reads never see a partial batch. Before `done` they see the old or the new state; from `done(null)` on, the new
+ *   state.
+ * - After a commit fails, nothing is committed again, but reads continue. A failed fsync is not retried, because the OS
+ *   reports the error once and then marks the lost pages clean. The only exception is {@link StorageFullError}, where
+ *   no fsync has failed and nothing has changed.
+ * - A read returns the committed bytes or throws {@link StorageCorruptError}.
  */
 import { NO_BYTES } from "@quorate/platform";
 
-/** The small tables, by etcd's names for its buckets (the records are etcd's bucket "key"). */
+/** The metadata tables, named after etcd's buckets. The records correspond to etcd's bucket "key". */
 export const TABLES = [
   "meta",
   "lease",
@@ -26,77 +26,89 @@ export const TABLES = [
   "cluster",
 ] as const;
 
-/** The table "stamps" (revision-metadata.ts) is Quorate's own. No bbolt file has it, and it counts neither in sizes nor in hashes. */
+/**
+ * The table "stamps" (revision-metadata.ts) is specific to Quorate. It is excluded from bbolt files, sizes and hashes.
+ */
 export type Table = (typeof TABLES)[number] | "stamps";
 
 /**
- * The longest key a small table takes. The only keys whose length a client chooses are user and role names; for longer
- * ones see long-auth-name-key.ts.
+ * The maximum key size in a metadata table. Clients control only the length of user and role names;
+ * long-auth-name-key.ts handles longer ones.
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
-/** What a record counts besides its bytes: as much as its key and its place in a page take in etcd's database. */
+/** The overhead counted per record, in bytes. It matches the space of a key and its page entry in etcd's database. */
 export const RECORD_OVERHEAD_BYTES = 32;
 
 export interface Storage {
-  /** A value of a small table, copied; undefined if absent. For the start and for tools, not for hot paths. */
+  /** Returns a copy of a table value, or undefined if absent. Meant for startup and tools, not for hot paths. */
   get(table: Table, key: Uint8Array): Uint8Array | undefined;
-  /** Shows a table in ascending order of its keys. Key and value are borrowed until `visit` returns. */
+  /** Visits a table's rows in ascending key order. Key and value are borrowed until `visit` returns. */
   scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void;
-  /** Points `span` at a committed record, borrowed until the next call of any method. False if it is absent. */
+  /**
+   * Points `span` at a committed record, borrowed until the next method call. Returns false if the record is absent.
+   */
   readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean;
-  /** To be asked once for each read that could wait: true if reads have waited for the disk lately, so that it should be fetched first. */
+  /**
+   * True if recent reads have blocked on the disk, so that the next record should be prefetched. Call it once per read
+   * that could block.
+   */
   shouldFetch(): boolean;
   /**
-   * Has the disk bring a committed record without holding this thread, so that {@link readRecord} finds it in memory. Returns false if
-   * there is nothing to wait for. Otherwise it calls `done` later, whatever came of it, and also if the storage is closed by then.
+   * Prefetches a committed record without blocking this thread, so that {@link readRecord} finds it in memory. Returns
+   * false if no fetch is needed. Otherwise calls `done` later, even if the fetch fails or the storage has been closed.
    */
   fetchRecord(main: number, sub: number, done: () => void): boolean;
   /**
-   * Shows the visitor committed records in ascending order, from (main, sub) on, until it returns false. The bytes are
-   * borrowed until `visit` returns or reads; it may read, but must not commit or scan.
+   * Visits committed records in ascending order from (main, sub) on, until the visitor returns false. The bytes are
+   * borrowed until `visit` returns or reads another record. The visitor may read, but must not commit or scan.
    */
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void;
   /**
-   * Makes the batch durable, as a whole or not at all. One at a time. The batch and everything it refers to are
-   * borrowed until `done`, which is never called synchronously. An empty batch costs nothing. After a failure other
-   * than {@link StorageFullError} every commit reports it again.
+   * Makes the batch durable atomically. Only one commit may run at a time. The batch and its buffers are borrowed until
+   * `done`, which is never called synchronously. An empty batch does no I/O. After any failure other than
+   * {@link StorageFullError}, every later commit reports the same failure.
    */
   commit(batch: StorageBatch, done: (error: Error | null) => void): void;
   /**
-   * Size of the records and rows, with dropped records whose space has not come back yet. It is counted before
-   * compression, so that a quota means the same as at etcd's members, and bounds the size of a backup. As of the last commit.
+   * Returns the size of all records and rows as of the last commit, including dropped records whose space is not yet
+   * reclaimed. Sizes are uncompressed, so that the quota means the same as in etcd and bounds the size of a backup.
    */
   sizeBytes(): number;
-  /** {@link sizeBytes} without the dropped records. */
+  /** Returns {@link sizeBytes} minus the dropped records. */
   sizeInUseBytes(): number;
-  /** The part of {@link sizeBytes} that is no records: the rows of the small tables, and what an empty database counts. */
+  /**
+   * Returns the part of {@link sizeBytes} that is not records: the table rows and the base size of an empty database.
+   */
   tableBytes(): number;
-  /** Bytes that the files take. */
+  /** Returns the size of the files on disk. */
   diskBytes(): number;
   /**
-   * Gives the space of dropped records back now, even where that is not worth the work. Reads and commits go on. A call
-   * while a defragmentation waits or is under way shares it. Closing gives it up, with the code "ECANCELED". After an
-   * error the state is still there and still served, unless the error is a {@link StorageFailedError}.
+   * Reclaims the space of all dropped records, even in files where automatic reclamation would not bother. Reads and
+   * commits continue. Concurrent calls share one defragmentation. Closing the storage cancels it with the code
+   * "ECANCELED". After an error the data is intact and still served, unless the error is a {@link StorageFailedError}.
    */
   defragment(done: (error: Error | null) => void): void;
   /**
-   * Writes the committed state of one moment to a new file.
-   * Reads and commits go on. `done`, which is never called synchronously, gets a description of the state when file and
-   * name are durable, or a {@link SnapshotError}, and then there is no file; the storage goes on either way. Snapshots
-   * and defragmentations wait for each other, in order.
+   * Writes a point-in-time snapshot of the committed state to a new file, while reads and commits continue. `done` is
+   * never called synchronously. It receives a SnapshotInfo once the file and its directory entry are durable, or a
+   * {@link SnapshotError}, in which case no file is left. The storage stays usable either way. Snapshots and
+   * defragmentations run one at a time, in order.
    */
   writeSnapshot(
     path: string,
     done: (error: Error | null, info: SnapshotInfo | null) => void,
     options?: SnapshotOptions,
   ): SnapshotTask;
-  /** Reads from the disk what scans take from memory: the dictionaries of files. Throws {@link StorageCorruptError}. */
+  /**
+   * Verifies the files' compression dictionaries on disk, since scans use cached copies. Throws
+   * {@link StorageCorruptError}.
+   */
   verifyDictionaries?(): void;
-  /** Releases what only commits need, when none are expected for a while. The next commit gets it back. */
+  /** Releases resources that only commits need, for use when the member is idle. The next commit reacquires them. */
   releaseIdleResources(): void;
   /**
-   * Gives up snapshots and defragmentations, waits for other work under way, then releases everything. No method may be
+   * Cancels snapshots and defragmentations, waits for other pending work, then releases all resources. No method may be
    * called afterwards.
    */
   close(done: (error: Error | null) => void): void;
@@ -105,47 +117,55 @@ export interface Storage {
 export type SnapshotRow = TableChange & { readonly value: Uint8Array };
 
 export interface SnapshotOptions {
-  /** Rows that a "bbolt" snapshot has beyond the database's, or in place of those with the same key. They are copied. Default: none. */
+  /**
+   * Extra rows for a "bbolt" snapshot, which override database rows with the same key. They are copied. Default: none.
+   */
   readonly rows?: readonly SnapshotRow[];
   /** Default "durable". */
   readonly lifetime?: SnapshotLifetime;
-  /** Default "bbolt". A storage without files of its own always writes that. */
+  /** Default "bbolt". A storage without a native file format always writes "bbolt". */
   readonly form?: SnapshotForm;
 }
 
-/** A file that is of no use once the process has ended ("process") is not synced, which spares others the wait for the disk. */
+/**
+ * A "process" snapshot is useless after the process exits, so it is not fsynced, which avoids delaying other disk
+ * writes.
+ */
 export type SnapshotLifetime = "durable" | "process";
 
 /**
- * "bbolt" is a file that etcd would open as its database (snapshot-file.ts). "files" packs the storage's own, as they are
- * (../storage/native-snapshot.ts): only a storage of the same format reads it.
+ * "bbolt" is a file that etcd can open as its database (snapshot-file.ts). "files" is an archive of the storage's own
+ * files (../storage/native-snapshot.ts), readable only by a storage of the same format.
  */
 export type SnapshotForm = "bbolt" | "files";
 
-/** The place of a record's bytes: `buffer[start, end)`. Callers keep one and have it refilled. */
+/** The location of a record's bytes: `buffer[start, end)`. Callers reuse one instance across reads. */
 export class RecordSpan {
   buffer: Uint8Array = NO_BYTES;
   start = 0;
   end = 0;
-  /** Its position in the record log; -1 if it was read from storage. */
+  /** The record's position in the record buffer, or -1 if it was read from storage. */
   position = -1;
 }
 
 export interface RecordVisitor {
-  /** Returns false to end the scan. */
+  /** Returns false to stop the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean;
 }
 
-/** One atomic change. It takes effect in this order: records are added, dropped records removed, tables changed. */
+/** An atomic change to storage, applied in this order: add records, remove dropped records, change tables. */
 export interface StorageBatch {
-  /** New records as frames of the record log (record-frame.ts), ascending, greater than every record before. */
+  /** The new records, as frames (record-frame.ts) in ascending order. All are newer than every stored record. */
   readonly regions: readonly RecordRegion[];
   readonly recordCount: number;
   /** Revisions to remove, as pairs (main, sub × 2 + 1 if a tombstone). Absent ones are ignored. */
   readonly drops: Float64Array;
-  /** Records to remove without reading them, each as a {@link StorageCorruptError} of this storage has named them. Default: none. */
+  /**
+   * Records to remove without reading them, as reported by a {@link StorageCorruptError} of this storage. Default:
+   * none.
+   */
   readonly unreadableDrops?: readonly UnreadableDrop[];
-  /** At most one change of each key. */
+  /** The table changes, at most one per key. */
   readonly changes: readonly TableChange[];
 }
 
@@ -154,7 +174,10 @@ export interface UnreadableDrop {
   readonly records: RecordRange;
 }
 
-/** A run of frames: `shared[start, end)`, in shared memory so that a worker can read it in place. */
+/**
+ * Consecutive record frames in `shared[start, end)`. The memory is shared so that a worker thread can read it without
+ * copying.
+ */
 export interface RecordRegion {
   readonly shared: SharedArrayBuffer;
   readonly start: number;
@@ -164,41 +187,40 @@ export interface RecordRegion {
 export interface TableChange {
   readonly table: Table;
   readonly key: Uint8Array;
-  /** null removes the key. */
+  /** The new value, or null to delete the key. */
   readonly value: Uint8Array | null;
 }
 
-/** The state that a snapshot holds. */
+/** Describes the state contained in a snapshot. */
 export interface SnapshotInfo {
-  /** The last entry whose effects it has; it has nothing of later ones. 0 if none. */
+  /** The index of the last Raft entry applied in the snapshot; 0 if none. */
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   /**
-   * The row "confState" of the table meta: the configuration in force at that entry, as etcd's JSON; null if there is
-   * none.
+   * The Raft configuration at that entry, as etcd's JSON from the row "confState" of the table "meta"; null if absent.
    */
   readonly confState: Uint8Array | null;
-  /** The version that the file states for its contents: "3.7.0"; "" if it states none, as for etcd 3.5. */
+  /** The storage version recorded in the file, such as "3.7.0"; "" if there is none, as for etcd 3.5. */
   readonly storageVersion: string;
-  /** The revision of a store opened over it. */
+  /** The revision of a store restored from the snapshot. */
   readonly revision: number;
-  /** Size of the file. */
+  /** The size of the snapshot file, in bytes. */
   readonly sizeBytes: number;
 }
 
-/** A snapshot being written or read. */
+/** A handle to a snapshot that is being written or read. */
 export interface SnapshotTask {
   /**
-   * Gives it up: `done` gets a {@link SnapshotError} with the code "ECANCELED", unless the snapshot is already
+   * Cancels the task: `done` receives a {@link SnapshotError} with the code "ECANCELED", unless the snapshot is already
    * complete.
    */
   cancel(): void;
 }
 
-/** A commit or defragmentation failed and no commit will be accepted again. The process should end. */
+/** A commit or defragmentation failed, and no further commit will be accepted. The process should exit. */
 export class StorageFailedError extends Error {
   readonly kind = "StorageFailed";
-  /** The operating system's name of the failure, such as "ENOSPC" or "EIO"; "" if it has none. */
+  /** The OS error code, such as "ENOSPC" or "EIO"; "" if there is none. */
   readonly code: string;
   constructor(operation: string, detail: string, code = "") {
     super(`storage failed to ${operation}: ${detail}`);
@@ -207,7 +229,7 @@ export class StorageFailedError extends Error {
   }
 }
 
-/** The volume had no space for a commit. The database is as it was before, and the same changes may be committed later. */
+/** The volume had no space for a commit. The database is unchanged, and the same changes may be committed later. */
 export class StorageFullError extends Error {
   readonly kind = "StorageFull";
   /** "ENOSPC" or "EDQUOT". */
@@ -219,7 +241,7 @@ export class StorageFullError extends Error {
   }
 }
 
-/** Defragmentation gave up before it changed anything; the storage goes on as before. */
+/** A defragmentation was aborted before it changed anything. The storage remains usable. */
 export class DefragmentError extends Error {
   readonly kind = "Defragment";
   readonly code: string;
@@ -231,11 +253,12 @@ export class DefragmentError extends Error {
 }
 
 /**
- * A snapshot was not written or not read. Its unfinished file or directory is removed, and nothing else was touched.
+ * Writing or reading a snapshot failed. The incomplete file or directory has been removed, and nothing else was
+ * changed.
  */
 export class SnapshotError extends Error {
   readonly kind = "Snapshot";
-  /** The operating system's name of the failure, or "ECANCELED"; "" if it has none. */
+  /** The OS error code, or "ECANCELED"; "" if there is none. */
   readonly code: string;
   constructor(operation: "read" | "write", path: string, detail: string, code = "") {
     super(`snapshot ${path} was not ${operation === "read" ? "read" : "written"}: ${detail}`);
@@ -244,11 +267,11 @@ export class SnapshotError extends Error {
   }
 }
 
-/** A file that was to become a database is not one of etcd's, or is damaged. The unfinished database is removed. */
+/** A snapshot being restored is corrupt or is not an etcd database. The incomplete database has been removed. */
 export class SnapshotCorruptError extends Error {
   readonly kind = "SnapshotDamaged";
   readonly path: string;
-  /** Where in the file: page and offset, or bucket and key. */
+  /** The location of the corruption in the file: page and offset, or bucket and key. */
   readonly location: string;
   readonly detail: string;
   constructor(path: string, location: string, detail: string) {
@@ -260,7 +283,7 @@ export class SnapshotCorruptError extends Error {
   }
 }
 
-/** The directory was written by another version of the storage format. It was not touched. */
+/** The directory uses a different version of the storage format. It has not been modified. */
 export class StorageVersionError extends Error {
   readonly kind = "StorageVersion";
   constructor(directory: string, found: string, expected: string) {
@@ -271,19 +294,19 @@ export class StorageVersionError extends Error {
   }
 }
 
-/** Main revisions, both included. */
+/** An inclusive range of main revisions. */
 export interface RevisionRange {
   readonly first: number;
   readonly last: number;
 }
 
-/** The place of a record in the order of all records. */
+/** The revision (main, sub) of a record, which determines its order among all records. */
 export interface RecordPosition {
   readonly main: number;
   readonly sub: number;
 }
 
-/** The records at `from` and behind it, and before `until`. */
+/** A half-open range of records: [from, until). */
 export interface RecordRange {
   readonly from: RecordPosition;
   readonly until: RecordPosition;
@@ -297,20 +320,20 @@ export function isInRange(position: RecordPosition, { from, until }: RecordRange
   return comparePositions(from, position) <= 0 && comparePositions(position, until) < 0;
 }
 
-/** The revisions that have a record in the range. It may begin and end in the middle of a transaction. */
+/** Returns the main revisions that overlap the range. The range may start and end in the middle of a transaction. */
 export function revisionsOf({ from, until }: RecordRange): RevisionRange {
   return { first: from.main, last: until.main - (until.sub === 0 ? 1 : 0) };
 }
 
-/** A file of the database does not hold what was written to it. It was not touched. */
+/** A database file is corrupt. The file has not been modified. */
 export class StorageCorruptError extends Error {
   readonly kind = "StorageDamaged";
   readonly path: string;
   readonly offset: number;
   readonly detail: string;
-  /** The revisions that cannot be read, or some of whose records cannot; null if the damage is not in records. */
+  /** The revisions that are partly or entirely unreadable; null if the corruption is not in records. */
   readonly revisions: RevisionRange | null;
-  /** Exactly which records cannot be read: those of whole blocks. Null if that is not known, as in an error from another thread. */
+  /** The exact range of unreadable records, in whole blocks. Null if unknown, as for an error from another thread. */
   records: RecordRange | null = null;
   constructor(path: string, offset: number, detail: string, revisions: RevisionRange | null = null) {
     const hit = revisions === null ? "" : `, in revisions ${revisions.first} to ${revisions.last}`;
@@ -323,7 +346,7 @@ export class StorageCorruptError extends Error {
   }
 }
 
-/** A table key of length 0 or above {@link TABLE_KEY_BYTES_MAX}. */
+/** Thrown for a table key that is empty or longer than {@link TABLE_KEY_BYTES_MAX}. */
 export class TableKeySizeError extends Error {
   readonly kind = "TableKeySize";
   constructor(table: Table, sizeBytes: number) {

@@ -1,8 +1,8 @@
-/** Helpers of the backend's tests: seeded chance, record contents, and scans as readable texts. */
+/** Helpers for the backend's tests: a seeded PRNG, record contents, and scan results as readable strings. */
 import type { Backend } from "../backend.ts";
 import type { Storage } from "../storage.ts";
 
-/** A small seeded generator (mulberry32). */
+/** A small seeded PRNG (mulberry32). */
 export class Rng {
   #state: number;
 
@@ -10,7 +10,7 @@ export class Rng {
     this.#state = seed >>> 0;
   }
 
-  /** Uniform in [0, bound). */
+  /** Returns a uniformly distributed integer in [0, bound). */
   below(bound: number): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let t = this.#state;
@@ -36,7 +36,7 @@ export function put(backend: Backend, main: number, sub: number, text: string, i
   return backend.append(main, sub, isTombstone, bytes, 0, bytes.length);
 }
 
-/** Up to `limit` records from (main, sub) on as "main/sub text", with a "t" behind the revision of tombstones. */
+/** Returns up to `limit` records from (main, sub) on as "main/sub text". A tombstone's revision has the suffix "t". */
 export function collect(
   from: Backend | Storage,
   main = 0,

@@ -1,6 +1,6 @@
 /**
- * The backend as one would write it without regard to speed or crashes: a list of all changes ever made. A mark
- * remembers how long the list was, so the state at a mark is the list replayed up to there.
+ * A simple reference model of the backend for tests: a list of all changes ever made. A HistoryPoint stores the length
+ * of the list at some moment, and the state at that point is the list replayed up to that length.
  */
 import type { Table } from "../storage.ts";
 import { type Rng, recordText, revisionName } from "./records.ts";
@@ -21,7 +21,7 @@ export interface HistoryPoint {
   readonly length: number;
   readonly index: number;
   readonly term: number;
-  /** The newest revision up to this mark. */
+  /** The newest revision at this point. */
   readonly main: number;
   readonly sub: number;
 }
@@ -60,7 +60,7 @@ export class ReferenceBackend {
     this.#flushed = point;
   }
 
-  /** Goes back to the last flushed mark, and returns it. */
+  /** Simulates a crash: rolls back to the last flushed point and returns it. */
   crashed(): HistoryPoint {
     this.#history.length = this.#flushed.length;
     this.#sealed = this.#flushed;
@@ -87,7 +87,10 @@ export class ReferenceBackend {
       .map((record) => recordText(record.main, record.sub, record.isTombstone, record.bytes));
   }
 
-  /** A table at the mark as "key=value" in hex, sorted; with the index and term in "meta" as the backend adds them. */
+  /**
+   * Returns a table at `point` as sorted "key=value" hex strings. "meta" includes the index and term that the backend
+   * adds.
+   */
   table(table: Table, point: HistoryPoint): string[] {
     const entries = new Map<string, string>();
     for (const operation of this.#history.slice(0, point.length)) {

@@ -1,6 +1,6 @@
 /**
- * The claims about snapshots that RevisionStorage must meet, on a simulated disk and in threads alike: a whole database
- * out as a bbolt file and in again, and what is refused on the way.
+ * Snapshot conformance tests for RevisionStorage, run both on a simulated disk and with real threads. They cover
+ * exporting a database to a bbolt file, restoring it, and rejecting invalid files.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,19 +21,19 @@ import { collect } from "./records.ts";
 import { batchOf, close, commit, defragment, type StorageHarness } from "./storage-suite.ts";
 
 interface SnapshotHarness extends StorageHarness {
-  /** A path for a snapshot of this name. */
+  /** Returns the path to use for a snapshot with this name. */
   path(name: string): string;
-  /** null if there is none. */
+  /** Returns the file's contents, or null if it does not exist. */
   readFile(path: string): Buffer | null;
   writeFile(path: string, bytes: Uint8Array): void;
   readSnapshot(path: string): { readonly task: SnapshotTask; readonly read: Promise<Storage> };
-  /** Names of the databases that reading snapshots has made and that still exist. */
+  /** Returns the names of the existing databases that were restored from snapshots. */
   createdDatabases(): string[];
 }
 
 type Rows = Readonly<Record<string, string>>;
 
-/** Buckets by name with their pairs as texts of one character a byte. */
+/** The key-value pairs of each bucket, by bucket name, as latin1 strings. */
 type BucketTexts = Readonly<Record<string, Rows>>;
 
 export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness): void {
@@ -320,7 +320,7 @@ export function writeSnapshot(storage: Storage, path: string, options?: Snapshot
   });
 }
 
-/** The reading of a snapshot that `start` begins, with its outcome as a promise. */
+/** Calls `start` to begin restoring a snapshot. Returns the task and a promise of the restored storage. */
 export function startSnapshotRead<Made extends Storage>(
   start: (done: (error: Error | null, storage: Made | null) => void) => SnapshotTask,
 ): { readonly task: SnapshotTask; readonly read: Promise<Made> } {
@@ -328,7 +328,7 @@ export function startSnapshotRead<Made extends Storage>(
   return { task: start((error, storage) => (storage === null ? reject(error) : resolve(storage))), read: promise };
 }
 
-/** An encoded KeyValue of the key "k" whose last change is `main`. */
+/** Returns an encoded KeyValue for the key "k" with mod revision `main`. */
 export function record(main: number, value = "v", create = 1, version = 1): Uint8Array {
   const valueBytes = Buffer.from(value, "latin1");
   const zeroLess = (tag: number, number: number): number[] => (number === 0 ? [] : [tag, ...varint(number)]);
@@ -336,7 +336,7 @@ export function record(main: number, value = "v", create = 1, version = 1): Uint
   return Buffer.concat([Buffer.from(head), Buffer.from([0x2a, ...varint(valueBytes.length)]), valueBytes]);
 }
 
-/** A record of a user or role with nothing but its name. */
+/** Returns an encoded User or Role that has only a name. */
 export function named(name: string): string {
   return Buffer.from([0x0a, ...varint(name.length), ...Buffer.from(name)]).toString("latin1");
 }
@@ -352,7 +352,7 @@ function varint(number: number): number[] {
   return [...bytes, rest];
 }
 
-/** A history key of sub 0, a character a byte. */
+/** Returns the revision key of (main, 0) as a latin1 string. */
 export function revisionKey(main: number): string {
   const key = Buffer.alloc(17);
   key.writeBigUInt64BE(BigInt(main));
@@ -364,7 +364,7 @@ function bigEndian64(number: number): string {
   return revisionKey(number).slice(0, 8);
 }
 
-/** Four records and a row in every table. */
+/** Returns a batch with four records and a row in every table. */
 function sample(): ReturnType<typeof batchOf> {
   const records = [
     ["2/0", record(2)],
@@ -416,7 +416,7 @@ function sampleBuckets(): BucketTexts {
   };
 }
 
-/** The smallest database of etcd's with one record. */
+/** Returns the buckets of a minimal etcd database with one record. */
 export function minimal(): BucketTexts {
   return {
     key: { [revisionKey(2)]: Buffer.from(record(2)).toString("latin1") },
@@ -458,7 +458,7 @@ export function sourceOf(bytes: Buffer): BboltSource {
   };
 }
 
-/** The contents of a file, which is checked first. */
+/** Validates a bbolt file and returns its contents. */
 export function bucketsOf(bytes: Buffer): BucketTexts {
   const reader = new BboltReader(sourceOf(bytes));
   reader.check();

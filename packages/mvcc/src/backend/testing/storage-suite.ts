@@ -1,6 +1,6 @@
 /**
- * The claims every Storage must meet, run over RevisionStorage and MemoryStorage alike. A harness opens one state again and
- * again, so that "reopened" means the same for a directory and for an image.
+ * Conformance tests that every Storage must pass, run against RevisionStorage and MemoryStorage. A harness opens the
+ * same state repeatedly, so that reopening works the same way for a directory and for an in-memory image.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,11 +10,11 @@ import { collect, Rng, recordBytes } from "./records.ts";
 
 export interface StorageHarness {
   open(): Storage;
-  /** Removes what it made. */
+  /** Removes everything that the harness created. */
   dispose(): void;
 }
 
-/** A record to commit: "main/sub" or "main/subt" and its bytes. */
+/** A record to commit: its revision as "main/sub" (with the suffix "t" for a tombstone), and its bytes. */
 type NewRecord = readonly [name: string, bytes: Uint8Array | string];
 
 export function storageSuite(name: string, makeHarness: () => StorageHarness): void {
@@ -410,7 +410,7 @@ export function storageSuite(name: string, makeHarness: () => StorageHarness): v
   });
 }
 
-/** Records as a batch, with changes written as "table key=value". */
+/** Builds a batch from records and from table changes written as "table key=value". */
 export function batchOf(records: readonly NewRecord[], changes: readonly string[] = []): StorageBatch {
   const log = new RecordBuffer(64 * 1024, 0);
   const span = new RecordSpan();
