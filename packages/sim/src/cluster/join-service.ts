@@ -7,7 +7,7 @@ import type { SimNode } from "./node.ts";
 export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's voters");
 
 /** What a machine answers that has no member yet. */
-export const NOT_STARTED = { kind: "unreachable", message: "has not started", isStranger: true } as const;
+export const NOT_STARTED = { kind: "unreachable", message: "has not started", isOtherService: true } as const;
 
 /** A join service keeps nothing between two requests. Without `client`, every new machine answers that it has not started. */
 export function joinServiceAt(
