@@ -258,7 +258,7 @@ class WaitingTokens {
   }
 
   #evict(): void {
-    const heaviest = this.#sources.most();
+    const heaviest = this.#sources.heaviestHolder();
     const index = this.#waiting.findIndex(({ source }) => source === heaviest);
     const [longest] = this.#waiting.splice(index, 1);
     this.#sources.change(heaviest, -1);

@@ -99,7 +99,7 @@ export {
   DataDirectoryError,
   decodeIdentity,
   isDatabaseCorruption,
-  type MemberParts,
+  type MemberResources,
   membersAtLogEnd,
   openMember,
   type Platform,

@@ -116,7 +116,7 @@ export interface MemberView {
   readonly walWriter: Pick<WalWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** The observers that have lines to this member. */
-  readonly observerStreams: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
+  readonly replicationSender: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
   /** An observer's lines to the members; null at a member of the cluster. */
   readonly upstream: Pick<
     Upstream,

@@ -53,7 +53,7 @@ import { RequestScheduler } from "./responses/request-scheduler.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
-import type { MemberParts } from "./startup/open-member.ts";
+import type { MemberResources } from "./startup/open-member.ts";
 import { noSpaceRequest } from "./state-machine/alarms.ts";
 import { MemberHalted } from "./state-machine/corruption-tracker.ts";
 import { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
@@ -124,7 +124,7 @@ export class Member implements MemberView {
   readonly outgoingSnapshots: OutgoingSnapshots;
   readonly walWriter: WalWriter;
   readonly network: PeerNetwork;
-  readonly observerStreams: ReplicationSender;
+  readonly replicationSender: ReplicationSender;
   readonly upstream: Upstream | null;
   readonly #callbacks: MemberCallbacks;
   readonly #initialPeers: readonly ClusterMember[];
@@ -155,9 +155,9 @@ export class Member implements MemberView {
    * Makes the parts in the order in which a write passes them from the log on, then those that reads, other members and a leader
    * need. A part reaches those made after it through its owner's callbacks.
    */
-  constructor(opened: MemberParts, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
-    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint: indexFile } = opened;
-    const { clusterId } = opened.state.membership;
+  constructor(resources: MemberResources, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
+    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint } = resources;
+    const { clusterId } = resources.state.membership;
     const { clock, timers } = options;
     const electionMs = options.electionTicks * options.heartbeatMs;
     const requestTimeoutMs = 5000 + 2 * electionMs;
@@ -170,26 +170,29 @@ export class Member implements MemberView {
     this.ids = ids;
     this.counters = counters;
     this.#callbacks = callbacks;
-    this.#initialPeers = opened.initialPeers;
+    this.#initialPeers = resources.initialPeers;
     this.#intervals = new Intervals(timers);
 
     // An entry is written into the log, committed, and applied to the state.
-    const walWriter = new WalWriter(wal, opened.markerIndex, (error) => callbacks.failed(error));
+    const walWriter = new WalWriter(wal, resources.markerIndex, (error) => callbacks.failed(error));
     this.walWriter = walWriter;
     const state = new StateMachine(
-      opened.state,
-      { wal, logStorage, walWriter, databases, indexCheckpoint: indexFile, counters },
+      resources.state,
+      { wal, logStorage, walWriter, databases, indexCheckpoint, counters },
       options,
       this.#stateMachineCallbacks(),
     );
     this.state = state;
-    const volumes = new VolumeMonitor({ ...opened.volumePaths, wal, state, measured: () => this.#measured() }, options);
+    const volumes = new VolumeMonitor(
+      { ...resources.volumePaths, wal, state, measured: () => this.#measured() },
+      options,
+    );
     this.volumes = volumes;
     const alarmOf = (id: bigint): Uint8Array => this.proposals.ownEntry(RaftOp.Alarm, noSpaceRequest(id));
     this.#spaceGuard = new DiskSpaceGuard({ memberId, state, volumes, alarmOf }, options);
     const consensus = new Consensus(
       {
-        raft: opened.raft,
+        raft: resources.raft,
         storage: logStorage,
         wal: walWriter,
         callbacks: this.#consensusCallbacks(),
@@ -242,7 +245,7 @@ export class Member implements MemberView {
       { ...options, clusterId },
       {
         stateReplaced: (old) => this.#stateReplaced(old),
-        diverged: opened.isObserver ? null : (error) => this.#withdraw(error),
+        diverged: resources.isObserver ? null : (error) => this.#withdraw(error),
       },
     );
     this.#peers = new PeerManager(
@@ -253,7 +256,7 @@ export class Member implements MemberView {
         outgoing: this.outgoingSnapshots,
         installation: this.#installation,
         network: (networkCallbacks) => {
-          if (!opened.isObserver) return peerDeps.network(networkCallbacks, this);
+          if (!resources.isObserver) return peerDeps.network(networkCallbacks, this);
           const link = peerDeps.upstream;
           assert(link !== undefined, "an observer has a link to the members");
           const upstreamDeps = {
@@ -297,9 +300,9 @@ export class Member implements MemberView {
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
     // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
-    const limits = opened.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
+    const limits = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
-    this.observerStreams = new ReplicationSender(
+    this.replicationSender = new ReplicationSender(
       { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
       options,
     );
@@ -418,7 +421,7 @@ export class Member implements MemberView {
     this.requestScheduler.stop();
     this.permissionRecheck.stop();
     this.#peers.stop();
-    this.observerStreams.stop();
+    this.replicationSender.stop();
     this.#failover.stop();
     this.outgoingSnapshots.stop();
     this.#installation.stop();
@@ -488,7 +491,7 @@ export class Member implements MemberView {
           this.#announce();
         }
         this.#callbacks.flush();
-        this.observerStreams.sendEntries();
+        this.replicationSender.sendEntries();
       },
     };
   }
@@ -507,7 +510,7 @@ export class Member implements MemberView {
       credentialsDropped: (user) => this.#dropCredentials(user),
       permissionsChanged: () => this.#permissionsChanged(),
       hardStateForMarker: () => this.consensus.hardStateForMarker,
-      neededIndex: () => Math.min(this.#peers.neededIndex, this.observerStreams.neededIndex),
+      neededIndex: () => Math.min(this.#peers.neededIndex, this.replicationSender.neededIndex),
       isFollowerInactive: () => this.#peers.isFollowerInactive,
       flushed: () => {
         this.consensus.resume();
@@ -536,7 +539,7 @@ export class Member implements MemberView {
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
     this.#spaceGuard.leaderChanged();
-    this.observerStreams.broadcastStatus();
+    this.replicationSender.broadcastStatus();
     if (role === Role.Leader) return;
     this.leaderLease.deposed();
     this.#leaderTasks.deposed();
@@ -614,7 +617,7 @@ export class Member implements MemberView {
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
-    this.observerStreams.tick();
+    this.replicationSender.tick();
     this.upstream?.tick();
     this.appliedIndexWaiters.expire();
     this.staleness.tick();
@@ -628,9 +631,9 @@ export class Member implements MemberView {
   #sweep(): void {
     const nowMs = this.options.clock.monotonicMs();
     // A proposal that waits for an entry which takes many turns, or behind one, is answered when that is applied, perhaps just now.
-    const { isApplyBlocked: isHeldUp } = this.consensus;
-    if (!isHeldUp && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
-    this.#wasApplyBlocked = isHeldUp;
+    const { isApplyBlocked } = this.consensus;
+    if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
+    this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
     // In this order, so that the leader has heard of the room by which an alarm ends.
     this.spaceQuota.check();

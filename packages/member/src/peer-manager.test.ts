@@ -62,11 +62,11 @@ test("one of several others is not believed that this member was removed, most o
     learnerIds: readonly bigint[],
     removers: readonly bigint[],
   ): boolean => {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
     let isRemoved = false;
     let network: PeerNetworkCallbacks;
-    const parts = {
+    const deps = {
       memberId: SELF.id,
       state: { membership: { members: () => members } },
       network: (callbacks: PeerNetworkCallbacks) => {
@@ -74,9 +74,9 @@ test("one of several others is not believed that this member was removed, most o
       },
     };
     const callbacks = { removed: () => (isRemoved = true) };
-    new PeerManager(parts as never, { log: silentLog, timers: world }, callbacks as never);
+    new PeerManager(deps as never, { log: silentLog, timers: platform }, callbacks as never);
     for (const id of removers) network!.removedFromCluster(id);
-    world.fireNext(Number.POSITIVE_INFINITY);
+    platform.fireNext(Number.POSITIVE_INFINITY);
     return isRemoved;
   };
   assert.equal(removalOf([1n, 2n, 3n], [], [2n]), false);
@@ -95,8 +95,8 @@ test("one of several others is not believed that this member was removed, most o
 });
 
 test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
-  const endsAfter = (history: (others: PeerManager, become: (role: string) => void) => void): boolean => {
-    const world = new ManualPlatform();
+  const endsAfter = (history: (peers: PeerManager, become: (role: string) => void) => void): boolean => {
+    const platform = new ManualPlatform();
     let role = "learner";
     let hasEnded = false;
     const membership = {
@@ -106,27 +106,27 @@ test("a removed learner ends without the last voter's word, unless it was promot
       member: () => (role === "removed" ? undefined : { ...SELF, isLearner: role === "learner" }),
       isRemoved: () => role === "removed",
     };
-    const parts = { memberId: SELF.id, state: { membership }, consensus: { trustLogOf: () => {} }, network: () => {} };
+    const deps = { memberId: SELF.id, state: { membership }, consensus: { trustLogOf: () => {} }, network: () => {} };
     const callbacks = { removed: () => (hasEnded = true) };
-    const others = new PeerManager(parts as never, { log: silentLog, timers: world }, callbacks as never);
-    others.begin([]);
-    history(others, (next) => (role = next));
-    world.fireNext(Number.POSITIVE_INFINITY);
+    const peers = new PeerManager(deps as never, { log: silentLog, timers: platform }, callbacks as never);
+    peers.begin([]);
+    history(peers, (next) => (role = next));
+    platform.fireNext(Number.POSITIVE_INFINITY);
     return hasEnded;
   };
-  const asLearner = endsAfter((others, become) => {
+  const asLearner = endsAfter((peers, become) => {
     become("removed");
-    others.changed({ kind: "remove", id: SELF.id });
+    peers.changed({ kind: "remove", id: SELF.id });
   });
-  const asVoter = endsAfter((others, become) => {
+  const asVoter = endsAfter((peers, become) => {
     become("voter");
-    others.changed({ kind: "promote", id: SELF.id });
+    peers.changed({ kind: "promote", id: SELF.id });
     become("removed");
-    others.changed({ kind: "remove", id: SELF.id });
+    peers.changed({ kind: "remove", id: SELF.id });
   });
-  const bySnapshot = endsAfter((others, become) => {
+  const bySnapshot = endsAfter((peers, become) => {
     become("removed");
-    others.replaced({ members: () => [] } as never);
+    peers.replaced({ members: () => [] } as never);
   });
   assert.deepEqual([asLearner, asVoter, bySnapshot], [true, false, false]);
 });

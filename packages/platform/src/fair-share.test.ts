@@ -34,7 +34,7 @@ test("what is held may have a size", () => {
 
 test("a tally knows who holds the most, and of several the one who came first", () => {
   const tally = new UsageTally();
-  assert.equal(tally.most(), undefined);
+  assert.equal(tally.heaviestHolder(), undefined);
   for (const [holder, by] of [
     ["a", 1],
     ["b", 2],
@@ -42,8 +42,8 @@ test("a tally knows who holds the most, and of several the one who came first", 
     ["a", 1],
   ] as const)
     tally.change(holder, by);
-  assert.equal(tally.most(), "a");
+  assert.equal(tally.heaviestHolder(), "a");
   tally.change("a", -2);
   tally.change("c", 1);
-  assert.equal(tally.most(), "c");
+  assert.equal(tally.heaviestHolder(), "c");
 });

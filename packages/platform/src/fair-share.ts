@@ -46,10 +46,10 @@ export class UsageTally {
   }
 
   /** Whoever holds the most; of several the one who came first. Undefined if nobody holds anything. */
-  most(): unknown {
+  heaviestHolder(): unknown {
     let first: unknown;
-    let most = 0;
-    for (const [holder, held] of this.#held) if (held > most) [first, most] = [holder, held];
+    let heaviestHolder = 0;
+    for (const [holder, held] of this.#held) if (held > heaviestHolder) [first, heaviestHolder] = [holder, held];
     return first;
   }
 }

@@ -22,15 +22,15 @@ test("work that is done at once comes to its end though it has used its pace up"
 });
 
 test("work is done a slice in each turn while there is more, however often it is begun, and not after a stop", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let left = 0;
-  const slices = new SlicedTask(world, () => --left > 0);
+  const slices = new SlicedTask(platform, () => --left > 0);
   const turnsFor = (pieces: number): number => {
     left = pieces;
     slices.begin();
     slices.begin();
     let turns = 0;
-    while (world.runTurn()) turns++;
+    while (platform.runTurn()) turns++;
     return turns;
   };
   assert.deepEqual([turnsFor(3), left, turnsFor(1), slices.isDue], [3, 0, 1, false]);

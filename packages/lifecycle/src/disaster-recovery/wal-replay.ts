@@ -6,7 +6,7 @@
  * acknowledged writes are among them. With them may come a few whose clients were never answered.
  */
 import type { BackupSettings, LogEnd } from "@quorate/health";
-import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
+import { type AppliedState, Member, type MemberOptions, type MemberResources, type PeerNetwork } from "@quorate/member";
 import { assert } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { type Roster, rosterOf } from "../directory/roster.ts";
@@ -42,7 +42,7 @@ export interface CopyContents {
 }
 
 interface Opened {
-  readonly parts: MemberParts;
+  readonly parts: MemberResources;
   readonly locks: readonly { release(): void }[];
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import type { UnmergedWrites } from "@quorate/health";
-import type { Member, MemberParts } from "@quorate/member";
+import type { Member, MemberResources } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SimDisk } from "@quorate/wal/testing";
 import type { Lineage } from "../disaster-recovery/lineage.ts";
@@ -67,7 +67,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     network: { activeSinceMs: (each: bigint) => (connected.has(each) ? 0 : null) },
     options: { ...world, heartbeatMs: 100, electionTicks: 10 },
   } as unknown as Member;
-  const identity = new MemberIdentity({ id, state } as unknown as MemberParts, url, "/data", world);
+  const identity = new MemberIdentity({ id, state } as unknown as MemberResources, url, "/data", world);
   identity.update({ history });
   const [records, interruptions]: [UnmergedWrites[], string[]] = [[], []];
   const monitor = new IdentityMonitor({

@@ -9,7 +9,7 @@
  *    The member reports its position once more when it yields, because it has acknowledged writes until then.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
-import type { Member, MemberParts } from "@quorate/member";
+import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
 import { MoveWitness } from "../address/witness.ts";
@@ -30,7 +30,7 @@ export interface IdentityMonitorOptions {
   readonly member: () => Member;
   readonly inquire: Inquire;
   /** As in MemberParts. */
-  readonly firstPeers: MemberParts["initialPeers"];
+  readonly firstPeers: MemberResources["initialPeers"];
   /** Whether the member updates its peer URL by itself, as with the cluster's own CA. */
   readonly canMove: boolean;
   /** Makes the record durable before it returns. */

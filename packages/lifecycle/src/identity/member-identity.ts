@@ -8,7 +8,7 @@
  * history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";
-import type { ForceNewClusterPlan, MemberParts, Platform } from "@quorate/member";
+import type { ForceNewClusterPlan, MemberResources, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { MARKER_FILES, markerPath } from "../directory/layout.ts";
@@ -50,7 +50,7 @@ export class MemberIdentity {
 
   /** Call when the member's files are open. Begins the history of a new cluster. `canMove`: as in IdentityMonitorOptions. */
   constructor(
-    parts: Pick<MemberParts, "hasBootstrapped" | "id" | "state">,
+    parts: Pick<MemberResources, "hasBootstrapped" | "id" | "state">,
     peerUrl: string,
     dataDirectory: string,
     world: IdentityWorld,

@@ -46,8 +46,8 @@ class FixedConfStorage extends MemoryLogStorage {
 
 /** Member 1 of a group, its log completing writes when told, its owner writing down what it hears. */
 class Fixture implements ConsensusCallbacks, DurableLog {
-  readonly world = new ManualPlatform();
-  readonly counters = new MemberCounters(this.world);
+  readonly platform = new ManualPlatform();
+  readonly counters = new MemberCounters(this.platform);
   readonly storage: FixedConfStorage;
   readonly raft: RawNode;
   readonly consensus: Consensus;
@@ -105,8 +105,8 @@ class Fixture implements ConsensusCallbacks, DurableLog {
         storage: this.storage,
         wal: this,
         callbacks: this,
-        clock: this.world,
-        timers: this.world,
+        clock: this.platform,
+        timers: this.platform,
         log: silentLog,
         ids: new RequestIds(1n, 0),
         requestTimeoutMs: 7000,
@@ -195,7 +195,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
   }
 
   turn(): void {
-    while (this.world.runTurn()) {
+    while (this.platform.runTurn()) {
       // All of it.
     }
   }
@@ -209,7 +209,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
 
   tick(ms: number): void {
     for (let left = ms; left > 0; left -= 100) {
-      this.world.nowMs += 100;
+      this.platform.nowMs += 100;
       this.consensus.tick();
     }
   }
@@ -730,13 +730,13 @@ test("the clock of a leader whose log does not answer stands still", () => {
   fixture.propose("a");
   fixture.turn();
   fixture.tick(900);
-  const lastMs = fixture.world.nowMs;
+  const lastMs = fixture.platform.nowMs;
   assert.equal(fixture.consensus.lastTickMs, lastMs);
   fixture.tick(2000);
   assert.equal(fixture.consensus.lastTickMs, lastMs);
   fixture.durable();
   fixture.tick(100);
-  assert.equal(fixture.consensus.lastTickMs, fixture.world.nowMs);
+  assert.equal(fixture.consensus.lastTickMs, fixture.platform.nowMs);
 });
 
 // covers: WA-11
@@ -755,7 +755,7 @@ test("a leader whose log does not answer is not heard of either when clients wri
   assert.equal(fixture.sent.length, 0);
   fixture.durable();
   fixture.turn();
-  fixture.world.fireNext(fixture.world.nowMs + 10);
+  fixture.platform.fireNext(fixture.platform.nowMs + 10);
   assert.notEqual(fixture.sent.filter((each) => each.type === MessageType.App).length, 0);
 });
 
@@ -791,7 +791,7 @@ test("news of the commit alone waits for the next entries, which tell it too, an
   fixture.durable();
   fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(3) });
   assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2"]);
-  fixture.world.fireNext(fixture.world.nowMs + 2);
+  fixture.platform.fireNext(fixture.platform.nowMs + 2);
   assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2", "@3"]);
 });
 
@@ -967,7 +967,7 @@ test("while an entry takes many turns the log goes on, and what is committed, re
   // Longer than any of them would wait for a leader.
   for (let i = 0; i < 100; i++) {
     fixture.tick(100);
-    assert.ok(fixture.world.runTurn());
+    assert.ok(fixture.platform.runTurn());
   }
   assert.ok(fixture.consensus.isApplyBlocked);
   assert.deepEqual(new Set(fixture.events.slice(4)), new Set(["durable", "apply "]));
@@ -985,7 +985,7 @@ test("a leader in the midst of an entry goes on with its heartbeats, and a follo
   const oneTurn = (type: MessageType, from: NodeId, fields: Partial<Message>): MessageType[] => {
     fixture.sent.length = 0;
     fixture.consensus.step(Object.assign(new Message(type, 1n, from), fields));
-    for (let i = 0; i < 3; i++) fixture.world.runTurn();
+    for (let i = 0; i < 3; i++) fixture.platform.runTurn();
     while (fixture.saves.length > 0) fixture.durable();
     return fixture.sent.map((each) => each.type);
   };
@@ -1006,7 +1006,7 @@ test("a snapshot that comes in the midst of an entry ends it: nothing is applied
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
   const append = { term: term(1), index: index(0), logTerm: term(0), entries: [entry], commit: index(1) };
   fixture.consensus.step(Object.assign(new Message(MessageType.App, 1n, 2n), append));
-  fixture.world.runTurn();
+  fixture.platform.runTurn();
   while (fixture.saves.length > 0) fixture.durable();
   assert.ok(fixture.consensus.isApplyBlocked);
   fixture.entriesPerTurn = 1;

@@ -208,10 +208,10 @@ export class Consensus {
     this.#timers = options.timers;
     this.#log = options.log;
     this.#counters = options.counters;
-    const ask = (context: Uint8Array): void => this.#raft.readIndex(context);
+    const requestReadIndex = (context: Uint8Array): void => this.#raft.readIndex(context);
     const flush = (): void => this.#callbacks.turnEnded();
-    this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex: ask, flush });
-    this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex: ask, flush });
+    this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
+    this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
     this.#commitNotifier = new CommitNotifier({
       clock: options.clock,
       timers: options.timers,

@@ -151,13 +151,13 @@ export class ReadIndexBatcher {
   }
 
   #sendRequest(round: Round): void {
-    const { ids, clock, requestReadIndex: ask } = this.#options;
+    const { ids, clock, requestReadIndex } = this.#options;
     const context = Buffer.allocUnsafe(8);
     context.writeUInt16BE(ids.high, 0);
     context.writeUIntBE(ids.next(), 2, 6);
     round.contexts.push(context.toString("hex"));
     round.lastTryMs = clock.monotonicMs();
-    ask(context);
+    requestReadIndex(context);
   }
 
   /** Fails the reads that have waited for a leader since `beforeMs` or longer, oldest first. */

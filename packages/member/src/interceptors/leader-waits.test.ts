@@ -84,7 +84,7 @@ test("an observer lets calls wait out a failover, too", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const observer = await cluster.observe("o1");
   cluster.advance(300);
-  cluster.leader.member.observerStreams.stop();
+  cluster.leader.member.replicationSender.stop();
   cluster.settle();
   killLeader(cluster);
   assert.equal(observer.member.consensus.leader, NO_NODE);

@@ -42,7 +42,7 @@ export class RequestBuffer {
     this.#change(buffered, bytes);
     this.#calls.add(buffered);
     while (this.#usedBytes > BUFFER_BYTES_MAX) {
-      const heaviest = this.#connections.most();
+      const heaviest = this.#connections.heaviestHolder();
       let newest = buffered;
       for (const each of this.#calls) if (each.connection === heaviest) newest = each;
       if (buffered.connection === heaviest) newest = buffered;

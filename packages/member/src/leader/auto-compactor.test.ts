@@ -15,14 +15,14 @@ const MINUTE_MS = 60_000;
 
 /** A compactor in a world where one revision is made every minute, from 1 at the start. */
 class Fixture {
-  readonly world = new ManualPlatform();
+  readonly platform = new ManualPlatform();
   /** "minute: revision". */
   readonly compacted: string[] = [];
   isLeader = true;
   /** What proposals come to; "silence": nothing is heard of them. */
   outcome: ErrorKind | null | "silence" = null;
   readonly compactor: AutoCompactor;
-  readonly #startMs = this.world.nowMs;
+  readonly #startMs = this.platform.nowMs;
 
   constructor(mode: string, retention: string) {
     const settings = parseAutoCompaction(mode, retention) as EtcdCompaction;
@@ -39,18 +39,18 @@ class Fixture {
           handler.applied(null as unknown as PendingProposal, outcome);
         },
       },
-      { clock: this.world, timers: this.world, log: silentLog },
+      { clock: this.platform, timers: this.platform, log: silentLog },
     );
     this.compactor.start();
   }
 
   get minute(): number {
-    return (this.world.nowMs - this.#startMs) / MINUTE_MS;
+    return (this.platform.nowMs - this.#startMs) / MINUTE_MS;
   }
 
   advance(minutes: number): void {
-    const untilMs = this.world.nowMs + minutes * MINUTE_MS;
-    while (this.world.fireNext(untilMs)) {
+    const untilMs = this.platform.nowMs + minutes * MINUTE_MS;
+    while (this.platform.fireNext(untilMs)) {
       // Until nothing is due.
     }
   }
@@ -109,7 +109,7 @@ test("one that nothing is heard of yet is not proposed twice, and a stop ends it
   fixture.advance(60);
   assert.deepEqual(fixture.compacted, ["10: 1"]);
   fixture.compactor.stop();
-  assert.equal(fixture.world.timerCount, 0);
+  assert.equal(fixture.platform.timerCount, 0);
 });
 
 test("nothing is compacted where nothing was written since", () => {

@@ -79,10 +79,10 @@ export class DiskSpaceGuard {
 
   /** On a follower: adds its room to an answer to a heartbeat, if that is little. */
   annotateHeartbeatResponse(response: Message): void {
-    const { headroomBytes: roomBytes, measuredIndex } = this.#deps.volumes;
-    if (roomBytes >= LOW_HEADROOM_BYTES) return;
+    const { headroomBytes, measuredIndex } = this.#deps.volumes;
+    if (headroomBytes >= LOW_HEADROOM_BYTES) return;
     response.index = toIndex(measuredIndex);
-    response.rejectHint = toIndex(1 + Math.floor(Math.max(0, roomBytes) / KIB));
+    response.rejectHint = toIndex(1 + Math.floor(Math.max(0, headroomBytes) / KIB));
   }
 
   /** On the leader: call with each answer to a heartbeat. */

@@ -45,14 +45,14 @@ function fill(simulated: SimulatedMember, lease: bigint): void {
 
 /** Turns, each of which takes long, while an entry is applied in parts; `act` hears how long that has taken. */
 function applySlowly(simulated: SimulatedMember, act: (passedMs: number) => void): void {
-  const { platform: world, member } = simulated;
+  const { platform, member } = simulated;
   for (let event = 0; !member.state.store.isWriting; event++) turn(simulated, event);
-  const beganMs = world.nowMs;
+  const beganMs = platform.nowMs;
   for (let event = 0; member.state.store.isWriting; event++) {
     turn(simulated, event);
-    act(world.nowMs - beganMs);
+    act(platform.nowMs - beganMs);
   }
-  assert.ok(world.nowMs - beganMs > 10_000);
+  assert.ok(platform.nowMs - beganMs > 10_000);
 }
 
 function turn(simulated: SimulatedMember, event: number): void {

@@ -8,14 +8,14 @@ import { put } from "../snapshots/testing/lagging-follower.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { FastFailover, Leadership } from "./leadership-transfer.ts";
 
-function make(): { world: ManualPlatform; leadership: Leadership; asked: bigint[]; heard: string[] } {
-  const world = new ManualPlatform();
+function make(): { platform: ManualPlatform; leadership: Leadership; asked: bigint[]; heard: string[] } {
+  const platform = new ManualPlatform();
   const asked: bigint[] = [];
   const leadership = new Leadership(
     { transferLeadership: (to) => asked.push(to) },
-    { clock: world, heartbeatMs: 100, electionTicks: 10 },
+    { clock: platform, heartbeatMs: 100, electionTicks: 10 },
   );
-  return { world, leadership, asked, heard: [] };
+  return { platform, leadership, asked, heard: [] };
 }
 
 // covers: RA-22
@@ -31,30 +31,30 @@ test("a transfer ends when the target leads, and not before", () => {
 });
 
 test("a transfer that takes too long is given up", () => {
-  const { world, leadership, heard } = make();
+  const { platform, leadership, heard } = make();
   leadership.changed(1n, true);
   leadership.transfer(2n, 1000, (error) => heard.push(error?.kind ?? "done"));
-  world.nowMs += 999;
+  platform.nowMs += 999;
   leadership.tick();
   assert.deepEqual(heard, []);
-  world.nowMs += 1;
+  platform.nowMs += 1;
   leadership.tick();
   assert.deepEqual(heard, ["TransferFailed"]);
 });
 
 test("times without a leader, and of our own elections, are remembered", () => {
-  const { world, leadership } = make();
-  assert.equal(leadership.leaderlessSinceMs, world.nowMs);
+  const { platform, leadership } = make();
+  assert.equal(leadership.leaderlessSinceMs, platform.nowMs);
   leadership.changed(2n, false);
   assert.equal(leadership.leaderlessSinceMs, null);
   assert.equal(leadership.lastElectedMs, null);
-  world.nowMs += 50;
+  platform.nowMs += 50;
   leadership.changed(0n, false);
-  world.nowMs += 50;
+  platform.nowMs += 50;
   leadership.changed(0n, false);
-  assert.equal(leadership.leaderlessSinceMs, world.nowMs - 50);
+  assert.equal(leadership.leaderlessSinceMs, platform.nowMs - 50);
   leadership.changed(1n, true);
-  assert.equal(leadership.lastElectedMs, world.nowMs);
+  assert.equal(leadership.lastElectedMs, platform.nowMs);
 });
 
 test("a proposal that ran out of time is told the likeliest reason", () => {
@@ -77,9 +77,9 @@ test("a proposal that ran out of time is told the likeliest reason", () => {
     { name: "... and lost it again", leader: 2n, elections: 5001, connected: {}, reason: "TimeoutLeaderFailure" },
   ];
   for (const { name, leader, elections, connected, reason } of table) {
-    const { world, leadership } = make();
+    const { platform, leadership } = make();
     if (elections !== undefined) {
-      world.nowMs = elections;
+      platform.nowMs = elections;
       leadership.changed(1n, true);
     }
     leadership.changed(leader, leader === 1n);
@@ -109,14 +109,14 @@ class Fixture {
   readonly timers: { readonly delayMs: number; readonly fire: () => void }[] = [];
   readonly succession: FastFailover;
 
-  constructor(memberId: bigint, chance = 0) {
+  constructor(memberId: bigint, fraction = 0) {
     const members = [1n, 2n, 3n, 4n, 5n].map((id) => ({ id, isLearner: false }));
     const membership = { voters: () => members, member: (id: bigint) => members.find((each) => each.id === id) };
     this.succession = new FastFailover(
       { memberId, state: { membership }, consensus: this.consensus, leadership: {}, network: {} } as never,
       {
         preVote: true,
-        random: { below: (limit: number) => Math.floor(limit * chance) } as never,
+        random: { below: (limit: number) => Math.floor(limit * fraction) } as never,
         timers: { after: (delayMs: number, fire: () => void) => this.timers.push({ delayMs, fire }) } as never,
         log: silentLog,
       },

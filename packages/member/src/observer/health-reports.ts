@@ -9,10 +9,10 @@ import type { ConnectedObserver } from "./replication-sender.ts";
 const UNREACHED_MAX = 16;
 
 export function observerReportOf(
-  member: Pick<MemberView, "observerStreams" | "isObserver" | "options" | "state" | "upstream">,
+  member: Pick<MemberView, "replicationSender" | "isObserver" | "options" | "state" | "upstream">,
 ): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
   if (member.upstream !== null) return { isObserver: true, upstream: upstreamReportOf(member.upstream, member) };
-  const { observers, disconnected: departed } = member.observerStreams;
+  const { observers, disconnected: departed } = member.replicationSender;
   const listed = [
     ...observers.map((each) => seenOf(each, "open")),
     ...departed.map((each) => seenOf(each, each.isLeaving ? "closed" : "broken")),

@@ -79,7 +79,7 @@ test("an observer takes writes, leases and linearizable reads, and no member cou
   assert.equal(cluster.call(observer, list, MemberListRequest, {}, MemberListResponse).members.length, 3);
   assert.equal(cluster.leader.member.consensus.progress.length, 3);
   assert.deepEqual(
-    cluster.leader.member.observerStreams.observers.map(({ name }) => name),
+    cluster.leader.member.replicationSender.observers.map(({ name }) => name),
     ["o1"],
   );
 });
@@ -105,7 +105,7 @@ test("a member never names its old leader for a term that it has only just enter
   refusal.term = (term + 1) as typeof refusal.term;
   cluster.isLost = () => true;
   follower.member.consensus.step(refusal);
-  follower.member.observerStreams.broadcastStatus();
+  follower.member.replicationSender.broadcastStatus();
   cluster.settle();
   assert.equal(observer.member.consensus.term, term);
 });
@@ -201,7 +201,7 @@ for (const [name, snapshotHoldMs, observerCount] of [
     write(8000);
     for (const { fetchCount, isReady } of observers)
       assert.deepEqual({ fetchCount, isReady }, { fetchCount: 1, isReady: true });
-    assert.equal(cluster.leader.member.observerStreams.neededIndex, cluster.leader.member.consensus.appliedIndex);
+    assert.equal(cluster.leader.member.replicationSender.neededIndex, cluster.leader.member.consensus.appliedIndex);
   });
 }
 
@@ -271,10 +271,10 @@ test("a member sends an observer that stores nothing no more than a window, and 
   const before = member.consensus.appliedIndex;
   cluster.partition(observer);
   for (let i = 0; i < 20; i++) put(cluster, cluster.leader, "v".repeat(500_000));
-  assert.ok(member.observerStreams.neededIndex - before <= 9);
+  assert.ok(member.replicationSender.neededIndex - before <= 9);
   cluster.advance(11_000);
-  assert.deepEqual(member.observerStreams.observers, []);
-  assert.equal(member.observerStreams.neededIndex, Number.POSITIVE_INFINITY);
+  assert.deepEqual(member.replicationSender.observers, []);
+  assert.equal(member.replicationSender.neededIndex, Number.POSITIVE_INFINITY);
 });
 
 test("an observer follows the cluster through the replacement of every member", async () => {
@@ -372,7 +372,7 @@ test("an observer that is ahead of a cluster that was begun again finds that out
 test("a history with more new revisions than new entries does not lead through an observer's position", async () => {
   const { cluster, observer } = await observed({}, 1);
   put(cluster, observer, "1");
-  const historyOf = ({ opened: deps, member }: ClusterMachine) => ({
+  const historyOf = ({ resources: deps, member }: ClusterMachine) => ({
     logStorage: deps.logStorage,
     state: member.state,
   });

@@ -38,7 +38,7 @@ export interface PeerRequests {
   /** Gives the whole database to an observer, or to a member whose own is damaged. Needs no leader. */
   database(request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void;
   /** Takes the lines of observers. */
-  readonly observerStreams: Pick<ReplicationSender, "accept" | "canAccept">;
+  readonly replicationSender: Pick<ReplicationSender, "accept" | "canAccept">;
 }
 
 export interface DatabaseRequest {

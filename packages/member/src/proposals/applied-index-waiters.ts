@@ -46,9 +46,9 @@ export class AppliedIndexWaiters {
 
   /** Call once a turn: ends the waits whose entries are applied. */
   release(): void {
-    const { appliedIndex, isApplyBlocked: isHeldUp } = this.#consensus;
+    const { appliedIndex, isApplyBlocked } = this.#consensus;
     release(this.#waits, appliedIndex);
-    release(this.#briefWaits, isHeldUp ? Number.POSITIVE_INFINITY : appliedIndex);
+    release(this.#briefWaits, isApplyBlocked ? Number.POSITIVE_INFINITY : appliedIndex);
   }
 
   /** Call once a heartbeat: ends the waits that have lasted a second. */

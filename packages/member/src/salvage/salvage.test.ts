@@ -20,7 +20,7 @@ function pushOutOfWal(fixture: SalvageFixture): void {
 /** "gone" and "changed" are written at revisions 2 and 3. The second block has revisions 4 to 6: "changed", "new", and the deletion of "gone". */
 async function withTwoBlocks(
   seed = 1,
-): Promise<{ scene: SalvageFixture; harmed: <Result>(work: () => Result) => Result }> {
+): Promise<{ fixture: SalvageFixture; harmed: <Result>(work: () => Result) => Result }> {
   const fixture = await SalvageFixture.start(seed, { snapshotCount: 20 });
   fixture.put("gone", "1");
   fixture.put("changed", `old ${seed}`);
@@ -32,7 +32,7 @@ async function withTwoBlocks(
   fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from("gone") });
   fixture.flush();
   const end = fixture.disk.contents(path).length;
-  return { scene: fixture, harmed: (work) => fixture.with(path, (bytes) => bytes.fill(0, start, end), work) };
+  return { fixture, harmed: (work) => fixture.with(path, (bytes) => bytes.fill(0, start, end), work) };
 }
 
 test("a block that the WAL still has is taken from there, also when the WAL's beginning is released", async () => {
@@ -79,7 +79,7 @@ for (const isLast of [true, false]) {
 }
 
 test("the checkpoint of the key index names the keys of a lost block, and keeps a deleted key away", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("stop");
   const { loss, contents } = harmed(() => fixture.salvage());
@@ -91,7 +91,7 @@ test("the checkpoint of the key index names the keys of a lost block, and keeps 
 });
 
 test("without a checkpoint the revisions are named, with the warning that keys may have gone back", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("kill");
   const { loss } = harmed(() => fixture.salvage());
@@ -99,7 +99,7 @@ test("without a checkpoint the revisions are named, with the warning that keys m
 });
 
 test("a backup fills a lost block, and the newer writes stay", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   fixture.backUp();
   pushOutOfWal(fixture);
   fixture.put("newer", "1");
@@ -109,7 +109,7 @@ test("a backup fills a lost block, and the newer writes stay", async () => {
 });
 
 test("a key from a backup is doubted if a compaction may have hidden its deletion", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   fixture.backUp();
   fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from("new") });
   pushOutOfWal(fixture);
@@ -120,9 +120,9 @@ test("a key from a backup is doubted if a compaction may have hidden its deletio
 });
 
 test("a backup of another cluster with the same ids is rejected", async () => {
-  const [{ scene: fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
-  other.scene.backUp();
-  const bytes = other.scene.disk.contents(other.scene.backupPaths[0]!);
+  const [{ fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
+  other.fixture.backUp();
+  const bytes = other.fixture.disk.contents(other.fixture.backupPaths[0]!);
   fixture.disk.open("/other.db", "create").write(bytes, 0, bytes.length, 0);
   pushOutOfWal(fixture);
   fixture.end("kill");
@@ -131,7 +131,7 @@ test("a backup of another cluster with the same ids is rejected", async () => {
 });
 
 test("a transaction in the WAL that compares a lost key has its keys named", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   await fixture.restart();
   const success = [{ requestPut: { key: Buffer.from("dependent") } }];
@@ -210,7 +210,7 @@ test("a corrupt record of the WAL costs nothing if the database has it, and only
 });
 
 test("a page that the disk cannot read is a hole like any other", async () => {
-  const { scene: fixture } = await withTwoBlocks();
+  const { fixture } = await withTwoBlocks();
   fixture.end("kill");
   const open = fixture.disk.open.bind(fixture.disk);
   fixture.disk.open = (path, mode) => {
@@ -265,7 +265,7 @@ test("a key stays deleted if the block with its lease's end is lost", async () =
 });
 
 test("a flipped bit in the note of the database's owner keeps no member from starting, and another member's WAL is not used", async () => {
-  const { scene: fixture } = await withTwoBlocks();
+  const { fixture } = await withTwoBlocks();
   fixture.end("kill");
   const path = "/data/member/owner";
   assert.throws(
@@ -298,7 +298,7 @@ function withoutFirstBlock(fixture: SalvageFixture, directory: string, work: (fi
 }
 
 test("two corrupt members that have lost different blocks lose nothing together", async () => {
-  const { scene: fixture, harmed } = await withTwoBlocks();
+  const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("kill");
   withoutFirstBlock(fixture, fixture.copyTo("/donor"), (donor) => {
@@ -309,7 +309,7 @@ test("two corrupt members that have lost different blocks lose nothing together"
 });
 
 test("a key stays deleted if its deletion is in the lost block and the donor has compacted it away", async () => {
-  const { scene: fixture } = await withTwoBlocks();
+  const { fixture } = await withTwoBlocks();
   const path = fixture.paths().find((each) => each.endsWith(".rev"))!;
   const end = fixture.disk.contents(path).length;
   pushOutOfWal(fixture);
@@ -326,17 +326,19 @@ test("a key stays deleted if its deletion is in the lost block and the donor has
 });
 
 test("a corrupt member of another history with the same ids is no donor", async () => {
-  const [{ scene: fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
-  for (const each of [fixture, other.scene]) {
+  const [{ fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
+  for (const each of [fixture, other.fixture]) {
     pushOutOfWal(each);
     each.end("kill");
   }
-  const { loss, usedDonors } = harmed(() => fixture.salvage([], { donors: new Map([["other", other.scene.read()]]) }));
+  const { loss, usedDonors } = harmed(() =>
+    fixture.salvage([], { donors: new Map([["other", other.fixture.read()]]) }),
+  );
   assert.deepEqual([loss!.unnamed.length, usedDonors], [1, []]);
 });
 
 test("a database with the same ids that has nothing in common with the member's is no donor", async () => {
-  const { scene: fixture } = await withTwoBlocks();
+  const { fixture } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("kill");
   const other = await SalvageFixture.start(2, { snapshotCount: 20 });

@@ -229,7 +229,7 @@ class Salvager {
     if (lacksRows || (!isAligned && candidates.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
     // A crash in the middle of a commit may have left a part of the last transaction.
     for (const candidate of candidates)
-      if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.doubt(candidate);
+      if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.taint(candidate);
     let next = appliedIndex + 1;
     for (const entry of log.entries.filter(({ index }) => index > appliedIndex)) {
       if (entry.index > next) replay.diverge({ areRowsLost: true });

@@ -13,7 +13,7 @@ import { covers, type EntryEffects, effectsOf, isOpenEnd, type KeyRange, keyText
 import { keysWithoutLease, RECREATED_TTL_SECONDS } from "./lost-auth-and-leases.ts";
 import type { ScratchState } from "./scratch-state.ts";
 
-type Doubts = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
+type TaintedKeys = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
 
 export class TaintTrackingReplay {
   /** Those of the merged keys that no later entry has overwritten or deleted. */
@@ -27,11 +27,11 @@ export class TaintTrackingReplay {
   /** Leases that were granted here, because a key or a put needs one whose grant may be lost. */
   readonly recreatedLeases: Set<bigint> = new Set();
   readonly #scratch: ScratchState;
-  readonly #keys: Doubts;
+  readonly #keys: TaintedKeys;
   #hasDiverged = false;
   #areRowsLost = false;
 
-  constructor(scratch: ScratchState, keys: Doubts) {
+  constructor(scratch: ScratchState, keys: TaintedKeys) {
     this.#scratch = scratch;
     this.#keys = keys;
     this.losses = new Map(keys.losses);
@@ -51,7 +51,7 @@ export class TaintTrackingReplay {
   }
 
   /** The entry is not applied here, but the state may have only a part of what it did. */
-  doubt(entry: Entry): void {
+  taint(entry: Entry): void {
     for (const key of this.#writtenKeys(effectsOf(entry))) this.uncertainKeys.add(key);
   }
 
@@ -59,13 +59,13 @@ export class TaintTrackingReplay {
     const effects = effectsOf(entry);
     const { op, conditions, puts, deletes } = effects;
     const written = this.#writtenKeys(effects);
-    const isDoubtful = (range: KeyRange): boolean => this.#isDoubtful(range);
+    const isDoubtful = (range: KeyRange): boolean => this.#isTainted(range);
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
-    const isConditionInDoubt = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
+    const isConditionTainted = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
     // Under authentication a put with a lease needs the permission for the lease's other keys.
     const isUncertain =
-      isConditionInDoubt || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
-    const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasDoubts);
+      isConditionTainted || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
+    const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasTaintedKeys);
     if ((isUncertain && written.length > 0) || mayShiftRevisions) this.#hasDiverged = true;
     const error = this.#scratch.apply(entry);
     const isSettled = !isUncertain && conditions.length === 0 && error === null && op !== RaftOp.Txn;
@@ -79,13 +79,13 @@ export class TaintTrackingReplay {
     }
   }
 
-  get #hasDoubts(): boolean {
+  get #hasTaintedKeys(): boolean {
     return this.#keys.losses.size + this.#keys.unnamed.length > 0;
   }
 
   /** A key that was overwritten since stays doubtful here: its version and its create revision may be wrong. */
-  #isDoubtful({ key, rangeEnd }: KeyRange): boolean {
-    return isSingleKey(rangeEnd) ? this.#keys.isDoubtful(keyText(key)) : this.#hasDoubts;
+  #isTainted({ key, rangeEnd }: KeyRange): boolean {
+    return isSingleKey(rangeEnd) ? this.#keys.isDoubtful(keyText(key)) : this.#hasTaintedKeys;
   }
 
   /** Returns whether a lease was missing. */

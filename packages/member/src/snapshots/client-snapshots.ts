@@ -87,12 +87,12 @@ export class ClientSnapshots {
   open(reader: SnapshotReader): ClientSnapshot {
     const { clock, timers } = this.#options;
     const shared = this.#shared();
-    const copy = shared ?? this.#add();
-    const download = new Download(copy, reader, clock, () => this.#left(copy));
-    copy.downloads.add(download);
+    const snapshot = shared ?? this.#add();
+    const download = new Download(snapshot, reader, clock, () => this.#left(snapshot));
+    snapshot.downloads.add(download);
     if (shared === null) {
-      if (this.#making === null) this.#make(copy);
-      else this.#waiting = copy;
+      if (this.#making === null) this.#make(snapshot);
+      else this.#waiting = snapshot;
     } else if (shared.cut !== null) timers.nextTurn(() => download.made());
     return download;
   }
@@ -109,9 +109,9 @@ export class ClientSnapshots {
   /** A file that has everything applied so far, or will have; null if there is none. */
   #shared(): SnapshotFile | null {
     const appliedIndex = this.#callbacks.appliedIndex();
-    for (const copy of this.#files) {
-      const hasAll = copy === this.#waiting || copy.appliedIndex === appliedIndex;
-      if (hasAll && copy.downloads.size > 0) return copy;
+    for (const snapshot of this.#files) {
+      const hasAll = snapshot === this.#waiting || snapshot.appliedIndex === appliedIndex;
+      if (hasAll && snapshot.downloads.size > 0) return snapshot;
     }
     return null;
   }
@@ -121,9 +121,9 @@ export class ClientSnapshots {
     if (!this.#hasCapacity() && !this.#evictIdle()) {
       throw new TooManySnapshots(`${this.#files.size} snapshots are being made or read already`);
     }
-    const copy = new SnapshotFile();
-    this.#files.add(copy);
-    return copy;
+    const snapshot = new SnapshotFile();
+    this.#files.add(snapshot);
+    return snapshot;
   }
 
   #hasCapacity(): boolean {
@@ -136,49 +136,49 @@ export class ClientSnapshots {
 
   /** Gives up the file whose clients have read nothing for longest. Returns false if all are being read. */
   #evictIdle(): boolean {
-    let silent: SnapshotFile | null = null;
+    let idle: SnapshotFile | null = null;
     let sinceMs = this.#options.clock.monotonicMs() - CLIENT_SNAPSHOT_IDLE_MS;
-    for (const copy of this.#files) {
-      if (copy.file === null || copy.lastReadMs > sinceMs) continue;
-      silent = copy;
-      sinceMs = copy.lastReadMs;
+    for (const snapshot of this.#files) {
+      if (snapshot.file === null || snapshot.lastReadMs > sinceMs) continue;
+      idle = snapshot;
+      sinceMs = snapshot.lastReadMs;
     }
-    if (silent !== null) this.#end(silent, new SnapshotGivenUp());
-    return silent !== null;
+    if (idle !== null) this.#end(idle, new SnapshotGivenUp());
+    return idle !== null;
   }
 
-  #make(copy: SnapshotFile): void {
-    this.#making = copy;
-    copy.appliedIndex = this.#callbacks.appliedIndex();
+  #make(snapshot: SnapshotFile): void {
+    this.#making = snapshot;
+    snapshot.appliedIndex = this.#callbacks.appliedIndex();
     this.#callbacks.whenFlushed(() => {
-      if (this.#isStopped || copy.downloads.size === 0) return this.#written(copy, null, stopped(), null);
+      if (this.#isStopped || snapshot.downloads.size === 0) return this.#written(snapshot, null, stopped(), null);
       const path = this.#databases.outgoingPath();
-      copy.writing = this.#callbacks
+      snapshot.writing = this.#callbacks
         .state()
-        .backend.storage.writeSnapshot(path, (error, cut) => this.#written(copy, path, error, cut), {
+        .backend.storage.writeSnapshot(path, (error, cut) => this.#written(snapshot, path, error, cut), {
           lifetime: "process",
         });
     });
   }
 
-  #written(copy: SnapshotFile, path: string | null, error: Error | null, cut: SnapshotInfo | null): void {
-    copy.writing = null;
+  #written(snapshot: SnapshotFile, path: string | null, error: Error | null, cut: SnapshotInfo | null): void {
+    snapshot.writing = null;
     this.#making = null;
     let failure = error;
     try {
-      if (cut !== null && copy.downloads.size > 0) copy.file = this.#databases.openOutgoing(path!);
+      if (cut !== null && snapshot.downloads.size > 0) snapshot.file = this.#databases.openOutgoing(path!);
     } catch (cause) {
       throwIfBroken(cause);
       failure = cause as Error;
     }
-    if (copy.file !== null) {
-      copy.cut = cut;
-      for (const download of copy.downloads) download.made();
+    if (snapshot.file !== null) {
+      snapshot.cut = cut;
+      for (const download of snapshot.downloads) download.made();
     } else {
       if (path !== null) this.#databases.removeFile(path);
       const isFull = (failure as { code?: string } | null)?.code === "ENOSPC";
-      if (isFull && copy.downloads.size > 0 && this.#evictIdle()) return this.#make(copy);
-      this.#end(copy, failure ?? stopped());
+      if (isFull && snapshot.downloads.size > 0 && this.#evictIdle()) return this.#make(snapshot);
+      this.#end(snapshot, failure ?? stopped());
     }
     const next = this.#waiting;
     this.#waiting = null;
@@ -186,22 +186,22 @@ export class ClientSnapshots {
   }
 
   /** Tells all clients of a file the error, and releases it. */
-  #end(copy: SnapshotFile, error: Error): void {
-    for (const download of [...copy.downloads]) download.fail(error);
-    this.#forget(copy);
+  #end(snapshot: SnapshotFile, error: Error): void {
+    for (const download of [...snapshot.downloads]) download.fail(error);
+    this.#forget(snapshot);
   }
 
   /** A client has released the file. One that is being written takes room, and counts, until the writing has ended. */
-  #left(copy: SnapshotFile): void {
-    if (copy.downloads.size > 0) return;
-    copy.writing?.cancel();
-    if (copy === this.#waiting) this.#waiting = null;
-    if (copy !== this.#making) this.#forget(copy);
+  #left(snapshot: SnapshotFile): void {
+    if (snapshot.downloads.size > 0) return;
+    snapshot.writing?.cancel();
+    if (snapshot === this.#waiting) this.#waiting = null;
+    if (snapshot !== this.#making) this.#forget(snapshot);
   }
 
-  #forget(copy: SnapshotFile): void {
-    assert(copy.downloads.size === 0, "a file that is read is kept");
-    if (this.#files.delete(copy)) copy.file?.close();
+  #forget(snapshot: SnapshotFile): void {
+    assert(snapshot.downloads.size === 0, "a file that is read is kept");
+    if (this.#files.delete(snapshot)) snapshot.file?.close();
   }
 }
 
@@ -235,8 +235,8 @@ class Download implements ClientSnapshot {
   readonly #released: () => void;
   #isReleased = false;
 
-  constructor(copy: SnapshotFile, reader: SnapshotReader, clock: Clock, released: () => void) {
-    this.#copy = copy;
+  constructor(snapshot: SnapshotFile, reader: SnapshotReader, clock: Clock, released: () => void) {
+    this.#copy = snapshot;
     this.#reader = reader;
     this.#clock = clock;
     this.#released = released;

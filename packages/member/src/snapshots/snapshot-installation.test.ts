@@ -138,7 +138,7 @@ test("a snapshot of a version that the next start would refuse is refused, and t
 
 /** Everything goes on until the follower's log is about to be replaced; the write is under way then. */
 function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): void {
-  const { wal } = follower.opened;
+  const { wal } = follower.resources;
   const replace = wal.replaceWithSnapshot.bind(wal);
   let isReplacing = false;
   wal.replaceWithSnapshot = (...args) => {
@@ -169,7 +169,7 @@ test("a stop while a snapshot takes the log's place waits for it and closes what
   cluster.settle();
   assert.deepEqual(stopped, [null]);
   assert.equal(follower.failure, null);
-  assert.equal(follower.opened.wal.lastIndex, follower.member.state.backend.flushedIndex);
+  assert.equal(follower.resources.wal.lastIndex, follower.member.state.backend.flushedIndex);
 });
 
 test("who asks for a flush while a snapshot takes the log's place hears of it when it has", async () => {
@@ -227,10 +227,11 @@ test("whichever step of installing a snapshot is the last, a start has what was 
       const { follower, before } = installing;
       isOver = installing.isOver;
       follower[end]();
-      const world = new ManualPlatform();
-      const member = (await follower.openOver({ clock: world, timers: world }))!;
+      const platform = new ManualPlatform();
+      const member = (await follower.openOver({ clock: platform, timers: platform }))!;
       member.start();
-      while (world.runTurn() || follower.disk.pendingCount > 0 || follower.databases.step()) follower.disk.runPending();
+      while (platform.runTurn() || follower.disk.pendingCount > 0 || follower.databases.step())
+        follower.disk.runPending();
       const revision = member.state.store.revision;
       found.add(`${member.consensus.appliedIndex > before ? "after" : "before"} at ${revision}`);
       assert.equal(follower.failure, null, `${steps} ${end}`);

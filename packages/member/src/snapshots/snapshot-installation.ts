@@ -146,7 +146,7 @@ export class SnapshotInstallation {
    * both have happened. Nothing may be saved or applied in between.
    */
   install({ metadata }: Snapshot, hardState: HardState, done: () => void): void {
-    const { consensus, walWriter: logWriter, state, counters } = this.#deps;
+    const { consensus, walWriter, state, counters } = this.#deps;
     const { log, clock } = this.#options;
     const startedMs = clock.monotonicMs();
     log.info("applying snapshot", {
@@ -156,8 +156,8 @@ export class SnapshotInstallation {
     const received = this.#take(metadata);
     state.abandon();
     counters.isInstalling = true;
-    const mark = { ...metadata, confState: Buffer.from(confStateJson(metadata.confState)) };
-    logWriter.replace(mark, hardState, () => {
+    const marker = { ...metadata, confState: Buffer.from(confStateJson(metadata.confState)) };
+    walWriter.replace(marker, hardState, () => {
       const old = state.membership;
       state.replace(received, metadata);
       counters.isInstalling = false;

@@ -99,10 +99,7 @@ export class DatabaseRepair {
   }
 
   /** Asks until one has given its database, which is true, or all have refused or failed to. {@link finish} follows. */
-  async fetch(
-    donors: readonly Donor[],
-    { canRun, waitsForPeers: waitsOn, isCanceled: isCalledOff }: RetryPolicy,
-  ): Promise<boolean> {
+  async fetch(donors: readonly Donor[], { canRun, waitsForPeers, isCanceled }: RetryPolicy): Promise<boolean> {
     const { clock, timers, log } = this.#options.platform;
     const { leastIndex } = this.#options.wal;
     const timeoutMs = canRun ? TIMEOUT_MS / 5 : TIMEOUT_MS;
@@ -118,7 +115,7 @@ export class DatabaseRepair {
         log.warn("another member cannot give its database", { "remote-peer-urls": donor.peerUrls, error: problem });
         open.delete(donor);
       }
-      if (open.size === 0 || isCalledOff()) return false;
+      if (open.size === 0 || isCanceled()) return false;
       const nowMs = clock.monotonicMs();
       if (nowMs - warnedMs >= WARN_INTERVAL_MS) {
         warnedMs = nowMs;
@@ -127,7 +124,7 @@ export class DatabaseRepair {
           { "remote-peer-urls": [...open].flatMap(({ peerUrls }) => peerUrls), "least-index": leastIndex },
         );
       }
-      if (nowMs - startedMs >= timeoutMs && !(waitsOn && open.size === donors.length)) return false;
+      if (nowMs - startedMs >= timeoutMs && !(waitsForPeers && open.size === donors.length)) return false;
       await sleep(timers, POLL_INTERVAL_MS);
     }
   }

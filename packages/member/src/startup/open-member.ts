@@ -67,7 +67,7 @@ export type RaftLimits = Pick<
 >;
 
 /** The opened parts that a member is built from. */
-export interface MemberParts {
+export interface MemberResources {
   readonly id: bigint;
   /** The log is an observer's. */
   readonly isObserver: boolean;
@@ -149,7 +149,7 @@ export function createWal(bootstrap: Bootstrap, directory: string, platform: Pla
  * Takes over the storages. Rejects with {@link DataDirectoryError}, or with the error of the log or the database. After damage
  * both are closed, so that this process can mend them and open them again.
  */
-export async function openMember(options: OpenOptions): Promise<MemberParts> {
+export async function openMember(options: OpenOptions): Promise<MemberResources> {
   const resources: OpenResources = { wal: null, storages: options.storages };
   try {
     return await openTracked(options, resources);
@@ -179,7 +179,7 @@ interface OpenResources {
   storages: readonly Storage[];
 }
 
-async function openTracked(options: OpenOptions, resources: OpenResources): Promise<MemberParts> {
+async function openTracked(options: OpenOptions, resources: OpenResources): Promise<MemberResources> {
   const { settings, databases, memberDirectory, platform } = options;
   const { disk, clock, timers, log, random } = platform;
   const candidates = options.storages
@@ -321,7 +321,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
 }
 
 /** The members once the whole log is applied. Call before the member starts, when the state lacks the last entries. */
-export function membersAtLogEnd({ state, logStorage }: MemberParts, maxLearners: number): ClusterMember[] {
+export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearners: number): ClusterMember[] {
   const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
   const entries = first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
   return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();

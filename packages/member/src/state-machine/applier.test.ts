@@ -50,7 +50,7 @@ class Fixture {
   constructor(simulated: SimulatedMember) {
     this.simulated = simulated;
     this.applier = new Applier(
-      this.simulated.opened.state,
+      this.simulated.resources.state,
       1,
       0,
       this.pace,
@@ -291,7 +291,7 @@ test("a change of the membership that does not fit changes nothing, here or in r
   assert.equal(apply({ kind: "promote", id: 2n }), "MemberNotLearner");
   assert.equal(apply({ kind: "remove", id: 2n }), "ok remove");
   assert.equal(apply({ kind: "add", member: member(2n, "http://b:1") }), "MemberNotFound");
-  assert.deepEqual(fixture.simulated.opened.state.confState.voters, [], "raft heard of a change of node 0");
+  assert.deepEqual(fixture.simulated.resources.state.confState.voters, [], "raft heard of a change of node 0");
 });
 
 // covers: LE-06
@@ -321,13 +321,13 @@ test("users and roles of any name are applied, as on etcd's members, and there a
   const stored = new AuthStore({ put: () => {}, scan: (table, visit) => storage.scan(table, visit) });
   assert.deepEqual([[...stored.users()], [...stored.roles()]], [[long], [long]]);
   assert.match(fixture.apply(RaftOp.AuthUserDelete, AuthUserDeleteRequest.encode({ name: long })), /^ok/);
-  assert.deepEqual([...fixture.simulated.opened.state.auth.users()], []);
+  assert.deepEqual([...fixture.simulated.resources.state.auth.users()], []);
 });
 
 for (const how of ["a put", "a txn"]) {
   test(`a long value is copied over several turns by ${how}, and seen when all of it is there`, async () => {
     const fixture = await Fixture.open();
-    const { store, lessor } = fixture.simulated.opened.state;
+    const { store, lessor } = fixture.simulated.resources.state;
     lessor.grant(300n, 60);
     const put = { key: Buffer.from("k"), value: Buffer.alloc(5_000_001, "0123456789a"), lease: 300n };
     const record = { buffer: new Uint8Array(0), start: 0, end: 0, position: 0 };
@@ -361,10 +361,10 @@ test("a txn of many values that are long together pauses between them", async ()
   fixture.pace.left = 300;
   let turns = 1;
   for (let isDone = fixture.applier.apply(new Entry(EntryType.Normal, term(1), index(1), data)); !isDone; turns++) {
-    assert.equal(fixture.simulated.opened.state.store.revision, 1);
+    assert.equal(fixture.simulated.resources.state.store.revision, 1);
     fixture.pace.left = 300;
     isDone = fixture.applier.resume();
   }
   assert.ok(turns >= 8, `${turns} turns`);
-  assert.equal(fixture.simulated.opened.state.store.revision, 2);
+  assert.equal(fixture.simulated.resources.state.store.revision, 2);
 });

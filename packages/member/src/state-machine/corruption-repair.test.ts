@@ -12,7 +12,7 @@ const FIRST_BLOCK = 128 * 1024;
 const oldValueOf = (key: string): string => `${"the same for all ".repeat(5)}${key}`;
 
 /** A running member with all keys in one transaction, the first few under a lease, whose oldest file is corrupt at `position`. */
-async function corrupted(position: number): Promise<{ scene: SalvageFixture; corruptKeys: string[] }> {
+async function corrupted(position: number): Promise<{ fixture: SalvageFixture; corruptKeys: string[] }> {
   const fixture = await SalvageFixture.start(1);
   fixture.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
   const success = KEYS.map((key, i) => ({
@@ -32,7 +32,7 @@ async function corrupted(position: number): Promise<{ scene: SalvageFixture; cor
   fixture.flush();
   // No block has more.
   const corruptKeys = KEYS.slice(0, 32);
-  return { scene: fixture, corruptKeys };
+  return { fixture, corruptKeys };
 }
 
 function compact(fixture: SalvageFixture): void {
@@ -49,7 +49,7 @@ function valueAt(fixture: SalvageFixture, key: string): string | undefined {
 const damageOf = (fixture: SalvageFixture): string | null => fixture.simulated.member.state.corruption.text;
 
 test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, also for a start after a kill", async () => {
-  const { scene: fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const { fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const [deleted, ...overwritten] = corruptKeys as [string, ...string[]];
   fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
   for (const key of overwritten) fixture.put(key, "new");
@@ -69,7 +69,7 @@ test("a corrupt block is dropped once its keys are overwritten or deleted and co
 });
 
 test("a compaction that needs a corrupt record names its key, leaves a member that starts, and the next one tries again", async () => {
-  const { scene: fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const { fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const kept = corruptKeys[4]!;
   for (const key of corruptKeys) if (key !== kept) fixture.put(key, "new");
   compact(fixture);
@@ -113,13 +113,13 @@ test("a compaction up to a revision before a corrupt block is carried out, and t
 });
 
 test("a corrupt dictionary is not forgotten while its file has records", async () => {
-  const { scene: fixture } = await corrupted(0);
+  const { fixture } = await corrupted(0);
   compact(fixture);
   assert.notEqual(damageOf(fixture), null);
 });
 
 test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
-  const { simulated } = (await corrupted(FIRST_BLOCK + 5)).scene;
+  const { simulated } = (await corrupted(FIRST_BLOCK + 5)).fixture;
   simulated.storage.readRecord = () => {
     throw new StorageCorruptError("simulated", 0, "corrupt");
   };

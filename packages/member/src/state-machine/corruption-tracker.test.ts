@@ -82,7 +82,7 @@ test("an answer in pieces is cut off at the damage, and its client is told why w
   const simulated = await corrupted(100_000);
   const first = simulated.send(`${KV}/Range`, RangeRequest, ALL);
   simulated.settle();
-  assert.deepEqual([first.isCutOff, first.messages], [true, []]);
+  assert.deepEqual([first.wasReset, first.messages], [true, []]);
   assert.deepEqual(statusOf(simulated, simulated.send(`${KV}/Range`, RangeRequest, ALL)), LOST);
   assert.equal(simulated.call(`${KV}/Range`, RangeRequest, { ...ALL, key: key(6) }, RangeResponse).kvs.length, 4);
 });

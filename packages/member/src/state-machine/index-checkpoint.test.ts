@@ -13,7 +13,7 @@ const PATH = "/d/index";
 
 class Fixture {
   readonly disk = new SimDisk({ random: new SeededRandom(1) });
-  readonly world = new ManualPlatform();
+  readonly platform = new ManualPlatform();
   readonly storage = new MemoryStorage();
   readonly backend = new Backend({ storage: this.storage });
   readonly store: Store;
@@ -30,7 +30,7 @@ class Fixture {
   }
 
   get place(): IndexCheckpoint {
-    const { disk, world: timers } = this;
+    const { disk, platform: timers } = this;
     return new IndexCheckpoint({
       disk,
       path: PATH,
@@ -68,7 +68,7 @@ class Fixture {
   }
 
   turns(): void {
-    while (this.world.runTurn()) {
+    while (this.platform.runTurn()) {
       // All of them.
     }
   }
@@ -95,8 +95,8 @@ test("the file is written when enough is new, a slice a turn, and put in place w
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
   fixture.put(61);
   fixture.file.saveIfDue();
-  assert.equal(fixture.world.runTurn(), true);
-  assert.equal(fixture.world.runTurn(), true);
+  assert.equal(fixture.platform.runTurn(), true);
+  assert.equal(fixture.platform.runTurn(), true);
   fixture.file.saveIfDue();
   fixture.turns();
   assert.equal(fixture.disk.exists(PATH), false);
@@ -140,7 +140,7 @@ test("a stop gives up the file being written, at any slice, and writes the prese
     const fixture = new Fixture();
     fixture.put(60);
     fixture.file.saveIfDue();
-    for (let i = 0; i < slices; i++) fixture.world.runTurn();
+    for (let i = 0; i < slices; i++) fixture.platform.runTurn();
     fixture.put(5);
     fixture.flush();
     // The file may have been put in place by that; what was put since is then in a new one.
@@ -239,7 +239,7 @@ test("a quiet member writes the file long before it is due, and a busy one does 
   const fixture = new Fixture();
   const look = () => {
     fixture.file.saveIfQuiet();
-    while (fixture.world.runTurn());
+    while (fixture.platform.runTurn());
     fixture.flush();
     return fixture.releases;
   };

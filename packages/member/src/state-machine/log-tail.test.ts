@@ -16,18 +16,18 @@ test("members keep few large entries in memory, and the leader more of them whil
     cluster.advance(1000);
   };
   write();
-  for (const { opened: parts } of cluster.followers) assert.ok(parts.logStorage.sizeBytes <= 8 * MIB);
+  for (const { resources: parts } of cluster.followers) assert.ok(parts.logStorage.sizeBytes <= 8 * MIB);
 
   const away = cluster.followers[0]!;
   const { store } = away.member.state;
   cluster.partition(away);
   cluster.advance(2000);
   write();
-  assert.ok(cluster.leader.opened.logStorage.sizeBytes > 10 * MIB);
+  assert.ok(cluster.leader.resources.logStorage.sizeBytes > 10 * MIB);
   cluster.reconnect(away);
   cluster.advance(1000);
   assert.equal(away.member.state.store, store, "it needed no snapshot");
   assert.equal(store.revision, cluster.leader.member.state.store.revision);
   write();
-  assert.ok(cluster.leader.opened.logStorage.sizeBytes <= 8 * MIB);
+  assert.ok(cluster.leader.resources.logStorage.sizeBytes <= 8 * MIB);
 });

@@ -13,18 +13,18 @@ import { WriteBehind, type WriteBehindDeps } from "./write-behind.ts";
 const TOO_MANY = 140_000;
 const RECORD = Buffer.alloc(300);
 
-let world: ManualPlatform;
+let platform: ManualPlatform;
 let storage: MemoryStorage;
 let backend: Backend;
 let writeBehind: WriteBehind;
 
 beforeEach(() => {
-  world = new ManualPlatform();
+  platform = new ManualPlatform();
   storage = new MemoryStorage();
   backend = new Backend({ storage });
   const walWriter = { markedIndex: 0, mark: () => {} };
   const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
-  const parts = {
+  const deps = {
     backend,
     walWriter,
     logStorage,
@@ -34,8 +34,8 @@ beforeEach(() => {
   const { flushIntervalMs, flushOperations } = configOf(new Map(), true);
   const options = { flushIntervalMs, flushOperations, snapshotCount: 1e6, snapshotCatchupEntries: 5000 };
   writeBehind = new WriteBehind(
-    parts as unknown as WriteBehindDeps,
-    { ...options, clock: world, timers: world },
+    deps as unknown as WriteBehindDeps,
+    { ...options, clock: platform, timers: platform },
     {
       confState: () => EMPTY_CONF_STATE,
       hardStateForMarker: (): HardState => assert.fail("nothing is marked here"),
@@ -81,7 +81,7 @@ test("an entry that deletes millions of keys makes nobody wait until it is flush
     backend.applied(main, 1);
   }
   assert.ok(main < 1100, `${main} values of 64 KiB`);
-  while (storage.step() || world.fireNext(world.nowMs + 1000)) {
+  while (storage.step() || platform.fireNext(platform.nowMs + 1000)) {
     // All that is under way, and what follows it.
   }
   assert.deepEqual([writeBehind.isLagging, backend.largeEntryBytes], [false, 0]);
@@ -93,8 +93,8 @@ test("who writes little makes the database commit once a second, beside the log'
     backend.append(written + 1, 0, false, RECORD, 0, RECORD.length);
     backend.applied(written, 1);
     writeBehind.applied(RECORD.length);
-    const untilMs = world.nowMs + 10;
-    while (world.fireNext(untilMs)) {
+    const untilMs = platform.nowMs + 10;
+    while (platform.fireNext(untilMs)) {
       // Everything due by then.
     }
     while (storage.step()) commits++;
@@ -128,11 +128,17 @@ test("the more is written, the larger a compaction's slices and the shorter its 
     },
     compactionStep: (budget: number) => {
       budgets.push(budget);
-      beganMs.push(world.nowMs);
+      beganMs.push(platform.nowMs);
       return budgets.length <= steps.length;
     },
   };
-  const options = { batchLimit: 1000, sleepMs: 10, timers: world, log: silentLog, times: new CompactionTimes(world) };
+  const options = {
+    batchLimit: 1000,
+    sleepMs: 10,
+    timers: platform,
+    log: silentLog,
+    times: new CompactionTimes(platform),
+  };
   new CompactionDriver(store as unknown as Store, {
     ...options,
     mayContinue: () => true,
@@ -142,9 +148,9 @@ test("the more is written, the larger a compaction's slices and the shorter its 
   }).run();
   for (const { written } of steps) {
     writtenRecords += written;
-    assert.ok(world.fireNext(world.nowMs + 1000));
+    assert.ok(platform.fireNext(platform.nowMs + 1000));
   }
-  while (world.fireNext(world.nowMs + 1000)) {
+  while (platform.fireNext(platform.nowMs + 1000)) {
     // To the end.
   }
   const seen = steps.map(({ written, pending }, i) => ({
@@ -174,17 +180,17 @@ test("a compaction waits for storage to take what it has dropped, and then goes 
   const driver = new CompactionDriver(store as unknown as Store, {
     batchLimit: 1000,
     sleepMs: 10,
-    timers: world,
+    timers: platform,
     log: silentLog,
-    times: new CompactionTimes(world),
+    times: new CompactionTimes(platform),
     mayContinue: () => writeBehind.acceptsDrops,
     stepped: () => writeBehind.applied(0),
     stuck: assert.ifError,
     finished: () => {},
   });
   driver.run();
-  for (let i = 0; i < 1000; i++) world.fireNext(world.nowMs + 1000);
+  for (let i = 0; i < 1000; i++) platform.fireNext(platform.nowMs + 1000);
   assert.ok(left > TOO_MANY - 60_000, `${TOO_MANY - left} records dropped in one batch`);
 
-  while (left > 0) assert.ok(storage.step() || world.fireNext(world.nowMs + 1000), "nothing goes on");
+  while (left > 0) assert.ok(storage.step() || platform.fireNext(platform.nowMs + 1000), "nothing goes on");
 });

@@ -38,7 +38,7 @@ export class FakeCall implements ServerCall {
   /** How the call ended; code 0 means success. null: it is still open. */
   status: { readonly code: number; readonly message: string } | null = null;
   /** The server has reset the call in the middle of its answer. */
-  isCutOff = false;
+  wasReset = false;
   /** The client reads everything at once. If false, answers stay queued until {@link take}. */
   isReading = true;
   /** Called after each whole message. */
@@ -103,7 +103,7 @@ export class FakeCall implements ServerCall {
   cutOff(): void {
     const source = this.#source;
     this.#isGone = true;
-    this.isCutOff = true;
+    this.wasReset = true;
     this.inbox.close();
     this.#source = null;
     source?.body.released?.();

@@ -12,7 +12,7 @@ export type {
 export { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 export type { Bootstrap } from "../startup/bootstrap.ts";
-export type { MemberParts, RaftLimits } from "../startup/open-member.ts";
+export type { MemberResources, RaftLimits } from "../startup/open-member.ts";
 export { FakeCall } from "./fake-call.ts";
 export { type Deliver, MemoryReplicationStream } from "./memory-replication-stream.ts";
 export {

@@ -215,7 +215,7 @@ export class SimulatedCluster {
     await opening;
     const { readingMs } = this;
     if (readingMs > 0 && identity.kind === "observer") {
-      const { databases } = machine.opened;
+      const { databases } = machine.resources;
       const receive = databases.receive.bind(databases);
       databases.receive = (...given) => void this.platform.after(readingMs, () => receive(...given));
     }
@@ -223,11 +223,11 @@ export class SimulatedCluster {
     this.machines.push(machine);
     machine.member.start();
     const { corruptCheckMs, compactHashCheckMs } = machine.settings;
-    const askHash = this.hashFetcherOf(machine);
+    const fetchHash = this.hashFetcherOf(machine);
     new CorruptionMonitor(machine.member, {
       corruptCheckMs,
       compactHashCheckMs,
-      fetchHash: askHash,
+      fetchHash,
       log: silentLog,
     }).start();
     this.settle();
@@ -274,7 +274,7 @@ export class SimulatedCluster {
         );
         ofObserver.owner = owner;
         this.platform.nextTurn(() => {
-          const feeds = reachedAt(urls)?.member.observerStreams;
+          const feeds = reachedAt(urls)?.member.replicationSender;
           if (feeds?.canAccept === true) ofMember.owner = feeds.accept(ofMember);
           else ofObserver.owner?.closed("connection refused");
         });

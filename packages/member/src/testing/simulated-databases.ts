@@ -176,9 +176,9 @@ export class SimulatedDatabases implements Databases {
   /** Has the storage throw for the revisions that are {@link corruptRevisions} at the time of a read. */
   #injectCorruption(storage: Storage): void {
     const check = (main: number): void => {
-      const { corruptRevisions: rotten } = this;
-      if (rotten === null || main < rotten.first || main > rotten.last) return;
-      const error = new StorageCorruptError("simulated", 0, "rot", rotten);
+      const { corruptRevisions } = this;
+      if (corruptRevisions === null || main < corruptRevisions.first || main > corruptRevisions.last) return;
+      const error = new StorageCorruptError("simulated", 0, "rot", corruptRevisions);
       this.#found(storage, error);
       throw error;
     };

@@ -28,7 +28,7 @@ import type { Bootstrap, WalIdentity } from "../startup/bootstrap.ts";
 import type { ForceNewClusterPlan, Survivor } from "../startup/force-new-cluster.ts";
 import {
   createWal,
-  type MemberParts,
+  type MemberResources,
   openMember,
   type Platform,
   type RaftLimits,
@@ -75,7 +75,7 @@ export interface ProcessPlatform {
   /** Gets each step of the storage's work. Default: `databases.step` takes them. */
   readonly schedule?: (complete: () => void) => void;
   /** Gets the parts before the member is built from them. */
-  readonly opened?: (parts: MemberParts) => void;
+  readonly opened?: (resources: MemberResources) => void;
   /** Hears when corruption is found in the database, and when it is gone. */
   readonly callbacks?: Pick<MemberCallbacks, "corruptionFound" | "corruptionCleared">;
   /** The identity of a member without a log. Default: a member of the new cluster that the settings describe. */
@@ -105,7 +105,7 @@ export class SimulatedMachine {
   readonly #raftLimits: Partial<RaftLimits>;
   readonly #sizes: Pick<Platform, "checkpointSchedule" | "recordMemory">;
   /** What the latest run of the process has opened; null until the first one. */
-  #opened: { readonly member: Member; readonly opened: MemberParts } | null = null;
+  #opened: { readonly member: Member; readonly resources: MemberResources } | null = null;
   /** The error for which the member wants the process to end. */
   failure: Error | null = null;
   isReady = false;
@@ -142,9 +142,9 @@ export class SimulatedMachine {
   }
 
   /** The parts that {@link member} is built from. */
-  get opened(): MemberParts {
+  get resources(): MemberResources {
     assert(this.#opened !== null, "the machine's member has been opened");
-    return this.#opened.opened;
+    return this.#opened.resources;
   }
 
   /** The database in use. */
@@ -182,7 +182,7 @@ export class SimulatedMachine {
     this.failure = null;
     this.isReady = false;
     freeSpaceForStart(this.disk, MEMBER_DIRECTORY, platform.log);
-    const opened = await openMember({
+    const resources = await openMember({
       settings: this.settings,
       storages: this.databases.open(process.schedule),
       databases: this.databases,
@@ -195,7 +195,7 @@ export class SimulatedMachine {
       onForcing: process.onForcing,
     });
     if (run !== this.#run) return null;
-    process.opened?.(opened);
+    process.opened?.(resources);
     const tokens = new SimpleTokens({ clock: platform.clock, random: this.#random, ttlMs: TOKEN_TTL_MS });
     const options: MemberOptions = {
       ...this.settings,
@@ -208,7 +208,7 @@ export class SimulatedMachine {
       ...process.memberOptions,
     };
     const member = new Member(
-      opened,
+      resources,
       options,
       { ...NO_PEERS, ...process.peerDeps },
       {
@@ -226,7 +226,7 @@ export class SimulatedMachine {
         idle: () => {},
       },
     );
-    this.#opened = { member, opened };
+    this.#opened = { member, resources };
     this.methods = new Map(
       allMethods(member, {
         leaderLink: process.leaderLink ?? NO_LEADER_LINK,

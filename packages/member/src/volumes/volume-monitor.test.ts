@@ -316,13 +316,13 @@ test("clients that keep trying under the alarm do not fill the WAL", async () =>
   const { cluster, small } = await withSmallFollower();
   fillUp(small);
   cluster.advance(1000);
-  const { writtenBytes } = small.opened.wal;
+  const { writtenBytes } = small.resources.wal;
   const writer = new Writer(cluster);
   for (let i = 0; i < 20; i++) {
     assert.equal(writer.burst(cluster.leader, 10), 10);
     cluster.advance(100);
   }
-  assert.ok(small.opened.wal.writtenBytes - writtenBytes < MIB / 2);
+  assert.ok(small.resources.wal.writtenBytes - writtenBytes < MIB / 2);
 });
 
 test("once the full member is down and its alarm disarmed, the others go on; it comes back without ending", async () => {

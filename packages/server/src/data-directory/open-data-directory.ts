@@ -40,7 +40,7 @@ import {
   type ForceNewClusterPlan,
   freeSpaceForStart,
   MemberIdFile,
-  type MemberParts,
+  type MemberResources,
   openMember,
   type Platform,
   type WalIdentity,
@@ -55,7 +55,7 @@ import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 export interface OpenedMember {
-  readonly parts: MemberParts;
+  readonly parts: MemberResources;
   readonly locks: readonly DirectoryLock[];
 }
 

@@ -5,9 +5,9 @@ import type { MetricsRegistry } from "./exposition.ts";
 
 export function watchObservers(
   registry: MetricsRegistry,
-  member: Pick<MemberView, "observerStreams" | "id" | "isObserver" | "upstream">,
+  member: Pick<MemberView, "replicationSender" | "id" | "isObserver" | "upstream">,
 ): void {
-  const { observerStreams: feeds, upstream } = member;
+  const { replicationSender: feeds, upstream } = member;
   const gauge = (name: string, help: string, read: () => number | boolean): void =>
     registry.sampled("gauge", name, help, () => Number(read()));
   gauge("quorate_is_observer", "1 if this process only serves, and never votes.", () => member.isObserver);

@@ -20,7 +20,7 @@ import {
   type Bootstrap,
   BootstrapError,
   type Member,
-  type MemberParts,
+  type MemberResources,
   type Platform,
   type WalIdentity,
 } from "@quorate/member";
@@ -186,7 +186,7 @@ export class ObserverController {
   }
 
   /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
-  adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberParts): void {
+  adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberResources): void {
     const { dataDirectory, observes } = this.#config;
     const members = firstPeers.length > 0 ? firstPeers : membership.members();
     const isLearner = members.find((each) => each.id === id)?.isLearner;

@@ -56,7 +56,7 @@ test("every operation that counts as known can be applied", async () => {
     permissionsChanged: told,
   };
   const applier = new Applier(
-    simulated.opened.state,
+    simulated.resources.state,
     1,
     0,
     unlimitedBudget(),

@@ -12,7 +12,7 @@ import { encodeMember, type Member } from "@quorate/membership";
 import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
-import type { MemberParts, Platform } from "../../../member/src/startup/open-member.ts";
+import type { MemberResources, Platform } from "../../../member/src/startup/open-member.ts";
 import { openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";
@@ -114,7 +114,7 @@ function database(path: string, rows: readonly Row[]): void {
 const platform: Platform = { ...machinePlatform(silentLog), segmentBytes: SEGMENT_BYTES };
 
 /** Imports, and opens the result as a start would. */
-async function imported(from: string, check: (parts: MemberParts, to: string) => void): Promise<string> {
+async function imported(from: string, check: (parts: MemberResources, to: string) => void): Promise<string> {
   const to = join(root, `ours${++count}`);
   await importEtcd({ from, to, segmentBytes: SEGMENT_BYTES, log: silentLog });
   const { parts, locks } = await openDataDirectory(configOfDirectory(to), platform, () => {

@@ -16,7 +16,7 @@ import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
-import type { MemberParts } from "../../../member/src/startup/open-member.ts";
+import type { MemberResources } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { readCopy } from "./recovery-source.ts";
@@ -180,7 +180,7 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
 });
 
 /** Opens the directory as a start would, and closes it again. */
-async function opened(check: (parts: MemberParts) => void, walDirectory?: string): Promise<void> {
+async function opened(check: (parts: MemberResources) => void, walDirectory?: string): Promise<void> {
   const neverAsked = (): never => assert.fail("the log says who we are");
   const config = configOfDirectory(target, walDirectory);
   const platform = { ...machinePlatform(silentLog), segmentBytes: SEGMENT_BYTES };

@@ -30,7 +30,7 @@ const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitin
 export function acceptObserverStream(
   request: IncomingMessage,
   response: ServerResponse,
-  feeds: PeerRequests["observerStreams"],
+  feeds: PeerRequests["replicationSender"],
 ): void {
   response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
   const stream = new HttpReplicationStream(response);

@@ -43,7 +43,7 @@ const REPORT: SelfReport = {
 
 /** Answers by the id or revision asked for. */
 const requests: PeerRequests = {
-  observerStreams: { canAccept: false, accept: () => assert.fail("no observer comes") },
+  replicationSender: { canAccept: false, accept: () => assert.fail("no observer comes") },
   versionBody: () => '{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"3.7.0"}',
   members: () => [MEMBER, { ...MEMBER, id: 7n, isLearner: true, name: "" }],
   selfReport: () => REPORT,

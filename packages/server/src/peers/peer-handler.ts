@@ -141,7 +141,7 @@ export class PeerHandler {
   }
 
   #observe({ request, response, respond }: PeerCall): void {
-    const { observerStreams: feeds } = this.#requests;
+    const { replicationSender: feeds } = this.#requests;
     if (feeds.canAccept) acceptObserverStream(request, response, feeds);
     else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
   }

@@ -229,7 +229,7 @@ function unexpected(): never {
 }
 
 const NO_REQUESTS: PeerRequests = {
-  observerStreams: { canAccept: false, accept: unexpected },
+  replicationSender: { canAccept: false, accept: unexpected },
   versionBody: unexpected,
   members: unexpected,
   selfReport: unexpected,

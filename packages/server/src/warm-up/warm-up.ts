@@ -19,7 +19,7 @@ import {
   createWal,
   type Databases,
   Member,
-  type MemberParts,
+  type MemberResources,
   NO_LEADER_LINK,
   openMember,
   type PeerNetwork,
@@ -186,7 +186,7 @@ class MemoryMember {
   readonly member: Member;
   readonly rpc: RpcServer;
 
-  constructor(parts: MemberParts, platform: MemoryPlatform, network: MemoryNetwork) {
+  constructor(parts: MemberResources, platform: MemoryPlatform, network: MemoryNetwork) {
     const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, platform, silentLog);
     const credentials = { tokens: new NoTokens(), passwords: NO_PASSWORDS };
     const deps = { network: (owner: PeerNetworkCallbacks) => network.join(parts.id, owner), fetchVersions: () => {} };
@@ -237,7 +237,7 @@ class MemoryNetwork {
   }
 }
 
-async function openParts(at: number, platform: MemoryPlatform): Promise<MemberParts> {
+async function openParts(at: number, platform: MemoryPlatform): Promise<MemberResources> {
   const memberPlatform = platformOf(platform);
   const members = Array.from({ length: MEMBERS }, (_, i) => {
     const peerUrls = [`http://member-${i}:2380`];

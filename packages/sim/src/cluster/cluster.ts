@@ -3,7 +3,7 @@
  * and learn what happens in it through hooks.
  */
 import type { Exit } from "@quorate/lifecycle";
-import { type Bootstrap, identityOf, type MemberParts, type ProcessPlatform } from "@quorate/member/testing";
+import { type Bootstrap, identityOf, type MemberResources, type ProcessPlatform } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/rpc-calls.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -146,7 +146,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     for (const listener of this.on.opening) listener(node);
   }
 
-  opened(_node: SimNode, parts: MemberParts): void {
+  opened(_node: SimNode, parts: MemberResources): void {
     this.durability.opened(parts);
   }
 

@@ -32,7 +32,7 @@ export class DiskFaultTriggers implements Actor {
   }
 
   started(node: SimNode): void {
-    const { wal } = node.machine.opened;
+    const { wal } = node.machine.resources;
     const save = wal.save.bind(wal);
     wal.save = (entries, ...rest) => {
       // A disk writes one sector whole, so only a longer save can be torn.

@@ -13,7 +13,7 @@ import {
   type Bootstrap,
   MEMBER_DIRECTORY,
   type Member,
-  type MemberParts,
+  type MemberResources,
   type PeerRequests,
   type ProcessPlatform,
   peerRequestsOf,
@@ -62,7 +62,7 @@ export interface SimNodeListener {
   linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
-  opened(node: SimNode, parts: MemberParts): void;
+  opened(node: SimNode, parts: MemberResources): void;
   /** The member, or an action of its supervisor, has failed. Throws if that breaks the `rule`; otherwise the supervisor goes on. */
   failed(node: SimNode, rule: string, error: unknown): void;
   /** The supervisor wants the process to exit. */
@@ -133,7 +133,7 @@ export class SimNode {
   }
 
   get raft(): RawNode {
-    return this.machine.opened.raft;
+    return this.machine.resources.raft;
   }
 
   start(): void {

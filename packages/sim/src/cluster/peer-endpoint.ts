@@ -127,7 +127,7 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   get #clusterId(): bigint {
-    return this.node.machine.opened.state.membership.clusterId;
+    return this.node.machine.resources.state.membership.clusterId;
   }
 
   #identity(): LocalIdentity {

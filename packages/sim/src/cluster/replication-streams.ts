@@ -122,7 +122,7 @@ export class SimReplicationStreams {
     this.#connections.add(connection);
     observerSide.owner = owner;
     this.#send(connection, outbound, () => {
-      const { observerStreams: feeds } = member.node.member;
+      const { replicationSender: feeds } = member.node.member;
       if (feeds.canAccept) memberSide.owner = feeds.accept(memberSide);
       else memberSide.close();
     });

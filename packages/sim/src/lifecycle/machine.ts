@@ -4,7 +4,7 @@
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
-import type { Bootstrap, MemberParts, ProcessPlatform } from "@quorate/member/testing";
+import type { Bootstrap, MemberResources, ProcessPlatform } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
 import { simLeaderLink } from "../cluster/leader-link.ts";
 import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeListener } from "../cluster/node.ts";
@@ -164,7 +164,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
     node.machine.isRemoved = false;
   }
 
-  opened(node: SimNode, parts: MemberParts): void {
+  opened(node: SimNode, parts: MemberResources): void {
     // The server syncs the data directory when it opens a member, since a kill may have preceded the sync of the rename to member/.
     node.disk.syncDirectory(DATA);
     this.server = new MemberServer(this.#fleet, this, parts);

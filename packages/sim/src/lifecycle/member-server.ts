@@ -37,7 +37,7 @@ import {
 } from "@quorate/lifecycle/identity/split-detector";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { membersAtLogEnd } from "@quorate/member";
-import { type Member, type MemberParts, peerRequestsOf } from "@quorate/member/testing";
+import { type Member, type MemberResources, peerRequestsOf } from "@quorate/member/testing";
 import { idText, type Member as Peer } from "@quorate/membership";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { Routing } from "../cluster/peer-endpoint.ts";
@@ -106,7 +106,7 @@ export class MemberServer implements Routing, Caller {
   #savedMemberCache = "";
   #isReady = false;
 
-  constructor(fleet: Fleet<ServerMachine>, machine: ServerMachine, parts: MemberParts) {
+  constructor(fleet: Fleet<ServerMachine>, machine: ServerMachine, parts: MemberResources) {
     this.#fleet = fleet;
     this.#machine = machine;
     this.id = machine.node.id;

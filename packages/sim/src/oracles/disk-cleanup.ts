@@ -39,7 +39,7 @@ export class DiskCleanup implements Actor {
   }
 
   started(node: SimNode): void {
-    const { wal, markerIndex: markedIndex, raft } = node.machine.opened;
+    const { wal, markerIndex: markedIndex, raft } = node.machine.resources;
     const highest = Math.max(wal.lastIndex, this.#written.get(node)?.highest ?? 0);
     const reached = new Map(segmentsOf(node).map((path) => [path, highest]));
     const failed = new Set<string>();

@@ -5,7 +5,7 @@
  *   log says durable ──────▶ DurableLog of the machine ──┐
  *   database says durable ─▶ its flushed index ──────────┴─▶ compared with what each start finds
  */
-import type { MemberParts } from "@quorate/member/testing";
+import type { MemberResources } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
 import type { ClusterView } from "../cluster/hooks.ts";
@@ -73,7 +73,7 @@ export class Durability {
   }
 
   /** Called when a member has opened its parts and done nothing with them yet. */
-  opened(parts: MemberParts): void {
+  opened(parts: MemberResources): void {
     const { id, logStorage, wal } = parts;
     const promised = this.#durable.get(id) ?? {
       log: new DurableLog(),
@@ -107,7 +107,7 @@ export class Durability {
   }
 
   /** The log has everything that it ever reported as durable, except what an unfinished write replaced. */
-  #checkLog({ id, logStorage }: MemberParts, { log, pending, isRepaired }: DurableState): void {
+  #checkLog({ id, logStorage }: MemberResources, { log, pending, isRepaired }: DurableState): void {
     if (pending !== null) log.truncate(pending.firstIndex);
     const { hardState } = logStorage.initialState();
     // Term 0: nothing was ever reported as durable, and the log has only what opening it wrote.
@@ -130,7 +130,7 @@ export class Durability {
   }
 
   /** The database is not older than it was, and each of its records can be read. */
-  #checkDatabase({ id, state }: MemberParts, promised: DurableState): void {
+  #checkDatabase({ id, state }: MemberResources, promised: DurableState): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
     // Rot in the last commit of a manifest looks like a commit that a crash has torn. The log has its entries.
@@ -145,7 +145,7 @@ export class Durability {
     }
   }
 
-  #spyOnLog(wal: MemberParts["wal"], id: NodeId, promised: DurableState): void {
+  #spyOnLog(wal: MemberResources["wal"], id: NodeId, promised: DurableState): void {
     const { log } = promised;
     const save = wal.save.bind(wal);
     wal.save = (entries, hardState, done) => {

@@ -61,7 +61,7 @@ export class FlushAndSnapshotBounds implements Actor {
 
   /** Wraps the snapshot, so that its release checks that the log could have gone on behind it until then. */
   #watched({ raft, machine, name }: SimNode, snapshot: OutgoingSnapshot): OutgoingSnapshot {
-    const { logStorage } = machine.opened;
+    const { logStorage } = machine.resources;
     const { term, snapshot: announced } = snapshot.message;
     const { index } = announced!.metadata;
     const release = (): void => {

@@ -67,7 +67,7 @@ export class LeaderRules implements Actor {
 
   /** Two changes that are both under way can make two majorities without a common member. */
   #checkChanges(node: SimNode, seen: Seen): void {
-    const { logStorage } = node.machine.opened;
+    const { logStorage } = node.machine.resources;
     const storedIndex = logStorage.lastIndex();
     if (storedIndex === seen.storedIndex) return;
     seen.storedIndex = storedIndex;

@@ -82,7 +82,7 @@ export class ObserverRules implements Actor {
         .sort(),
     );
     for (const { name, member } of this.#cluster.runningMembers()) {
-      const listed = String(member.observerStreams.observers.map((each) => each.name).sort());
+      const listed = String(member.replicationSender.observers.map((each) => each.name).sort());
       if (listed === due) continue;
       const detail = `${name} lists [${listed}], due is [${due}]`;
       return { oracle: "observers", rule: "at rest every member knows the observers that run, and no others", detail };

@@ -9,7 +9,7 @@
  *   after every event ──▶ one leader a term; term, commit and applied index never go back; equal state at equal index
  */
 import { RaftRequestView } from "@quorate/api";
-import type { Member, MemberParts } from "@quorate/member/testing";
+import type { Member, MemberResources } from "@quorate/member/testing";
 import {
   type ConfState,
   type Entry,
@@ -35,7 +35,7 @@ interface Watched {
   readonly name: string;
   readonly raft: RawNode;
   readonly member: Member;
-  readonly parts: MemberParts;
+  readonly parts: MemberResources;
   term: number;
   committed: number;
   applied: number;
@@ -85,7 +85,7 @@ export class RaftInvariants implements Actor {
 
   /** Called when the member is about to start. */
   started(node: SimNode): void {
-    const { member, opened: parts } = node.machine;
+    const { member, resources: parts } = node.machine;
     const watched: Watched = {
       node,
       id: parts.id,

@@ -164,7 +164,7 @@ export class MistakenForce implements Actor {
 
   started(node: SimNode): void {
     // A member whose log is empty has nobody to throw out.
-    if (node !== this.#node || !node.machine.opened.isInitialized) return;
+    if (node !== this.#node || !node.machine.resources.isInitialized) return;
     const rule = "--force-new-cluster is refused while another member runs";
     throw this.#cluster.sim.verdict.violate("one-cluster", rule, `${node.name} has started`);
   }

@@ -65,7 +65,7 @@ export class RaftCoverage implements Actor {
 }
 
 function committedTermOf({ machine, raft }: SimNode): number {
-  return machine.opened.logStorage.term(index(raft.committed)) ?? 0;
+  return machine.resources.logStorage.term(index(raft.committed)) ?? 0;
 }
 
 function triggerOf({ type, term, reject, entries, context }: Message): string | undefined {

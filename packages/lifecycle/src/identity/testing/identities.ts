@@ -1,5 +1,5 @@
 /** Member 1 of cluster c on a simulated disk, for tests. */
-import type { MemberParts } from "@quorate/member";
+import type { MemberResources } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
@@ -19,7 +19,7 @@ export function worldOn(disk: SimDisk): IdentityWorld {
 
 /** The member founds its cluster if the disk has no identity file. */
 export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL, canMove = true): MemberIdentity {
-  const state = { membership: { clusterId: 0xcn } } as MemberParts["state"];
+  const state = { membership: { clusterId: 0xcn } } as MemberResources["state"];
   const hasBootstrapped = !disk.exists("/data/member/identity");
   return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", worldOn(disk), canMove);
 }

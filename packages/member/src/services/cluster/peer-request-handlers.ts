@@ -46,8 +46,8 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
     leaseTimeToLive: (id, withKeys, done) => respondTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => respondDowngrade(member, done),
     database: (request, done) => respondDatabase(member, request, done),
-    get observerStreams() {
-      return member.observerStreams;
+    get replicationSender() {
+      return member.replicationSender;
     },
   };
 }

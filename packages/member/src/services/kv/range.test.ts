@@ -285,7 +285,7 @@ test("a client may be slow for as long as it likes, until it is in a compaction'
     call.isReading = false;
     simulated.send(path, RangeRequest, ALL, call);
     simulated.advance(600_000);
-    assert.equal(call.isCutOff || (path === RANGE_STREAM && call.status !== null), false);
+    assert.equal(call.wasReset || (path === RANGE_STREAM && call.status !== null), false);
     put(simulated, "k100", 10);
     simulated.settle();
     compactAll(simulated);
@@ -296,7 +296,7 @@ test("a client may be slow for as long as it likes, until it is in a compaction'
     }
     assert.equal(isCompacted(simulated), false);
     simulated.advance(60_000);
-    if (path === RANGE) assert.equal(call.isCutOff, true);
+    if (path === RANGE) assert.equal(call.wasReset, true);
     else assert.deepEqual(call.status, { code: 14, message: "etcdserver: request timed out" });
     assert.equal(isCompacted(simulated), true);
   }

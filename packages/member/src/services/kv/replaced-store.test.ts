@@ -65,7 +65,7 @@ test("a large answer under way is cut off, and the next is of the new state", as
   call.pull(3);
   install(cluster, follower);
   call.pull(1000);
-  assert.deepEqual([call.isCutOff, call.messages.length], [true, 0]);
+  assert.deepEqual([call.wasReset, call.messages.length], [true, 0]);
   const again = follower.send(RANGE, RangeRequest, all);
   assert.equal(again.status!.code, 0);
 });

@@ -66,7 +66,7 @@ test("a client that reads all answers, though always a little behind, may ask fo
     if (stream.call.queuedBytes > 256_000) stream.call.take(128_000);
     stream.call.messages.length = 0;
   }
-  assert.equal(stream.call.isCutOff, false);
+  assert.equal(stream.call.wasReset, false);
 });
 
 test("a client that has yet to read large events may ask for more", async () => {
@@ -84,7 +84,7 @@ test("a client that has yet to read large events may ask for more", async () => 
   simulated.call("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID: 7n }, LeaseRevokeResponse);
   assert.ok(stream.call.queuedBytes > 10 * MB, "all in one message");
   for (let i = 0; i < 100; i++) stream.sendBytes(createOf());
-  assert.equal(stream.call.isCutOff, false);
+  assert.equal(stream.call.wasReset, false);
 });
 
 test("answers that wait are all counted, and hardly any that have left", () => {
