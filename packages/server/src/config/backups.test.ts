@@ -13,7 +13,7 @@ function configWith(settings: Readonly<Record<string, string>>): Config {
 test("a place is enough: a backup each hour, all of a day, and one a day for thirty", () => {
   assert.equal(configWith({}).backups, null);
   assert.deepEqual(configWith({ "backup-to": "s3://vault/a/" }).backups, {
-    place: "s3://vault/a",
+    destination: "s3://vault/a",
     everyMs: 3_600_000,
     keep: { allMs: 86_400_000, thinned: [{ periodMs: 86_400_000, count: 30 }] },
     settings: { to: "s3://vault/a", every: "1h", keep: "24h,30d" },

@@ -144,7 +144,7 @@ export function configOf(
   fromFile: boolean,
   defaultHost: (towards?: string) => string | null = () => null,
 ): Config {
-  const { settings, builtInCa: authority } = withAddress(given, defaultHost);
+  const { settings, builtInCa } = withAddress(given, defaultHost);
   const values = new SettingValues(settings);
   checkCorruptionIntervals(values);
 
@@ -165,9 +165,9 @@ export function configOf(
     walDirectory: values.textOrNull("wal-dir") ?? `${dataDirectory}/member/wal`,
     ...addresses,
     ...bootstrap,
-    builtInCa: authority,
+    builtInCa,
     tls,
-    peerTls: authority === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },
+    peerTls: builtInCa === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },
     log: logOf(values),
     tracing: tracingOf(values),
     backups: backupsOf(values),
@@ -220,7 +220,7 @@ export function configOf(
     initialCorruptCheck: gates.InitialCorruptCheck,
     corruptCheckMs: values.duration("corrupt-check-time"),
     compactHashCheckMs: gates.CompactHashCheck ? values.duration("compact-hash-check-time") : 0,
-    autoCompaction: autoCompactionOf(values, authority !== null),
+    autoCompaction: autoCompactionOf(values, builtInCa !== null),
     downgradeCheckMs: values.duration("downgrade-check-time"),
     reviewsWatches: values.boolean("recheck-watch-permissions"),
     progressNotifyMs: Math.max(100, values.positiveDuration("watch-progress-notify-interval", 600_000)),

@@ -247,13 +247,13 @@ test("the log tells connections closed for new ones from new ones turned away", 
 
 for (const [limit, most, expected] of [
   // As many clients as etcd has.
-  [400, 32_768, { client: 250, visitors: 8, peer: 48, metrics: 12 }],
-  [1024, 32_768, { client: 874, visitors: 8, peer: 48, metrics: 12 }],
-  [65_536, 32_768, { client: 32_768, visitors: 8, peer: 1024, metrics: 12 }],
-  [1_048_576, Number.POSITIVE_INFINITY, { client: 1_046_426, visitors: 8, peer: 1024, metrics: 12 }],
-  [Number.POSITIVE_INFINITY, 32_768, { client: 32_768, visitors: 8, peer: 1024, metrics: 12 }],
+  [400, 32_768, { client: 250, overflowSlots: 8, peer: 48, metrics: 12 }],
+  [1024, 32_768, { client: 874, overflowSlots: 8, peer: 48, metrics: 12 }],
+  [65_536, 32_768, { client: 32_768, overflowSlots: 8, peer: 1024, metrics: 12 }],
+  [1_048_576, Number.POSITIVE_INFINITY, { client: 1_046_426, overflowSlots: 8, peer: 1024, metrics: 12 }],
+  [Number.POSITIVE_INFINITY, 32_768, { client: 32_768, overflowSlots: 8, peer: 1024, metrics: 12 }],
   // Not enough for all of it.
-  [102, 32_768, { client: 9, visitors: 1, peer: 8, metrics: 2 }],
+  [102, 32_768, { client: 9, overflowSlots: 1, peer: 8, metrics: 2 }],
 ] as const) {
   test(`with ${limit} descriptors and ${most} clients at most there are ${expected.client} places for clients`, () => {
     assert.deepEqual(slotsWithin(limit, most), expected);
@@ -262,7 +262,7 @@ for (const [limit, most, expected] of [
 
 test("however low the limit, connections leave the member the descriptors that it needs itself", () => {
   for (let limit = 102; limit < 3000; limit++) {
-    const { client, visitors: overflowSlots, peer, metrics } = slotsWithin(limit, Number.POSITIVE_INFINITY);
+    const { client, overflowSlots: overflowSlots, peer, metrics } = slotsWithin(limit, Number.POSITIVE_INFINITY);
     assert.equal(limit - client - overflowSlots - peer - metrics, 82 + extraDatabaseFiles(limit));
     assert.ok(Math.min(client, overflowSlots, peer, metrics) > 0);
   }

@@ -63,7 +63,7 @@ export function createLimiters(
       throw new Error(`${message}: it is ${descriptorLimit}, and ${LIMIT_MIN} the least`);
     log.warn(message, { limit: descriptorLimit, "recommended-limit": 2 * RESERVED });
   }
-  const { visitors: overflowSlots, ...slots } = slotsWithin(descriptorLimit, maxClients);
+  const { overflowSlots, ...slots } = slotsWithin(descriptorLimit, maxClients);
   const raise = slots.client === maxClients ? "--max-client-connections" : "the limit of open files (ulimit -n)";
   const limiterOf = (endpoint: Endpoint): ConnectionLimiter =>
     new ConnectionLimiter({
@@ -85,7 +85,7 @@ export function createLimiters(
 export function slotsWithin(
   descriptorLimit: number,
   maxClients: number,
-): Readonly<Record<Endpoint | "visitors", number>> {
+): Readonly<Record<Endpoint | "overflowSlots", number>> {
   const left = descriptorLimit - INTERNAL - extraDatabaseFiles(descriptorLimit);
   const share = Math.min(1, left / (LIMIT_FOR_ALL_SLOTS - INTERNAL));
   const peer = Math.floor(Math.min(PEER_SLOTS_MAX, Math.max(PEER_SLOTS_MIN * share, descriptorLimit / 32)));
@@ -93,7 +93,7 @@ export function slotsWithin(
   const overflowSlots = Math.floor(OVERFLOW_SLOTS * share);
   return {
     client: Math.min(maxClients, left - peer - metrics - overflowSlots),
-    visitors: overflowSlots,
+    overflowSlots,
     peer,
     metrics,
   };

@@ -434,7 +434,7 @@ test("a client that stops in the middle of a TLS handshake makes room for a new 
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,
   );
   const clock = new MachineClock();
-  const options = { endpoint: "client", places: 1, visitors: 0, clock, log: silentLog, advice: {}, patienceMs: 0 };
+  const options = { endpoint: "client", slots: 1, overflowSlots: 0, clock, log: silentLog, advice: {}, graceMs: 0 };
   const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { limiter: new ConnectionLimiter(options) });
   await listener.listen();
   listener.open({ http: answering(sayHere) });

@@ -129,7 +129,7 @@ export async function openServer(
   hooks: ServerHooks,
   listener: OpenedServerListener,
 ): Promise<OpenedServer> {
-  const { world: platform, doors: limiters } = processResourcesOf(wanted, log);
+  const { platform, limiters } = processResourcesOf(wanted, log);
   const { clock } = platform;
   logStart(wanted, log);
   const observes = wanted.observes || hasObserverState(wanted.dataDirectory);
@@ -298,7 +298,7 @@ export async function openServer(
     const serviceDeps = {
       config,
       log,
-      world: platform,
+      platform,
       member,
       client,
       metrics,

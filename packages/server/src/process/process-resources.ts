@@ -25,7 +25,7 @@ const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 export function processResourcesOf(
   config: Config,
   log: ZapLog,
-): { readonly world: Platform; readonly doors: ConnectionLimiters } {
+): { readonly platform: Platform; readonly limiters: ConnectionLimiters } {
   const { isSynced } = config;
   const clock = new MachineClock();
   const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
@@ -41,7 +41,7 @@ export function processResourcesOf(
     log: log.for("member"),
     raftLog: log.for("raft/raft.ts", "raft"),
   };
-  return { world: platform, doors: limiters };
+  return { platform, limiters };
 }
 
 /** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */

@@ -331,7 +331,7 @@ export class RunningServer {
 
   /** The same after {@link open} has failed at the data directory. */
   static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
-    const { world: platform, doors: limiters } = processResourcesOf(config, log);
+    const { platform, limiters } = processResourcesOf(config, log);
     const tls = openTls(config, platform, log.for("tls"));
     return answerProbesDuring(probeListenersOf(config, tls, limiters, platform, log), work);
   }

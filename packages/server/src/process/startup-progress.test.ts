@@ -37,11 +37,11 @@ test("a member says how many others it waits for, and for whom", () => {
 });
 
 test("an observer says what is wrong with each of its lines", () => {
-  const lines = [
+  const connections = [
     { memberId: 1n, urls: ["http://h1:2380"], standing: null, problem: "cluster ID mismatch" },
     { memberId: 2n, urls: ["http://h2:2380"], standing: null, problem: "" },
   ];
-  const { text, isStuck } = waitOf({ ...member(2, []), upstream: { lines, isFetching: false } });
+  const { text, isStuck } = waitOf({ ...member(2, []), upstream: { connections, isFetching: false } });
   assert.equal(
     text,
     "waiting for a member to follow; http://h1:2380: cluster ID mismatch; http://h2:2380: no answer yet",

@@ -21,7 +21,7 @@ export interface StartedMember {
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** Null or absent unless it is an observer. */
-  readonly upstream?: { readonly lines: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
+  readonly upstream?: { readonly connections: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
 }
 
 export class StartupProgress {
@@ -89,13 +89,16 @@ export function waitOf(member: StartedMember): Wait {
   };
 }
 
-function observersWaitOf({ lines, isFetching }: NonNullable<StartedMember["upstream"]>, hasLeader: boolean): Wait {
+function observersWaitOf(
+  { connections, isFetching }: NonNullable<StartedMember["upstream"]>,
+  hasLeader: boolean,
+): Wait {
   if (isFetching) return { text: "waiting for a member's database to arrive", isStuck: false, fields: {} };
   if (hasLeader) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
-  const problems = lines
+  const problems = connections
     .filter(({ status: standing }) => standing === null)
     .map(({ urls, problem }) => `${urls.join(" or ")}: ${problem || "no answer yet"}`);
-  const what = problems.length < lines.length ? "the members to have a leader" : "a member to follow";
+  const what = problems.length < connections.length ? "the members to have a leader" : "a member to follow";
   return { text: [`waiting for ${what}`, ...problems].join("; "), isStuck: problems.length > 0, fields: {} };
 }
 

@@ -44,7 +44,7 @@ export async function rejoin(
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   // Without any, a machine with a secret would look for the others once more.
   const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
-  const ca = config.builtInCa === null ? null : { ...config.builtInCa, invitation: joinToken };
+  const ca = config.builtInCa === null ? null : { ...config.builtInCa, joinToken };
   return {
     ...config,
     builtInCa: ca,
