@@ -25,7 +25,7 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const deadlines = new LeaseDeadlines(cluster, requests, lifetimes, leader);
   const queues = new LockQueues(cluster, lifetimes, leader);
   const history = new History(cluster.ledger, cluster.sim.verdict, LEASED_PREFIX);
-  const oracles = { lives: lifetimes, deadlines, leader, history };
+  const oracles = { lifetimes, deadlines, leader, history };
   const everyMs = writeIntervalMsOf(config) * (isAboutLeases ? 1 : 2);
   for (let number = isAboutLeases ? 3 : 1; number > 0; number--) new LeaseClient(number, cluster, oracles, everyMs);
   addLeaseBurst(cluster, oracles);

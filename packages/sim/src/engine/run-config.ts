@@ -174,7 +174,7 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   const delayMs = prngs.parameter("distance", [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
-  const reliable = { lostOneIn: 0, doubledOneIn: 0, overtakenOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
+  const reliable = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
   return {
     ...usual,
     memberCount: prngs.parameter("machines", [3, 3, 3, 3, 5]),

@@ -54,7 +54,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
     this.admission = prngs.parameter("admission", ["token", "token", "secret"] as const);
-    const machine = { pace: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
+    const machine = { timing: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     this.outside = new SimProcess(time, prngs.get("outside"), machine, () => time.wantMicrotasks());
   }
 

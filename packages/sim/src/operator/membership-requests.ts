@@ -24,7 +24,7 @@ import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
 export interface OperatedCluster extends ClusterView {
   readonly calls: Calls;
   readonly network: SimNetwork;
-  served(): SimNode[];
+  runningMembers(): SimNode[];
   leader(): SimNode | null;
 }
 
@@ -47,7 +47,7 @@ export class MembershipRequests {
 
   /** The members that have let clients in. */
   reachable(): SimNode[] {
-    return this.#cluster.served().filter((node) => node.machine.isReady);
+    return this.#cluster.runningMembers().filter((node) => node.machine.isReady);
   }
 
   /** Whether the member's removal was asked for and may still take effect, however long ago that was. */

@@ -153,7 +153,7 @@ export class Operator implements Actor {
 
   /** The cluster as the report of this member shows it. */
   #seatsAt(asked: SimNode): MemberState[] {
-    const running = this.#cluster.served().filter((node) => !node.process.isSuspended);
+    const running = this.#cluster.runningMembers().filter((node) => !node.process.isSuspended);
     const members = asked.member.state.membership.members().map((member): ReportedMember => {
       const report = running.find((node) => node.id === member.id)?.requests?.selfReport() ?? null;
       const kind = report === null ? "silent" : "reported";

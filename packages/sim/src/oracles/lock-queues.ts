@@ -123,7 +123,7 @@ export class LockQueues implements Actor {
         const never = Number.POSITIVE_INFINITY;
         const lifetime = this.#lifetimes.living.get(state.lease);
         const token = state.createRevision;
-        const entry = { key, token, life: lifetime, enteredMs: atMs, firstMs: never, endedMs: never, endIndex: 0 };
+        const entry = { key, token, lifetime, enteredMs: atMs, firstMs: never, endedMs: never, endIndex: 0 };
         if (queue.push(entry) === 1) this.#filledMs.set(name, atMs);
         this.#entries.set(key, [...(this.#entries.get(key) ?? []), entry]);
       }
