@@ -6,9 +6,9 @@ import { type Change, type MemberState, planOf, removesLastKnownVoter } from "./
 function seats(word: string): MemberState[] {
   return [...word].map((letter, i) => {
     const name = "abcdefg"[i]!;
-    const answers = "Lvl".includes(letter);
+    const isReachable = "Lvl".includes(letter);
     const roles = { isLearner: "ls".includes(letter), isLeader: letter === "L" };
-    return { id: name, name, peerUrls: [url(name)], ...roles, answers, isCaughtUp: answers };
+    return { id: name, name, peerUrls: [url(name)], ...roles, isReachable, isCaughtUp: isReachable };
   });
 }
 

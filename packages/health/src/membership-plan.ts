@@ -67,7 +67,7 @@ export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = r
       peerUrls,
       isLearner,
       isLeader: member === leader,
-      answers: isReachable,
+      isReachable,
       isCaughtUp,
       isObserver: isObserverMember(member),
     };
@@ -197,12 +197,12 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
 function membersAfter(members: readonly MemberState[], step: Step): readonly MemberState[] {
   if (step.kind === "add") {
     const { peerUrl } = step;
-    const unstarted = { name: "", isLearner: true, isLeader: false, answers: false, isCaughtUp: false };
+    const unstarted = { name: "", isLearner: true, isLeader: false, isReachable: false, isCaughtUp: false };
     return [...members, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted }];
   }
   if (step.kind === "remove") return members.filter((member) => member !== step.member);
   if (step.kind === "hand-over") return members.map((member) => ({ ...member, isLeader: member === step.to }));
-  const changed = step.kind === "promote" ? { isLearner: false } : { answers: true, isCaughtUp: true };
+  const changed = step.kind === "promote" ? { isLearner: false } : { isReachable: true, isCaughtUp: true };
   return members.map((member) => (member === step.member ? { ...member, ...changed } : member));
 }
 

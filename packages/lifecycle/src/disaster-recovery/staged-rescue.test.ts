@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasLiveLeader, isRescueObsolete } from "./staged-rescue.ts";
 
-const DOWN = { isLearner: false, answers: false, hasLeader: false };
-const UP = { ...DOWN, answers: true };
+const DOWN = { isLearner: false, isReachable: false, hasLeader: false };
+const UP = { ...DOWN, isReachable: true };
 
 test("a staged rescue is obsolete once a quorum of voters answers, or any member has a leader", () => {
   assert.equal(isRescueObsolete([DOWN, DOWN, UP, { ...UP, isLearner: true }]), false);

@@ -9,7 +9,7 @@ import { NO_NODE } from "@quorate/raft";
 export interface OldMemberView {
   readonly isLearner: boolean;
   /** Something that may be this member accepts connections at its peer URL. */
-  readonly answers: boolean;
+  readonly isReachable: boolean;
   /** It has reported a leader. */
   readonly hasLeader: boolean;
 }

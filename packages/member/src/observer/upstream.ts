@@ -195,7 +195,7 @@ export class Upstream implements PeerNetwork {
     return [...this.#members, ...seeds].map(([memberId, { urls, isResponsive: isHeard, status, problem }]) => ({
       memberId,
       urls,
-      standing: isHeard ? status : null,
+      status: isHeard ? status : null,
       problem,
     }));
   }

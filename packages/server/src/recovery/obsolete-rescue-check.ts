@@ -16,7 +16,7 @@ export async function cancelRescueIfObsolete(config: Config, platform: Platform)
   const found = await lookForAll(cached.members, cached.clusterId, deps);
   const members = cached.members.map(({ id, isLearner }) => {
     const sighting = found.find(({ member }) => member.id === id);
-    return { isLearner, answers: sighting !== undefined, hasLeader: typeof sighting?.report?.leader === "string" };
+    return { isLearner, isReachable: sighting !== undefined, hasLeader: typeof sighting?.report?.leader === "string" };
   });
   if (isRescueObsolete(members) && withdraw(config.dataDirectory, "rescued")) {
     platform.log.warn("the rescue that was prepared here is called off, because most members run again");

@@ -145,10 +145,10 @@ export function checkAgainst(
   const memberStates = config.members.map((each) => ({
     ...each,
     isLearner: each.isLearner === true,
-    answers: hasData(directory, each),
+    isReachable: hasData(directory, each),
   }));
   if (hasMajority(memberStates)) return;
-  const lost = memberStates.filter(({ answers }) => !answers).map(({ name }) => name);
+  const lost = memberStates.filter(({ isReachable }) => !isReachable).map(({ name }) => name);
   const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
   const way =
     lost.length < count

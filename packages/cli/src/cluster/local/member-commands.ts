@@ -69,10 +69,10 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
   const control = await requireSupervisor(directory);
   if (names.length > 0) {
     const before = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
-    const after = before.map((each) => ({ ...each, answers: each.answers && !names.includes(each.name) }));
+    const after = before.map((each) => ({ ...each, isReachable: each.isReachable && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
     printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${quorumText(after)}${stops}`);
-    const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ answers }) => answers);
+    const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ isReachable }) => isReachable);
     if (costsMajority) await confirmPlan(values);
   } else if (values["dry-run"] === true) {
     printLine(`stop all members: the cluster ends, and its data stays in ${shownDirectory(directory)}`);
@@ -110,19 +110,20 @@ interface MemberLiveness {
   /** In the plan; "" for a member that somebody has added by hand. */
   readonly name: string;
   readonly isLearner: boolean;
-  readonly answers: boolean;
+  readonly isReachable: boolean;
 }
 
 /** Asks at the peer ports, which want no password and no majority. */
 async function probeMembers({ members }: ClusterConfig, ended: readonly string[]): Promise<MemberLiveness[]> {
   const lists = await Promise.all(members.map((each) => (ended.includes(each.name) ? null : membersAt(peerUrl(each)))));
   const listed = lists.find((list) => list !== null);
-  if (listed === undefined) return members.map(({ name, isLearner = false }) => ({ name, isLearner, answers: false }));
+  if (listed === undefined)
+    return members.map(({ name, isLearner = false }) => ({ name, isLearner, isReachable: false }));
   return Promise.all(
     listed.map(async ({ peerUrls, isLearner }) => {
       const at = members.findIndex((each) => peerUrls.includes(peerUrl(each)));
       const list = at < 0 ? await membersAt(peerUrls[0]!) : lists[at];
-      return { name: members[at]?.name ?? "", isLearner, answers: list !== null };
+      return { name: members[at]?.name ?? "", isLearner, isReachable: list !== null };
     }),
   );
 }

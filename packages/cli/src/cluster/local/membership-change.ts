@@ -101,7 +101,7 @@ export async function changeLocalMembership(
   const memberStates = memberStatesIn(report);
   const requested = changeOf(viewOf(config, directory, memberStates, corruptIdsIn(report)));
   const coming = await slotsFor(requested.comes, config, memberStates);
-  const change = { comes: coming.map(peerUrl), goes: requested.goes.map(({ id }) => id) };
+  const change = { toAdd: coming.map(peerUrl), toRemove: requested.goes.map(({ id }) => id) };
   rejectTooManyMembers(memberStates, change);
 
   const staying = memberStates.filter((memberState) => !requested.goes.includes(memberState));

@@ -4,16 +4,16 @@ import { replaceChange, resizeChange } from "./member-arguments.ts";
 
 const url = (n: number) => `https://10.0.0.${n}:2380`;
 const memberState = (n: number, more = {}) => {
-  const healthyPeerUrls = { isLearner: false, isLeader: n === 1, answers: true, isCaughtUp: true };
+  const healthyPeerUrls = { isLearner: false, isLeader: n === 1, isReachable: true, isCaughtUp: true };
   return { id: `${n}f`, name: "_abcd"[n]!, peerUrls: [url(n)], ...healthyPeerUrls, ...more };
 };
-const DOWN = { answers: false, isCaughtUp: false };
+const DOWN = { isReachable: false, isCaughtUp: false };
 const UNSTARTED = { ...DOWN, name: "", isLearner: true };
 
 test("a member is named by its name, id, address or URL, and a new machine gets the others' scheme", () => {
   const memberStates = [memberState(1), memberState(2, DOWN), memberState(3)];
   for (const word of ["b", "2f", "002F", "10.0.0.2", " 10.0.0.2:2380", url(2)]) {
-    assert.deepEqual(replaceChange(memberStates, word, "10.0.0.4", []), { comes: [url(4)], goes: ["2f"] }, word);
+    assert.deepEqual(replaceChange(memberStates, word, "10.0.0.4", []), { toAdd: [url(4)], toRemove: ["2f"] }, word);
   }
   assert.deepEqual(replaceChange(memberStates, "b", "2001:db8::4", []).toAdd, ["https://[2001:db8::4]:2380"]);
   for (const word of ["10.0.0", "10.0.0.4:2379", "a b:x"])
@@ -29,10 +29,10 @@ test("a member is not replaced by another voter", () => {
 });
 
 test("called again, a replacement goes on with the successor, and never replaces that", () => {
-  const again = { comes: [url(2)], goes: [] };
+  const again = { toAdd: [url(2)], toRemove: [] };
   assert.deepEqual(replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", undefined, []), {
     ...again,
-    goes: ["2f"],
+    toRemove: ["2f"],
   });
   assert.deepEqual(
     replaceChange([memberState(1), memberState(2, UNSTARTED), memberState(3)], "b", undefined, []),
@@ -44,8 +44,8 @@ test("called again, a replacement goes on with the successor, and never replaces
   );
   assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, []), again);
   assert.deepEqual(replaceChange([memberState(1), memberState(3), memberState(4)], "b", "10.0.0.4", []), {
-    comes: [url(4)],
-    goes: [],
+    toAdd: [url(4)],
+    toRemove: [],
   });
 });
 
@@ -57,7 +57,7 @@ test("a member that answers is replaced in its place only if its data is wrong",
 
 test("those that are not named go, however the list is written", () => {
   const memberStates = [memberState(1), memberState(2), memberState(3)];
-  const change = { comes: [url(1), url(3), url(5)], goes: ["2f"] };
+  const change = { toAdd: [url(1), url(3), url(5)], toRemove: ["2f"] };
   assert.deepEqual(resizeChange(memberStates, ["a", "10.0.0.3", "10.0.0.5"]), change);
   assert.deepEqual(resizeChange(memberStates, ["a,", "10.0.0.3, 10.0.0.5"]), change);
   assert.throws(() => resizeChange(memberStates, ["a", "10.0.0.1"]), /10\.0\.0\.1 is named twice/);

@@ -278,7 +278,7 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
     // Those before it are back by then.
     const during = memberStates.map((memberState) => {
       const at = order.findIndex(({ id }) => id === memberState.id);
-      return { ...memberState, answers: at < i || (at > i && memberState.isReachable) };
+      return { ...memberState, isReachable: at < i || (at > i && memberState.isReachable) };
     });
     const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
     return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${quorumText(during)}${stops}`;

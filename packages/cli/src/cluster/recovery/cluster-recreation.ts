@@ -79,7 +79,7 @@ export async function recreateCluster(
   const taken = [own, ...along];
   const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
-  const voters = taken.map(() => ({ isLearner: false, answers: true }));
+  const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
   const steps = [
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches read anew`,

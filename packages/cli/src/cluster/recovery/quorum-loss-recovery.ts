@@ -193,7 +193,7 @@ async function hasLeaderStill(
       );
     const withOwn = memberStates.map((memberState) => ({
       ...memberState,
-      answers: memberState.answers || memberState.id === cachedMembers.memberId,
+      isReachable: memberState.isReachable || memberState.id === cachedMembers.memberId,
     }));
     if (canStart(running) && hasMajority(withOwn))
       throw new CommandFailure(`start the member here instead: with it ${quorumText(withOwn)}`);
@@ -211,7 +211,7 @@ function rejectIfStartable(
     const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
     return {
       ...each,
-      answers: copies.some(
+      isReachable: copies.some(
         ({ path, roster: cachedMembers }) => resolve(path) === own && cachedMembers?.memberId === each.id,
       ),
     };
@@ -219,7 +219,7 @@ function rejectIfStartable(
   if (!hasMajority(memberStates)) return;
   const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
   const intactNames = memberStates
-    .filter(({ answers }) => answers)
+    .filter(({ isReachable }) => isReachable)
     .map(memberName)
     .sort();
   throw new CommandFailure(
@@ -227,6 +227,6 @@ function rejectIfStartable(
   );
 }
 
-function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & { readonly answers: boolean })[] {
-  return members.map((each) => ({ ...each, answers: running.some(({ member }) => member.id === each.id) }));
+function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & { readonly isReachable: boolean })[] {
+  return members.map((each) => ({ ...each, isReachable: running.some(({ member }) => member.id === each.id) }));
 }

@@ -42,7 +42,7 @@ test("a voter that is down stays until its successor has caught up, and the clus
   const burnt = cluster.followers[0]!;
   cluster.partition(burnt);
   addLearner(cluster, "m4");
-  const change = { comes: [peerUrlOf("m4")], goes: [idText(burnt.id)] };
+  const change = { toAdd: [peerUrlOf("m4")], toRemove: [idText(burnt.id)] };
   assert.match(ask(cluster, change), /^wait until m4.* has caught up/);
   assert.deepEqual(voters(cluster), ["m1", "m2", "m3"]);
   write();
@@ -59,7 +59,7 @@ test("a voter that is down stays until its successor has caught up, and the clus
 test("a leader that is to go hands over, and the next one removes it", async () => {
   const cluster = await healthy(3);
   const first = cluster.leader;
-  const change = { comes: [], goes: [idText(first.id)] };
+  const change = { toAdd: [], toRemove: [idText(first.id)] };
   assert.equal(ask(cluster, change, cluster.followers[0]), "not leader");
   assert.equal(ask(cluster, change), "not leader");
   assert.notEqual(cluster.leader, first);

@@ -57,10 +57,10 @@ function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberVie
   const { progress, commitIndex } = consensus;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;
-    const responses = isLeader || network.activeSinceMs(id) !== null;
+    const isReachable = isLeader || network.activeSinceMs(id) !== null;
     const match = progress.find((each) => each.id === id)?.match ?? 0;
-    const isCaughtUp = responses && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
-    return { id: idText(id), name, peerUrls, isLearner, isLeader, answers: responses, isCaughtUp };
+    const isCaughtUp = isReachable && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
+    return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp };
   });
 }
 
