@@ -68,7 +68,7 @@ export class KvClient {
   ): void {
     const { sim, ledger, calls } = this.#cluster;
     const { revision, compactRevision } = isSerializable(operation) ? at.member.state.store : ledger;
-    const question = {
+    const kvRequest = {
       client: this.name,
       operation,
       era: ledger.era,
@@ -80,7 +80,7 @@ export class KvClient {
     const requiresLeader = bound === undefined && ++this.#unboundedCount % 3 === 0;
     const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
-    this.#history.sent(question);
+    this.#history.sent(kvRequest);
     sim.trace.line(
       this.name,
       () =>
@@ -91,12 +91,12 @@ export class KvClient {
     const told = (result: CallResult): void => {
       this.inFlight--;
       ended();
-      if (result.bytes === null) this.#failed(at, question, result.error);
+      if (result.bytes === null) this.#failed(at, kvRequest, result.error);
       else {
         const answer = read(result.messages);
         sim.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
         sim.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
-        this.#history.succeeded(question, answer);
+        this.#history.succeeded(kvRequest, answer);
       }
       done?.(result.bytes !== null, result);
     };

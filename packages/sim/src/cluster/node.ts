@@ -97,10 +97,10 @@ export class SimNode {
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
 
-  constructor(owner: SimNodeListener, name: string, identity: Bootstrap) {
-    const { config, prngs } = owner.sim;
+  constructor(listener: SimNodeListener, name: string, identity: Bootstrap) {
+    const { config, prngs } = listener.sim;
     const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = config;
-    this.#listener = owner;
+    this.#listener = listener;
     this.name = name;
     this.id = identity.memberId;
     this.isObserver = identity.kind === "observer";
@@ -119,8 +119,8 @@ export class SimNode {
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
-    this.diskCalls = new DiskInterceptor(this.machine, owner.sim);
-    this.host = owner.hostOf(this);
+    this.diskCalls = new DiskInterceptor(this.machine, listener.sim);
+    this.host = listener.hostOf(this);
   }
 
   get disk(): SimulatedMachine["disk"] {
@@ -149,13 +149,13 @@ export class SimNode {
   }
 
   #begin(): void {
-    const owner = this.#listener;
+    const listener = this.#listener;
     const process = this.#newProcess();
     this.state = "opening";
     this.process = process;
     this.#makeSnapshotDirectory();
-    owner.opening(this);
-    owner.sim.time.wantMicrotasks();
+    listener.opening(this);
+    listener.sim.time.wantMicrotasks();
   }
 
   /** A crash may have lost the directory if it was not synced yet, and a quarantine takes it along. */
@@ -204,34 +204,34 @@ export class SimNode {
 
   /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
   async open(memberOwner: NonNullable<ProcessPlatform["callbacks"]>): Promise<void> {
-    const owner = this.#listener;
+    const listener = this.#listener;
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
     this.#makeSnapshotDirectory();
-    this.historyId ??= owner.sim.historyId;
+    this.historyId ??= listener.sim.historyId;
     const member = await this.machine.openOver({
       clock: process,
       timers: process,
       schedule: (complete) => process.storageDone(complete),
-      ...owner.linksOf(this),
+      ...listener.linksOf(this),
       callbacks: memberOwner,
       identity: this.#identity,
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
         identity: { historyId: this.historyId, process: 0n },
-        applyBudget: owner.sim.config.applyBudget,
-        snapshotHoldMs: owner.sim.config.snapshotHoldMs,
-        watchLimits: owner.sim.config.watchLimits,
-        streamLimits: owner.sim.config.streamLimits,
+        applyBudget: listener.sim.config.applyBudget,
+        snapshotHoldMs: listener.sim.config.snapshotHoldMs,
+        watchLimits: listener.sim.config.watchLimits,
+        streamLimits: listener.sim.config.streamLimits,
       },
-      opened: (parts) => owner.opened(this, parts),
+      opened: (parts) => listener.opened(this, parts),
     });
     if (member === null || process.isEnded) return;
     this.state = "up";
     this.requests = peerRequestsOf(member);
-    owner.started(this);
-    if (owner.startsMembers !== true) process.deliver(() => member.start());
+    listener.started(this);
+    if (listener.startsMembers !== true) process.deliver(() => member.start());
   }
 
   #end(): void {

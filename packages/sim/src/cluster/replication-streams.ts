@@ -139,11 +139,11 @@ export class SimReplicationStreams {
   #send(connection: Connection, direction: Direction, arrive: () => void): void {
     if (!this.#connections.has(connection)) return;
     const { time, config } = this.#cluster.sim;
-    const { conditions: pace } = this.#network;
+    const { conditions } = this.#network;
     const rng = this.#rng;
-    let delayMs = pace.delayMs * (1 + pace.jitter * rng.between(-1, 1));
-    if (rng.oneIn(pace.lostOneIn)) delayMs += rng.between(0, 2 * config.heartbeatMs);
-    if (rng.oneIn(pace.lateOneIn)) delayMs += rng.between(0, pace.lateMs);
+    let delayMs = conditions.delayMs * (1 + conditions.jitter * rng.between(-1, 1));
+    if (rng.oneIn(conditions.lostOneIn)) delayMs += rng.between(0, 2 * config.heartbeatMs);
+    if (rng.oneIn(conditions.lateOneIn)) delayMs += rng.between(0, conditions.lateMs);
     if (direction.sent.push({ dueMs: time.nowMs + delayMs, arrive }) === 1)
       time.after(delayMs, () => this.#pass(connection, direction));
   }

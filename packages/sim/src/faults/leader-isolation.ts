@@ -114,11 +114,11 @@ function pause({ cluster }: FaultContext, { name, process }: SimNode, undos: Und
   undos.add(() => process.resume());
 }
 
-function slowDown({ cluster, rng, undoLater }: FaultContext, { name, timing: pace }: SimNode): void {
+function slowDown({ cluster, rng, undoLater }: FaultContext, { name, timing }: SimNode): void {
   const { electionMs, machine } = cluster.sim.config;
   cluster.sim.trace.line(name, () => "DISK IS SLOW");
-  pace.diskMs = electionMs * rng.between(0.5, 4);
-  undoLater(() => Object.assign(pace, { diskMs: machine.diskMs }), DEADLINE_TIMEOUTS * electionMs);
+  timing.diskMs = electionMs * rng.between(0.5, 4);
+  undoLater(() => Object.assign(timing, { diskMs: machine.diskMs }), DEADLINE_TIMEOUTS * electionMs);
 }
 
 /** Things to undo together, and at the latest when everything heals. */

@@ -126,7 +126,7 @@ class MajorityLivenessCheck {
       return true;
     }
     if (this.#passed(SERVES_WITHIN_TIMEOUTS)) {
-      throw this.#broken(
+      throw this.#violation(
         "liveness",
         this.#hasServed
           ? "a leader whose disk hangs is replaced"
@@ -165,7 +165,7 @@ class MajorityLivenessCheck {
     const leads = (node: SimNode): boolean =>
       node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
     if (this.#isFullyPartitioned && this.#minority.some(leads))
-      throw this.#broken("stable-leader", "a leader without a majority steps down");
+      throw this.#violation("stable-leader", "a leader without a majority steps down");
     this.#heal();
     if (sim.config.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
     else this.#awaitStableLeader();
@@ -200,7 +200,7 @@ class MajorityLivenessCheck {
     const healMs = sim.time.nowMs + HOLDS_TIMEOUTS * sim.config.electionMs;
     this.#everyHeartbeat(() => {
       if (leader.raft.term !== term || leader.raft.role !== Role.Leader) {
-        throw this.#broken("stable-leader", "a minority does not depose a leader that has a majority");
+        throw this.#violation("stable-leader", "a minority does not depose a leader that has a majority");
       }
       if (sim.time.nowMs > healMs) this.#heal();
       if (sim.time.nowMs < healMs + HOLDS_TIMEOUTS * sim.config.electionMs) return false;
@@ -216,7 +216,7 @@ class MajorityLivenessCheck {
     return time.nowMs > this.#sinceMs + LONGEST_WRITE_MS + timeouts * config.electionMs;
   }
 
-  #broken(oracle: Oracle, rule: string): Error {
+  #violation(oracle: Oracle, rule: string): Error {
     return this.#cluster.sim.verdict.violate(oracle, rule, this.#cluster.describe());
   }
 

@@ -53,7 +53,7 @@ export class SplitBrainOracle {
 
   #validate(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
     const { sim, network, healedMs } = this.#deployment;
-    const { electionMs, network: pace } = sim.config;
+    const { electionMs, network: conditions } = sim.config;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
     const isForced = older.server.clusterId === newer.server.clusterId;
     const sinceMs = Math.max(
@@ -64,7 +64,7 @@ export class SplitBrainOracle {
     const areRivals =
       !isForced && older.server.replaces.length > 0 && !newer.server.replaces.includes(older.server.clusterId);
     const graceMs =
-      1.2 * (electionMs + TICK_MS + (areRivals ? RIVALS_MEET_WITHIN_MS : 0)) + (areRivals ? 9 : 3) * pace.delayMs;
+      1.2 * (electionMs + TICK_MS + (areRivals ? RIVALS_MEET_WITHIN_MS : 0)) + (areRivals ? 9 : 3) * conditions.delayMs;
     if (Math.min(older.sentMs, newer.sentMs) <= sinceMs + graceMs) return;
     const [a, b] = [older, newer].map(
       ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,

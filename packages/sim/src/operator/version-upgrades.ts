@@ -65,11 +65,11 @@ export class VersionUpgrades implements Actor {
     // A member that stops may still finish installing a snapshot from such a cluster.
     if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
     if (options.serverVersion === OLD.server) {
-      throw this.#broken("no member runs in a cluster of a higher version than its own", node.name);
+      throw this.#violation("no member runs in a cluster of a higher version than its own", node.name);
     }
     for (const old of this.#neverNew) {
       if (this.#cluster.operator.history.member(old.id) === undefined) continue;
-      throw this.#broken("the cluster's version rises only when all members are new", `${old.name} never was`);
+      throw this.#violation("the cluster's version rises only when all members are new", `${old.name} never was`);
     }
   }
 
@@ -136,7 +136,7 @@ export class VersionUpgrades implements Actor {
       sim.count(`downgrades ${action.toLowerCase()}`);
       sim.coverage.reach(`downgrade ${action}`);
       if (action === "CANCEL" || !BAD_TARGETS.includes(version)) return;
-      throw this.#broken(
+      throw this.#violation(
         "a downgrade goes to the next lower minor version only",
         `the request to ${what} has succeeded`,
       );
@@ -149,7 +149,7 @@ export class VersionUpgrades implements Actor {
     const path = differenceOf(kept, imageOf(node.disk));
     this.#cluster.sim.count("tooOldLeftUntouched");
     if (path !== null)
-      throw this.#broken("a server that is too old changes no file", `${node.name} has changed ${path}`);
+      throw this.#violation("a server that is too old changes no file", `${node.name} has changed ${path}`);
   }
 
   #lowest(): typeof OLD {
@@ -162,7 +162,7 @@ export class VersionUpgrades implements Actor {
     return { oracle: "versions", rule, detail: this.#cluster.runningMembers().map(describe).join("; ") };
   }
 
-  #broken(rule: string, detail: string): Violation {
+  #violation(rule: string, detail: string): Violation {
     return this.#cluster.sim.verdict.violate("versions", rule, detail);
   }
 }

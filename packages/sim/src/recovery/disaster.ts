@@ -14,7 +14,7 @@ import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { OldObservers } from "./old-observers.ts";
-import { isIntact, type Recovered, type WayBack } from "./recovery.ts";
+import { isIntact, type Recovered, type RecoveryMethod } from "./recovery.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
 
@@ -93,7 +93,7 @@ export class Disaster implements Actor {
   }
 
   /** Null if the way that the dice choose is not open at the moment. */
-  #chooseRecovery(rng: Prng): WayBack | null {
+  #chooseRecovery(rng: Prng): RecoveryMethod | null {
     const cluster = this.#cluster;
     const { saved } = this.#backups;
     const candidates = cluster.runningMembers().filter((node) => isIntact(cluster, node) && canSurvive(node));

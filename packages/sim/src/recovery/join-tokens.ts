@@ -44,7 +44,7 @@ export class JoinTokens {
       if (!used) return;
       sim.count("invitationsUsed");
       if (!used.wasAskedInTime)
-        throw this.#broken("an invitation is good only until it ends", used, "has added a member");
+        throw this.#violation("an invitation is good only until it ends", used, "has added a member");
     });
   }
 
@@ -103,15 +103,15 @@ export class JoinTokens {
     if (answer.kind !== "place") return;
     token.admitted ??= name;
     if (token.admitted !== name) {
-      throw this.#broken("an invitation is good once", token, `has let in ${token.admitted} and ${name}`);
+      throw this.#violation("an invitation is good once", token, `has let in ${token.admitted} and ${name}`);
     }
     const isListed = operator.history.lists.some(({ members }) =>
       members.some(({ id, peerUrls }) => id === token.memberId && peerUrls.includes(peerUrlOf(name))),
     );
-    if (!isListed) throw this.#broken("a machine that is given a place is a member", token, `has let in ${name}`);
+    if (!isListed) throw this.#violation("a machine that is given a place is a member", token, `has let in ${name}`);
   }
 
-  #broken(rule: string, { number }: JoinToken, detail: string): Error {
+  #violation(rule: string, { number }: JoinToken, detail: string): Error {
     return this.#cluster.sim.verdict.violate("membership", rule, `invitation ${number} ${detail}`);
   }
 }

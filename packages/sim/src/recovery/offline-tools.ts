@@ -24,9 +24,9 @@ export class OfflineTools {
   constructor(sim: SimRun, rng: Prng) {
     const { time, config } = sim;
     const { settings, segmentBytes, fileBytes } = config;
-    const pace = { ...config.machine, stallOneIn: 0 };
+    const timing = { ...config.machine, stallOneIn: 0 };
     // The tools are asynchronous functions, which go on in the microtasks after an event.
-    const process = new SimProcess(time, rng, { timing: pace, clock: { rate: 1, wallAheadMs: 0 } }, () =>
+    const process = new SimProcess(time, rng, { timing, clock: { rate: 1, wallAheadMs: 0 } }, () =>
       time.wantMicrotasks(),
     );
     const defer = (run: () => void): void => process.diskDone(run);

@@ -25,7 +25,7 @@ export interface Recovered {
   readonly actors: readonly Actor[];
 }
 
-export type WayBack = (recovery: Recovery) => Promise<Recovered>;
+export type RecoveryMethod = (recovery: Recovery) => Promise<Recovered>;
 
 /** What a cluster is made of. */
 export interface Source {
