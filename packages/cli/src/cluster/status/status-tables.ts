@@ -25,7 +25,8 @@ const COLUMNS = [
   "APPLIED",
   "LAG",
   "DB SIZE",
-  "IN USE",
+  "RECLAIMABLE",
+  "QUOTA USED",
   "ERRORS",
 ] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
@@ -88,7 +89,7 @@ function tableText(columns: readonly string[], rows: readonly (readonly string[]
 function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
-  if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", member.problem ?? ""];
+  if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", "", member.problem ?? ""];
   const { databaseBytes, databaseBytesInUse } = report;
   return [
     ...start,
@@ -99,9 +100,20 @@ function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
     String(report.appliedIndex),
     String(entriesBehind(member, cluster)),
     sizeText(databaseBytes),
-    databaseBytes === 0 ? "" : `${Math.round((100 * databaseBytesInUse) / databaseBytes)} %`,
+    sizeText(Math.max(0, databaseBytes - databaseBytesInUse)),
+    quotaUsedText(report),
     member.errors.join("; "),
   ];
+}
+
+/**
+ * Returns how close the member is to rejecting writes, as a percentage; "" if it reports no limit. Quorate limits live keys and history
+ * separately, and the fuller of the two counts. etcd compares the size of the whole database file with its quota.
+ */
+function quotaUsedText({ space, databaseBytes, quotaBytes }: SelfReport): string {
+  if (space === undefined && quotaBytes <= 0) return "";
+  const share = space === undefined ? databaseBytes / quotaBytes : Math.max(...Object.values(fullnessOf(space)));
+  return `${Math.floor(100 * share)} %`;
 }
 
 export function roleOf(member: MemberStatus): string {
