@@ -125,7 +125,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
       assert.match(await fetched(`/kv/${path}`), /^401 .* count as the user "pages", who may not read/, path);
     }
     for (const request of [{ method: "PUT", body: "x" }, { method: "DELETE" }]) {
-      assert.match(await fetched("/kv/flags/dark", request), /^401 the request does not say which user asks/);
+      assert.match(await fetched("/kv/flags/dark", request), /^401 the request has no credentials/);
     }
     const range = { method: "POST", body: JSON.stringify(FLAGS) };
     assert.match(await fetched("/v3/kv/range", range), /^400 .*user name is empty/);

@@ -54,7 +54,7 @@ ${SUBCOMMANDS.map(([words, does]) => `  quorate ${words.padEnd(17)} ${does}\n`).
 These work without the word ctl:
   ${SHORT_COMMANDS.join(", ")}
 
-Each of them tells more with --help. Begin with:  quorate serve
+Each command has more details under --help. Start with:  quorate serve
 `;
 
 const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:

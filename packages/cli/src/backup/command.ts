@@ -13,24 +13,24 @@ import {
   sourceOf,
 } from "./inventory.ts";
 
-const OVERVIEW = `Members make backups by themselves when they are started with
+const OVERVIEW = `Members take backups automatically when they are started with
 
-  quorate serve --backup-to FOLDER|s3://BUCKET/PREFIX [--backup-every 1h] [--backup-keep 24h,30d]
+  quorate serve --backup-to DIRECTORY|s3://BUCKET/PREFIX [--backup-every 1h] [--backup-keep 24h,30d]
 
-Each backup is a snapshot that has been restored once, and had the member's hash. "quorate cluster status" says when the last one
-was, and why they fail. "quorate cluster restore NAME" goes back to one.`;
+Each backup is a snapshot that was verified by a test restore against the member's hash. "quorate cluster status" shows the time of
+the last backup, and why backups fail. "quorate cluster restore NAME" restores one (point-in-time recovery).`;
 
 export const backup: CtlGroup = {
   name: "backup",
-  summary: "Shows the backups that members have made",
+  summary: "Shows the backups that members have taken",
   description: OVERVIEW,
   commands: [
     {
       name: "list",
-      operands: "[PLACE]",
+      operands: "[DESTINATION]",
       summary: "Lists backups with their time, revision and size, the newest last",
-      description: `Lists backups with their time, revision and size, the newest last. Without PLACE it asks the members what they
-see, as root if authentication is on. With PLACE it looks there itself, and needs no cluster; for s3:// it takes
+      description: `Lists backups with their time, revision and size, the newest last. Without DESTINATION it queries the members,
+which requires root if authentication is on. With DESTINATION it lists that directly and needs no cluster; for s3:// it uses
 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and
 AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
 
@@ -39,7 +39,7 @@ ${OVERVIEW}`,
 quorate backup list /var/backups/quorate
 quorate backup list s3://backups/quorate -w json`,
       async run(session, operands) {
-        if (operands.length > 1) throw badArguments("backup list takes one place, or none");
+        if (operands.length > 1) throw badArguments("backup list takes at most one destination");
         const { environment, err, out } = session.io;
         const [place] = operands;
         const printer =
@@ -61,10 +61,10 @@ quorate backup list s3://backups/quorate -w json`,
 function noDestinationError({ problems }: Inventory): CommandError {
   const [message, advice] =
     problems.length === 0
-      ? ["no member makes backups", "start the members with --backup-to FOLDER or --backup-to s3://BUCKET/PREFIX"]
+      ? ["no member makes backups", "start the members with --backup-to DIRECTORY or --backup-to s3://BUCKET/PREFIX"]
       : [
           "no member has listed its backups",
-          '"quorate backup list PLACE" looks into a folder or a bucket without them',
+          '"quorate backup list DESTINATION" lists a directory or a bucket directly',
         ];
   return new CommandError(EXIT.error, message, { cause: new Error(advice) });
 }

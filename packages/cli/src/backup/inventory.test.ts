@@ -32,11 +32,11 @@ test("members whose backups may be missing are named", () => {
   assert.deepEqual(mergeListings([{ member: "m1", response: "it is etcd" }, listing("m2", "/b", [], "denied")]), {
     places: [],
     backups: [],
-    problems: ["m1 does not tell its backups: it is etcd", "m2 cannot list /b: denied"],
+    problems: ["m1 did not list its backups: it is etcd", "m2 cannot list /b: denied"],
   });
 });
 
 test("advice about certificates names the command's flags, and not the client's options", () => {
   const { problems } = mergeListings([{ member: "m1", response: "an unknown authority; pass it as tls.ca" }]);
-  assert.match(problems[0]!, /; name the authority's certificate with --cacert$/);
+  assert.match(problems[0]!, /; name the CA certificate with --cacert$/);
 });

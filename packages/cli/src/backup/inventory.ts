@@ -44,7 +44,7 @@ const BACKUP_LIST: Method<BackupListRequest, BackupListResponse> = {
 
 const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   UNIMPLEMENTED: "it is etcd, or an older Quorate",
-  PERMISSION_DENIED: "it tells them only to a user with the role root",
+  PERMISSION_DENIED: "only a user with the role root may list them",
 };
 
 /** A destination or a backup in it, as it was typed, becomes an absolute path or an s3:// URL. Throws CommandError. */
@@ -100,7 +100,7 @@ export function mergeListings(listings: readonly MemberListing[]): Omit<Inventor
   const problems: string[] = [];
   const held = new Map<string, ListedBackup>();
   for (const { member, response } of listings.toSorted((a, b) => a.member.localeCompare(b.member))) {
-    if (typeof response === "string") problems.push(`${member} does not tell its backups: ${withFlagNames(response)}`);
+    if (typeof response === "string") problems.push(`${member} did not list its backups: ${withFlagNames(response)}`);
     else if (response.problem !== "") problems.push(`${member} cannot list ${response.place}: ${response.problem}`);
     else if (response.place !== "") {
       const { place } = response;

@@ -178,7 +178,7 @@ export type FlagPrefix = "" | "dest-";
 /** The client's words for its options, and those of the flags. */
 const OPTION_TO_FLAG: readonly (readonly [RegExp, string])[] = [
   [/; tls\.serverName can say which to expect/g, "; connect to a name that is in it"],
-  [/pass it as tls\.ca\b/g, "name the authority's certificate with --cacert"],
+  [/pass it as tls\.ca\b/g, "name the CA certificate with --cacert"],
   [/tls\.cert, tls\.key and tls\.passphrase/g, "--cert and --key"],
   [/pass one as tls\.cert and tls\.key/g, "name it with --cert and --key"],
   [/\btls\.ca\b/g, "--cacert"],

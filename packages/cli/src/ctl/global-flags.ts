@@ -11,7 +11,7 @@ export const SHARED_FLAGS: readonly Flag[] = [
   flag("command-timeout", "duration", "timeout for short running command (excluding dial timeout)", "5s"),
   flag("keepalive-time", "duration", "keepalive time for client connections", "2s"),
   flag("keepalive-timeout", "duration", "keepalive timeout for client connections", "6s"),
-  flag("max-request-bytes", "int", "client-side request send limit in bytes (if 0, the members' limit counts)", "0"),
+  flag("max-request-bytes", "int", "client-side request send limit in bytes (if 0, the members' limit applies)", "0"),
   flag(
     "max-recv-bytes",
     "int",

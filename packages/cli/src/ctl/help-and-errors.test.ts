@@ -20,7 +20,7 @@ function failed(cause: unknown): CommandError {
 test("a member that cannot be reached is named with what is wrong, in the words of the flags", () => {
   const text = "https://a:2379: the member's certificate is from an unknown authority; pass it as tls.ca (self-signed)";
   const hint = adviceFor(failed(new UnavailableError(text, { code: "UNAVAILABLE" })));
-  assert.match(hint, /^https:\/\/a:2379: .*; name the authority's certificate with --cacert \(self-signed\)\n$/);
+  assert.match(hint, /^https:\/\/a:2379: .*; name the CA certificate with --cacert \(self-signed\)\n$/);
 });
 
 test("where nothing listens, people are told how to name another place", () => {

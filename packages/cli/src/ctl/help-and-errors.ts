@@ -98,18 +98,18 @@ export function ctlFormatter(
 
 /** For errors of members, whose own words say what is wrong but not what helps. */
 const HINTS: Partial<Record<ErrorKind, string>> = {
-  UserEmpty: "this cluster has authentication on: say who you are with --user NAME",
-  AuthFailed: "the user or the password is wrong: --user NAME asks for the password, --user NAME:PASSWORD has it",
-  NoPasswordUser: "this user has no password: show a certificate for it with --cert and --key",
+  UserEmpty: "authentication is enabled on this cluster: log in with --user NAME",
+  AuthFailed: "the user or the password is wrong: --user NAME prompts for the password, --user NAME:PASSWORD passes it",
+  NoPasswordUser: "this user has no password: present its client certificate with --cert and --key",
   PermissionDenied:
     "`quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
-  NoSpace: "`quorate space` shows what fills the database, and `quorate space free` makes room",
+  NoSpace: "`quorate space` shows what fills the database, and `quorate space free` frees space",
   LeaseNotFound:
-    "`quorate ctl lease grant SECONDS` makes a lease, and `quorate ctl lease list` shows those that are left",
+    "`quorate ctl lease grant SECONDS` creates a lease, and `quorate ctl lease list` shows the active leases",
   MemberNotFound: "`quorate ctl member list` shows the members and their IDs",
-  RequestTooLarge: "members take requests of 1.5 MiB, or what their --max-request-bytes says",
+  RequestTooLarge: "members accept requests up to their --max-request-bytes (default 1.5 MiB)",
   UnhealthyCluster: "`quorate cluster status` shows which member is missing",
-  NoLeader: "a majority of the members has to run: `quorate cluster status` shows which do",
+  NoLeader: "the cluster needs a quorum: `quorate cluster status` shows which members are running",
   UserNotFound: "`quorate ctl user list` shows the users",
   RoleNotFound: "`quorate ctl role list` shows the roles",
   RootUserNotExist: "create it with `quorate ctl user add root`",
@@ -126,11 +126,12 @@ function causeOf({ message, cause }: Error): string {
   return isHidden ? `cause: ${withFlagNames(cause.message)}\n` : "";
 }
 
-const ENDPOINTS_HINT = "if it listens elsewhere: --endpoints HOST:PORT or the variable ETCDCTL_ENDPOINTS says where\n";
+const ENDPOINTS_HINT =
+  "if it listens elsewhere: set --endpoints HOST:PORT or the environment variable ETCDCTL_ENDPOINTS\n";
 
 /** For commands that take a revision which may be left out. */
 const REVISION_HINTS: Partial<Record<ErrorKind, string>> = {
-  Compacted: "that revision is no longer kept: take a later one, or leave --rev out",
+  Compacted: "that revision has been compacted: use a later one, or leave --rev out",
   FutureRevision: "there is no such revision yet: leave --rev out for the newest",
 };
 
@@ -148,7 +149,7 @@ export function hintFor(error: unknown, path: string, flags: readonly Flag[]): s
     return [...new Set(reason.errors.map((each) => hintFor(each, path, flags)))].join("");
   }
   if (reason === undefined) {
-    return USAGE_EXIT_CODES.includes((error as CommandError).code) ? `\`${path} --help\` shows what it takes\n` : "";
+    return USAGE_EXIT_CODES.includes((error as CommandError).code) ? `\`${path} --help\` shows the usage\n` : "";
   }
   // What the system has refused is told in the error itself.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
@@ -174,7 +175,7 @@ const FLAG_SYNONYMS: Readonly<Record<string, string>> = {
 /** For flags that are refused. */
 function hintForFlag(message: string, flags: readonly Flag[]): string {
   const [, number] = /missing unit in duration "(.*)"$/.exec(message) ?? [];
-  if (number !== undefined) return `a time needs its unit: ${number}s\n`;
+  if (number !== undefined) return `a duration needs a unit: ${number}s\n`;
   const [, shorthand, long] = /^unknown (?:shorthand flag: '.' in -(.+)|flag: --(.+))$/s.exec(message) ?? [];
   const typed = long ?? shorthand;
   if (typed === undefined) return "";
@@ -184,5 +185,7 @@ function hintForFlag(message: string, flags: readonly Flag[]): string {
   const near = typed.length === 1 ? [] : names.filter((name) => isSimilar(typed, name));
   const meant = other !== undefined && names.includes(other) ? [other] : near;
   if (meant.length > 0) return `did you mean ${meant.map((name) => `--${name}`).join(" or ")}?\n`;
-  return shorthand === undefined ? "" : `if -${shorthand} is no flag, write two dashes before it: -- -${shorthand}\n`;
+  return shorthand === undefined
+    ? ""
+    : `if -${shorthand} is not a flag, write two dashes before it: -- -${shorthand}\n`;
 }

@@ -253,7 +253,7 @@ export function withEnvironment(
     } else if (values.isSet(name)) {
       warn(logLine("fatal", SHADOWED, variable));
       throw new CommandError(EXIT.error, "", {
-        cause: new Error(`${variable} is set, and so is --${name}: take one of them away`),
+        cause: new Error(`${variable} is set, and so is --${name}: unset one of them`),
       });
     } else if (value !== undefined && value !== "" && isReadable(flag, value)) given.push(`--${name}=${value}`);
   }

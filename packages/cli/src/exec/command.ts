@@ -17,16 +17,16 @@ import { ChildProgram, codeOfSignal } from "./child-process.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
 
-Others who want the lock meanwhile wait, and then run their commands, one after the other. With --once-per, the command is
-run once in each period for all machines, and the others exit with 0 and without a word when it is done. It is done if it
-exits with 0. Otherwise, or if its machine dies, the next machine that waits runs its own. Give each job a lock of its own:
-the key __NAME/last-run says when it was done, and without that key it is due again.
+Other processes that want the lock wait, and then run their commands one at a time. With --once-per, the command runs once
+per period across all machines, and the other machines exit silently with 0 once it has succeeded (exited with 0). If it
+fails, or its machine dies, the next waiting machine runs its own command. Give each job its own lock: the key
+__NAME/last-run records the last successful run, and deleting that key makes the job due again.
 
-If the lock is lost, the command is told to stop (SIGTERM), and killed if it goes on. The next holder waits for that long,
-unless somebody has deleted the lock's key.
-Signals are passed on to the command. In its environment it finds
-  QUORATE_LOCK_KEY     the key that stands for it in the store
-  QUORATE_LOCK_TOKEN   a number that is greater for each later holder, for others to refuse whoever comes late`;
+If the lock is lost, the command receives SIGTERM, and SIGKILL after --kill-after. The next holder waits that long,
+unless the lock's key was deleted.
+Signals are forwarded to the command. It receives these environment variables:
+  QUORATE_LOCK_KEY     the key that represents this holder in the store
+  QUORATE_LOCK_TOKEN   a fencing token: it increases with each holder, so other systems can reject a stale holder`;
 
 const EXAMPLES = `# All machines start this line at night, and one of them makes the backup
 quorate exec --once-per 1d --lock backup -- /usr/local/bin/backup --full
@@ -34,7 +34,7 @@ quorate exec --once-per 1d --lock backup -- /usr/local/bin/backup --full
 # Each machine restarts its server, one after the other
 quorate exec --lock restart -- systemctl restart web
 
-# Do nothing if another one is at it
+# Skip the job if another machine holds the lock
 quorate exec --lock report --wait 1s -- /usr/local/bin/report`;
 
 /** The store ends a lock this much after the command was killed. */
@@ -50,10 +50,15 @@ const execCommand: CtlCommand = {
   flags: [
     { ...flag("lock", "string", "name of the lock, the same as for lock"), isRequired: true },
     flag("once-per", "string", "run the command once in this time for all machines, such as 1d or 1h"),
-    flag("ttl", "duration", "how long the lock outlives a connection that is lost", "10s"),
+    flag("ttl", "duration", "how long the lock survives a lost connection", "10s"),
     flag("wait", "duration", "give up if the lock is not free in this time (default: wait as long as it takes)"),
-    flag("kill-after", "duration", "how long the command may go on after it was told to stop", "5s"),
-    flag("verbose", "bool", "with --once-per, also tell if another machine has run the command, or does", "false"),
+    flag("kill-after", "duration", "how long the command may keep running after SIGTERM", "5s"),
+    flag(
+      "verbose",
+      "bool",
+      "with --once-per, also report if another machine has run the command or is running it",
+      "false",
+    ),
   ],
   async run(session, command, dashAt) {
     // Flags of the command would be taken for those of `quorate exec`, and in `--lock $NAME -- COMMAND` the dashes for an empty name.
@@ -155,7 +160,7 @@ async function notHeld(error: unknown, stopped: AbortSignal, connection: Connect
 
 function durationOf(session: Session, name: string): number {
   const ms = parseDurationMs(session.values.text(name));
-  if (ms === null || ms < 0) throw badArguments(`--${name} is no time: ${session.values.text(name)}`);
+  if (ms === null || ms < 0) throw badArguments(`--${name} is not a duration: ${session.values.text(name)}`);
   return ms;
 }
 

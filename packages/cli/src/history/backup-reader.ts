@@ -133,14 +133,14 @@ function isAfter({ timeMs }: Pick<Source, "timeMs">, { until }: Period): boolean
   return timeMs > (until.timeMs ?? Number.POSITIVE_INFINITY);
 }
 
-const FROM = "--from names a snapshot file, or a folder or s3:// with backups";
+const FROM = "--from names a snapshot file, or a directory or s3:// URL with backups";
 
 /** The backups to read, or why there are none. */
 async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
   const { values, io } = session;
   const typed = values.text("from");
   if (typed === "none") return "--from none was given";
-  if (values.isSet("by")) return "backups do not tell who deleted a key, so --by leaves them out";
+  if (values.isSet("by")) return "backups do not record who deleted a key, so --by leaves them out";
   const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
   const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);
@@ -158,7 +158,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   if (isName) {
     const held = backups.filter(({ name }) => name === from);
     if (held.length > 0) return [{ ...(held.find((each) => readErrorOf(each) === null) ?? held[0]!), isNamed: true }];
-    throw new CommandError(EXIT.error, [`${from} is no file here, and no member lists it`, ...problems].join("; "));
+    throw new CommandError(EXIT.error, [`${from} is not a local file, and no member lists it`, ...problems].join("; "));
   }
   if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
   // Revisions of another cluster mean other changes.
@@ -173,7 +173,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   }
   const oldest = covering[0]!.name;
   if (covering.length > BACKUPS_MAX) {
-    return `${covering.length} backups lie in that time, from ${oldest} on; --from names one, and --until leaves later ones out`;
+    return `${covering.length} backups cover that period, from ${oldest} on; --from names one, and --until leaves later ones out`;
   }
   for (const backup of covering) {
     const readError = backup.place.startsWith("s3://")
@@ -184,7 +184,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
       : readErrorOf(backup);
     if (readError === null) continue;
     const names = covering.map(({ name }) => name).join(", ");
-    return `${whereIs(backup)} cannot be read from here (${readError}); bring ${names} into a folder here, and name it with --from`;
+    return `${whereIs(backup)} cannot be read from here (${readError}); bring ${names} into a local directory, and name it with --from`;
   }
   return covering;
 }
@@ -234,7 +234,7 @@ async function fileOf(
 }
 
 function unreadable(source: Source, reason: string): CommandError {
-  const cause = new Error("--from names another backup, and --from none goes on without one");
+  const cause = new Error("--from names another backup, and --from none continues without one");
   return new CommandError(EXIT.error, `the backup ${whereIs(source)} cannot be read: ${reason}`, { cause });
 }
 

@@ -129,7 +129,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
       this.#fileBytes += bytes.length;
     } catch (error) {
       const reason = reasonOf(error as NodeJS.ErrnoException);
-      const cause = new Error("the variable TMPDIR names another folder");
+      const cause = new Error("set the environment variable TMPDIR to use another directory");
       throw new CommandError(EXIT.error, `so many keys need a temporary file in ${tmpdir()}: ${reason}`, { cause });
     }
   }
@@ -155,7 +155,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     for (let position = start; position < end; ) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
       const readBytes = readSync(this.#descriptor!, block, 0, block.length, position);
-      if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file has lost its end");
+      if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file is truncated");
       let at = 0;
       for (neededBytes = HEAD_BYTES; at + HEAD_BYTES <= readBytes; neededBytes = HEAD_BYTES) {
         const valueAt = at + HEAD_BYTES + block.readUInt32LE(at);

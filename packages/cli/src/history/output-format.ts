@@ -93,11 +93,11 @@ export class Output {
 
   /** Notes why a stamp that is shown says "unknown", for {@link explain}. Returns its cells. */
   cellsOf(stamp: Stamp | undefined): string[] {
-    if (stamp === undefined) this.#explained.add("etcd, earlier releases and backups keep no times and callers");
+    if (stamp === undefined) this.#explained.add("etcd, earlier releases and backups record no times and callers");
     else if (stamp.timeMs === 0)
       this.#explained.add("the request came through a member of etcd or of an earlier release");
     else if (stamp.address === "" && stamp.user === "" && stamp.request !== "lease-expiry") {
-      this.#explained.add("only root is told the names and addresses of other users");
+      this.#explained.add("only root can see the names and addresses of other users");
     }
     return stampCells(stamp);
   }

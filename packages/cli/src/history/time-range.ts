@@ -117,13 +117,15 @@ export async function periodOf(
   checkOrder(boundaries);
   const { since, until } = boundaries;
   if ((since.revision ?? 0) > revision + 1) {
-    throw new CommandError(EXIT.error, `revision ${since.revision} is yet to come: the store is at ${revision}`);
+    throw new CommandError(EXIT.error, `revision ${since.revision} is in the future: the store is at ${revision}`);
   }
   const momentOf = async (timeMs: number) => {
     const moment = await reader.moment(timeMs);
     if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
     const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
-    throw new CommandError(EXIT.error, "this member keeps no times: it is etcd's, or of an earlier release", { cause });
+    throw new CommandError(EXIT.error, "this member records no revision times: it runs etcd or an earlier release", {
+      cause,
+    });
   };
   const start = since.timeMs === undefined ? null : await momentOf(since.timeMs);
   const end = until.timeMs === undefined ? null : await momentOf(until.timeMs + 1);

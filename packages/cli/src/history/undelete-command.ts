@@ -26,7 +26,7 @@ export const undelete: CtlCommand = {
 written since. Then it asks, and puts the others back with their last values, in the order in which
 they were created. It never overwrites a key, so it may be stopped and run again.
 
-Where the history is compacted it goes on from the members' backups, or from the one that --from names.`,
+Where the history is compacted it reads the members' backups, or the backup that --from names.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion
@@ -37,13 +37,18 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
     ...CONFIRMATION_FLAGS,
     flag("by", "string", "only what this user, or the client at this address, has deleted"),
     {
-      ...flag("leased", "string", "keys that had a lease come back: none, if it is living, or all", "living"),
+      ...flag(
+        "leased",
+        "string",
+        "which keys with a lease to put back: none, living (the lease is still alive), or all",
+        "living",
+      ),
       choices: LEASED,
     },
     flag(
       "from",
       "string",
-      'a snapshot file, a name from "quorate backup list", a folder or s3:// with backups, or "none"',
+      'a snapshot file, a name from "quorate backup list", a directory or s3:// URL with backups, or "none"',
     ),
     flag("list", "bool", "list every key with what becomes of it", "false"),
     flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
@@ -106,7 +111,7 @@ async function planWithRetries(reader: HistoryReader, options: UndeleteOptions, 
         const cause = new Error("a longer prefix has fewer keys to read");
         throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
       }
-      output.notice("a compaction has removed history while it was read: beginning again");
+      output.notice("a compaction has removed history while it was read: retrying");
     }
   }
 }
@@ -169,7 +174,7 @@ async function applyPlan(
     if (!(error instanceof NoSpaceError)) throw error;
     const cause = new Error(
       "`quorate space` shows what fills the quota. Freeing space compacts the history that has the other keys, so first run\n" +
-        "`quorate snapshot save FILE`, and go on with --from FILE",
+        "`quorate snapshot save FILE`, and continue with --from FILE",
     );
     throw new CommandError(EXIT.error, error.message, { cause });
   } finally {
@@ -186,9 +191,9 @@ function* keysToRestore({ keys }: Plan): Generator<Row> {
 
 /** A duration would mean other deletions later on, and a period without an end would take in new ones. */
 function resumeHint(values: FlagValues, { period }: Plan): string {
-  if (values.isSet("revision")) return "The same command goes on from there.";
+  if (values.isSet("revision")) return "The same command resumes from there.";
   const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
     shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
   );
-  return `The same command with --since ${since} --until ${until} goes on from there.`;
+  return `The same command with --since ${since} --until ${until} resumes from there.`;
 }

@@ -11,9 +11,10 @@ import type { KeyOutcome, Plan, Tallies } from "./undelete-plan.ts";
 const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   "written-since": "that somebody has written since",
   "back-already": "back already, with the same value",
-  "lease-ended": "whose lease has ended (--leased all puts such keys back without one, for ever)",
-  leased: "whose lease still lives (--leased living puts such keys back)",
-  lock: "of locks or elections, which their programs take again by themselves",
+  "lease-ended":
+    "whose lease has expired or was revoked (--leased all puts such keys back without a lease, permanently)",
+  leased: "whose lease is still alive (--leased living puts such keys back)",
+  lock: "of locks or elections, which their programs acquire again automatically",
   "too-large": "too large for the members' --max-request-bytes with the condition that guards the put",
 };
 
@@ -109,8 +110,8 @@ function restoreLines({ tallies, sums, backups }: Plan): string[] {
   const parts: [number, string][] = [
     [backups?.read.reduce((sum, { keyCount }) => sum + keyCount, 0) ?? 0, "from backups"],
     [sums.young, "created after --since"],
-    [sums.leased, "with a lease that still lives"],
-    [sums.unleased, "whose lease has ended, without one"],
+    [sums.leased, "with a lease that is still alive"],
+    [sums.unleased, "without their expired or revoked lease"],
   ];
   return [
     `To put back: ${counted(tallies.count("put-back"))} (${sizeText(sums.sizeBytes)}), in the order of creation`,

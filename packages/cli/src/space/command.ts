@@ -11,18 +11,18 @@ import { free } from "./free-command.ts";
 import { usageByPrefix, votersOf } from "./member-usage.ts";
 import { reportJson, reportText, voterText } from "./usage-report.ts";
 
-const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, history and growth. It goes down by itself to where the weight is.
+const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, history and growth. It drills down into the largest prefixes automatically.
 
   LIVE      the keys as they are now, which count against --quota-backend-bytes
   HISTORY   their earlier values and deletions, which count against --history-limit-bytes
   GROWTH    how the live bytes have changed since --since
   WRITTEN   all that was written since then
 
-"space free PREFIX" deletes all keys that begin with PREFIX, compacts, ends the alarm NOSPACE, and waits until writes work again.
-"space free --history" does the same and deletes no key. Both show their plan and ask first, because the compaction takes ALL history
-of all keys with it: "quorate undelete" can bring nothing back from it afterwards.
+"space free PREFIX" deletes all keys that begin with PREFIX, compacts, disarms the NOSPACE alarm, and waits until writes work again.
+"space free --history" does the same and deletes no key. Both show their plan and ask first, because the compaction removes ALL history
+of all keys: "quorate undelete" cannot recover anything from it afterwards.
 
-With authentication on, all of this is for root.`;
+With authentication on, this command requires the role root.`;
 
 const EXAMPLES = `# What fills the database?
 quorate space
@@ -30,7 +30,7 @@ quorate space
 # What has grown under /registry/ since yesterday?
 quorate space /registry/ --since yesterday
 
-# Writes are refused, and the logs can go
+# Writes are rejected, and the keys under logs/ are not needed
 quorate space free logs/
 
 # Keep all keys, and give up their earlier values
@@ -85,9 +85,9 @@ async function show(session: Session, prefix: Uint8Array, sinceMs: number): Prom
   if (report === null) {
     const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
     session.io.err(lines.join(""));
-    const problem = "no member that answers can tell what fills it: they are etcd's, or of an earlier release";
+    const problem = "no reachable member reports usage by prefix: they run etcd or an earlier release";
     throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
   }
   connection.print({ simple: () => [reportText(report, sinceMs)], json: () => JSON.stringify(reportJson(report)) });
-  session.notice('\n"quorate space PREFIX" looks closer, and "quorate space --help" says how to free space.');
+  session.notice('\n"quorate space PREFIX" shows more detail, and "quorate space --help" says how to free space.');
 }

@@ -32,7 +32,7 @@ const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
 /** For so long after an alarm has ended, a member may not have heard of it, or may still count with the room that it had before. */
 const SETTLING_MS = 2000;
-const RESUME_HINT = '"quorate space free --history" goes on without deleting keys';
+const RESUME_HINT = '"quorate space free --history" continues without deleting keys';
 
 /** `prefix` is not empty; null frees the history alone. `sinceMs`: from when the tables measure growth. */
 export async function free(session: Session, prefix: Uint8Array | null, sinceMs: number): Promise<void> {
@@ -64,10 +64,10 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
     const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
     const remedy =
       'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
-    throw new CommandError(EXIT.error, `writes are still refused: ${needs}. ${remedy}`);
+    throw new CommandError(EXIT.error, `writes are still rejected: ${needs}. ${remedy}`);
   }
   const advice = "Free another prefix, or start the members with a larger --quota-backend-bytes";
-  throw new CommandError(EXIT.error, `writes are still refused: a tenth of the quota has to be free. ${advice}`);
+  throw new CommandError(EXIT.error, `writes are still rejected: a tenth of the quota has to be free. ${advice}`);
 }
 
 /** Throws CommandError if the prefix has no keys: for a typing error nobody should lose the history. */
@@ -82,9 +82,9 @@ async function planOf(
   if (report === null) await connection.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
   const steps = [
-    `Compact. That takes ALL history${history} of all keys with it, for good:\n` +
-      '     "quorate undelete" can bring nothing back from it, and watchers that are behind have to read anew.',
-    "Defragment members of etcd's, end the alarm NOSPACE, and wait until a write works.",
+    `Compact. That permanently removes ALL history${history} of all keys:\n` +
+      '     "quorate undelete" cannot recover anything from it, and lagging watchers have to resync.',
+    "Defragment members that run etcd, disarm the NOSPACE alarm, and wait until a write succeeds.",
   ];
   if (prefix === null) return { text: `No key is deleted.\n${stepsText(steps)}`, keyCount: 0 };
   const counting = { key: prefix, rangeEnd: prefixEnd(prefix), countOnly: true };

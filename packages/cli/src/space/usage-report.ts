@@ -19,7 +19,7 @@ const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
 export function reportText(report: SpaceByPrefixResponse, requestedMs: number): string {
   const usage = report.usage!;
   const from = usage.compactRevision > 0 ? `, from revision ${usage.compactRevision} on` : "";
-  const shortened = usage.compactsForSpace ? "; the oldest goes by itself" : "";
+  const shortened = usage.compactsForSpace ? "; the oldest is compacted automatically" : "";
   return [
     `Live     ${shareText(usage.liveBytes, usage.quotaBytes)}`,
     `History  ${shareText(usage.historyBytes, usage.historyLimitBytes)}${from}${shortened}`,

@@ -78,7 +78,7 @@ function endpointsOf(text: string): { host: string; port: number }[] {
   if (text.trim() === "") return [];
   return readEndpoints(text).map(({ url, host, port, path }) => {
     if (path === null) return { host, port };
-    throw new CommandError(EXIT.error, `the gateway forwards to TCP addresses, and ${JSON.stringify(url)} is none`);
+    throw new CommandError(EXIT.error, `the gateway forwards to TCP addresses, and ${JSON.stringify(url)} is not one`);
   });
 }
 

@@ -88,7 +88,7 @@ test("what means no time is refused with examples and the cause, and so is the f
     "no time zone has that offset": ["09:00+25:00"],
     "year-month-day": ["03/04/2026", "24.12.2026", "Dec 24", "Sat Mar 28 13:26:39 UTC 2026"],
     "write a time zone as UTC": ["09:00 CET", "9am PST", "2026-03-28 09:00 Europe/Berlin"],
-    "that is yet to come": ["+1h", "tomorrow", "in 2 hours", "now+1h"],
+    "that is in the future": ["+1h", "tomorrow", "in 2 hours", "now+1h"],
     "takes a time, a date or a duration": ["", "soon", "z", "@", "2026-03-289", "2026-03-28-1"],
   };
   for (const [cause, texts] of Object.entries(causes)) {

@@ -12,7 +12,7 @@ const UNIX_TIME =
 
 /** Why a text is no time, by the first pattern that fits it. */
 const CAUSES: readonly (readonly [RegExp, string])[] = [
-  [/^\+|^in |^now ?\+|^tomorrow|^next /, "that is yet to come"],
+  [/^\+|^in |^now ?\+|^tomorrow|^next /, "that is in the future"],
   [
     /(\d|\ba |^last )\s?(mo|mos|months?|y|yrs?|years?)\b/,
     "months and years differ in length: write 30d, 365d or a date",
@@ -55,7 +55,7 @@ export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeS
     throw badArguments(cause === undefined ? message : `${message}: ${cause}`);
   }
   if (span.firstMs > nowMs) {
-    throw badArguments(`--${flagName} ${timeText(span.firstMs)} is yet to come: it is ${timeText(nowMs)}`);
+    throw badArguments(`--${flagName} ${timeText(span.firstMs)} is in the future: it is ${timeText(nowMs)}`);
   }
   // For members the time 0 means "unknown".
   return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };

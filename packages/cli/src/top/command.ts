@@ -9,15 +9,15 @@ import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "./
 
 const DESCRIPTION = `Shows which clients, methods and prefixes keep the members busy, the heaviest first.
 
-Without --since it shows the last ten seconds, and at a terminal goes on until Ctrl-C. The first table says who does what;
+Without --since it shows the last ten seconds, and in a terminal refreshes until Ctrl-C. The first table says who does what;
 the others sum it by client, by method and by prefix.
   AT        the members or observers at which the calls came in
   TIME      how long the calls took, added up; waiting in a watch or for a lock does not count
-  IN, OUT   bytes of requests, and of answers and events
-  SCANNED   keys that reads of ranges went through
+  IN, OUT   bytes of requests, and of responses and events
+  SCANNED   keys that range reads scanned
   CHANGES   keys that were put or deleted
 
-Each member and observer keeps its own record, for two days or since it started. With authentication on, only root may see it.`;
+Each member and observer keeps its own statistics, for two days or since it started. With authentication on, only root may see them.`;
 
 const EXAMPLES = `# Who keeps the cluster busy right now?
 quorate top
@@ -48,7 +48,7 @@ export const topCommand: CtlCommand = {
   ],
   async run(session, operands) {
     const { values, io } = session;
-    if (operands.length > 0) throw badArguments("top takes no operands; a time goes behind --since");
+    if (operands.length > 0) throw badArguments("top takes no operands; pass a time with --since");
     const options = { sort: sortOf(values.text("sort")), limit: Number(values.integer("limit")) };
     if (options.limit < 0) throw badArguments("--limit takes a number of rows");
     const nowMs = Date.now();
@@ -83,7 +83,7 @@ function checkComplete({ received, missing }: TrafficReports): void {
     .filter(({ hasNoStatistics: keepsNone, isObserver }) => !keepsNone && !isObserver)
     .map(({ name }) => name);
   if (unreachable.length > 0) throw new CommandError(EXIT.error, `the calls at ${unreachable.join(", ")} are missing`);
-  if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps a record of its calls");
+  if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps traffic statistics");
 }
 
 /** Draws the screen again and again. It changes no mode of the terminal, so Ctrl-C may end the process at any moment. */

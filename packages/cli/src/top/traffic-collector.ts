@@ -124,7 +124,7 @@ export class TrafficCollector {
         throw new CommandError(EXIT.error, text);
       }
       return error.code === "UNIMPLEMENTED"
-        ? { why: "keeps no record: it is etcd, or an earlier release of Quorate", hasNoStatistics: true }
+        ? { why: "keeps no traffic statistics: it runs etcd or an earlier release of Quorate", hasNoStatistics: true }
         : { why: `does not answer: ${quoted(withFlagNames(error.message)).slice(1, -1)}`, hasNoStatistics: false };
     }
   }

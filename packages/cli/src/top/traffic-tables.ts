@@ -86,7 +86,7 @@ export function textOf(reports: TrafficReports, view: View): string {
   }
   for (const { name, top } of received.filter(({ top }) => top.knownMs < lastMs)) {
     lines.push(
-      `${name} knows nothing before ${timeText(nowMs - top.knownMs)}: a record begins with each start, and is kept for two days.`,
+      `${name} has no statistics before ${timeText(nowMs - top.knownMs)}: they are reset at each start, and kept for two days.`,
     );
   }
   for (const { name, why } of missing) lines.push(`${name} ${why}`);

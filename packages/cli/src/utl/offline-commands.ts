@@ -241,17 +241,17 @@ function targetVersionOf(text: string): string {
 /** Those of the commands that carry a stopped member from etcd to Quorate and back, with its identity. */
 function walFlags(theirs: string, ours: string): readonly Flag[] {
   return [
-    flag("wal-dir", "string", `Where ${theirs}'s log goes, if not into its data directory`),
-    flag("from-wal-dir", "string", `Where ${ours}'s log is, if not in its data directory`),
+    flag("wal-dir", "string", `Where ${theirs}'s WAL is written, if not into its data directory`),
+    flag("from-wal-dir", "string", `Where ${ours}'s WAL is, if not in its data directory`),
   ];
 }
 
 export const importEtcdCommand: Command = {
   name: "import-etcd",
   operands: "<etcd data dir> --data-dir {output dir}",
-  summary: "Makes a data directory of Quorate out of a stopped etcd member's",
+  summary: "Creates a Quorate data directory from that of a stopped etcd member",
   flags: [
-    { ...flag("data-dir", "string", "Required. Path to the data directory of Quorate to be made"), isRequired: true },
+    { ...flag("data-dir", "string", "Required. Path to the Quorate data directory to create"), isRequired: true },
     ...walFlags("Quorate", "etcd"),
   ],
   operandCount: 1,
@@ -263,9 +263,9 @@ export const importEtcdCommand: Command = {
 export const exportEtcdCommand: Command = {
   name: "export-etcd",
   operands: "<data dir> (--in-place | --data-dir {output dir})",
-  summary: "Makes a data directory of etcd out of a stopped Quorate member's",
+  summary: "Creates an etcd data directory from that of a stopped Quorate member",
   flags: [
-    flag("data-dir", "string", "Path to the data directory of etcd to be made"),
+    flag("data-dir", "string", "Path to the etcd data directory to create"),
     flag("in-place", "bool", "Convert the data directory itself, and move Quorate's files aside"),
     ...walFlags("etcd", "Quorate"),
   ],

@@ -44,7 +44,7 @@ export class JsonApi {
     const problem = binaryMetadataProblem(request);
     if (problem !== null) return reject(exchange, StatusCode.InvalidArgument, problem);
     if (this.#shared.heldSlots >= HELD_SLOTS_MAX) {
-      return reject(exchange, StatusCode.Unavailable, "too many cancelled calls have not come to their end");
+      return reject(exchange, StatusCode.Unavailable, "too many cancelled calls are still running");
     }
     const method = this.#shared.context.methods.get(route.path);
     assert(method !== undefined, "every route leads to a method");

@@ -28,7 +28,7 @@ abstract class IncomingMessages implements IncomingBody {
   }
 
   giveUp(): void {
-    this.call.reject(StatusCode.Unavailable, "too many requests are waiting for their end");
+    this.call.reject(StatusCode.Unavailable, "too many incomplete requests are being received");
   }
 
   /** Refuses the request if a message of `bytes` is too long. */

@@ -95,14 +95,14 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
     };
   }
   if (kind === "FutureRevision" && request?.parameters.has("min-revision") === true) {
-    return { ...KNOWN[kind]!, hint: "after a restore from a backup, read the keys anew without ?min-revision" };
+    return { ...KNOWN[kind]!, hint: "after a restore from a backup, read the keys again without ?min-revision" };
   }
   const known = kind === undefined ? undefined : KNOWN[kind];
   if (known !== undefined) return known;
   const status = httpStatusOf(code);
   const error = message.replace(/^etcdserver: /, "");
   if (!isOutOfTime(status)) return { status, error };
-  if (message.startsWith(BEHIND)) return { ...unavailable(error), hint: "ask another member, or again in a moment" };
+  if (message.startsWith(BEHIND)) return { ...unavailable(error), hint: "try another member, or retry in a moment" };
   const problem = unavailable(kind === "ContextDeadlineExceeded" ? "request timed out" : error);
   const isChange = request !== undefined && !["GET", "HEAD"].includes(request.exchange.request.method);
   return isChange ? { ...problem, hint: `${AGAIN}; ${MAY_BE_DONE}` } : problem;
@@ -138,7 +138,7 @@ function deniedTo(keyRequest: KeyRequest): Problem {
   const what = isMany ? `all keys that begin with ${shownKey}` : shownKey;
   // A log-in may help, and some clients send their password only after this status.
   if (assumedUser !== undefined) {
-    const error = `requests without a log-in count as the user ${JSON.stringify(assumedUser)}, who may not read ${what}`;
+    const error = `unauthenticated requests run as the user ${JSON.stringify(assumedUser)}, who may not read ${what}`;
     return { status: 401, error, hint: LOG_IN };
   }
   // It replaces what the role may do with the key so far, so it does not grant writing alone.
@@ -156,7 +156,7 @@ function unavailable(error: string): Problem {
   return { status: 503, error, hint: AGAIN, headers: { "retry-after": "1" } };
 }
 
-const AGAIN = "ask again in a moment; a cluster answers while a majority of its members can reach each other";
+const AGAIN = "retry in a moment; a cluster is available while a majority of its members can reach each other";
 const MAY_BE_DONE = "the change may have been made nevertheless";
 const LOG_IN = "curl -u NAME:PASSWORD, or the header Authorization: Bearer TOKEN";
 const WITHOUT_REVISION = "without ?revision you get what is stored now";
@@ -164,28 +164,28 @@ const WITHOUT_REVISION = "without ?revision you get what is stored now";
 /** Errors that clients meet here, in words that fit a URL. All others keep etcd's text. */
 const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   Compacted: { status: 410, error: "that revision was removed by a compaction", hint: WITHOUT_REVISION },
-  FutureRevision: { status: 400, error: "the store has not come to that revision yet", hint: WITHOUT_REVISION },
+  FutureRevision: { status: 400, error: "the store has not reached that revision yet", hint: WITHOUT_REVISION },
   NoSpace: {
     status: 507,
     error:
       "the database has reached its quota (--quota-backend-bytes), or the limit of its history, or a member's volume is full",
-    hint: "quorate space shows what fills it, and quorate space free makes room",
+    hint: "quorate space shows what fills it, and quorate space free frees space",
   },
   RequestTooLarge: {
     status: 413,
-    error: "the value is larger than this server takes",
+    error: "the value is larger than this server accepts",
     hint: "its flag --max-request-bytes sets the limit",
   },
-  TooManyRequests: unavailable("the server has too much to do"),
+  TooManyRequests: unavailable("the server is overloaded"),
   ProposalDropped: unavailable("the cluster is changing its leader, and nothing was changed"),
   NotSupportedForLearner: {
     status: 503,
     error: "this member is a learner, which does not answer for the cluster yet",
-    hint: "ask another member; a value as this one has it comes with ?serializable",
+    hint: "try another member, or read this member's local value with ?serializable",
   },
-  UserEmpty: { status: 401, error: "the request does not say which user asks", hint: LOG_IN },
-  InvalidAuthToken: { status: 401, error: "the token is unknown, or has ended", hint: "log in again" },
-  AuthOldRevision: { status: 401, error: "users or roles have changed since the log-in", hint: "log in again" },
+  UserEmpty: { status: 401, error: "the request has no credentials", hint: LOG_IN },
+  InvalidAuthToken: { status: 401, error: "the token is unknown or has expired", hint: "log in again" },
+  AuthOldRevision: { status: 401, error: "users or roles have changed since the login", hint: "log in again" },
   AuthFailed: { status: 401, error: "wrong name or password" },
   NoPasswordUser: { status: 401, error: "wrong name or password" },
   Corrupt: { status: 500, error: "the cluster's data is corrupt", hint: "quorate ctl alarm list says where" },

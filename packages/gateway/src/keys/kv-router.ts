@@ -79,7 +79,7 @@ const NO_SLASH: Problem = {
 };
 
 function checkKey({ key }: KeyRequest): void {
-  if (key.length === 0) throw new BadRequest("the URL names no key", "a key follows behind /kv/, as in /kv/app/config");
+  if (key.length === 0) throw new BadRequest("the URL names no key", "a key follows /kv/, as in /kv/app/config");
 }
 
 function notAllowed(method: string): Parameters<typeof respondWithProblem>[1] {

@@ -41,7 +41,7 @@ function timeoutSeconds(parameters: URLSearchParams): number {
   const text = parameters.get("timeout");
   const seconds = text === null ? TIMEOUT_SECONDS : secondsOf(text, "timeout");
   if (seconds <= TIMEOUT_SECONDS_MAX) return seconds;
-  throw new BadRequest(`timeout is at most ${TIMEOUT_SECONDS_MAX} seconds`, "ask again when it has passed");
+  throw new BadRequest(`timeout is at most ${TIMEOUT_SECONDS_MAX} seconds`, "repeat the request after the timeout");
 }
 
 class Wait implements ExchangeOwner, ChangeListener {
@@ -121,7 +121,7 @@ class Wait implements ExchangeOwner, ChangeListener {
     respondWithProblem(this.#exchange, {
       status: 410,
       error: `some changes up to revision ${revision} were removed by a compaction`,
-      hint: `read the keys anew, then wait with their revision`,
+      hint: `read the keys again, then wait with their revision`,
       headers: { "store-revision": `${revision}` },
     });
   }

@@ -76,11 +76,11 @@ function checkBody(request: HttpRequest): void {
   const coding = request.header("content-encoding") ?? "identity";
   if (coding.toLowerCase() !== "identity") {
     const hint = "send the value itself, or leave the header out to store the compressed bytes";
-    throw new BadRequest(`a body with Content-Encoding ${JSON.stringify(coding)} is not taken`, hint, 415);
+    throw new BadRequest(`a body with Content-Encoding ${JSON.stringify(coding)} is not accepted`, hint, 415);
   }
   if (/^multipart\/form-data\b/i.test(request.header("content-type") ?? "")) {
     throw new BadRequest(
-      "a form with files is not taken, because its frame would be stored as well",
+      "a multipart form is not accepted, because its framing would be stored as well",
       "curl -T FILE",
       415,
     );
@@ -302,6 +302,6 @@ function tooLarge(maxBytes: number): Problem {
 const MEMORY_EXHAUSTED: Problem = {
   status: 503,
   error: "too much is being uploaded at once",
-  hint: "ask again in a moment",
+  hint: "retry in a moment",
   headers: { "retry-after": "1" },
 };

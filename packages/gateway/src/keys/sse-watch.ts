@@ -153,7 +153,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   #sendGap(revision: number, error: string): void {
-    const hint = "read the keys anew; the changes after that revision follow";
+    const hint = "read the keys again; the changes after that revision follow";
     const data = JSON.stringify({ type: "compacted", revision, error, hint });
     this.#exchange.send(`event: compacted\nid: ${revision}\ndata: ${data}\n\n`);
   }

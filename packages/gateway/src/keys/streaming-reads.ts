@@ -50,8 +50,8 @@ export function readCurrentRevision(
       if (known === null || known <= newest) return go(newest);
       respondWithProblem(exchange, {
         status: 400,
-        error: `the store is at revision ${newest} and has not come to ${known} yet`,
-        hint: "after a restore from a backup, read the keys anew",
+        error: `the store is at revision ${newest} and has not reached ${known} yet`,
+        hint: "after a restore from a backup, read the keys again",
         headers: { "store-revision": `${newest}` },
       });
     });

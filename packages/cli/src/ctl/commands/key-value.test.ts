@@ -29,7 +29,7 @@ async function remarks(
 }
 
 test("a person is told of keys that there are not, and of a value that was not meant so", async () => {
-  assert.equal(await remarks(get, ["a"]), 'there is no key "a"; --prefix finds those that begin so');
+  assert.equal(await remarks(get, ["a"]), 'there is no key "a"; --prefix finds keys that begin with it');
   assert.equal(await remarks(get, ["a"], ["prefix"]), 'no key begins with "a"');
   assert.equal(await remarks(get, ["a", "b"]), "there are no keys in this range");
   assert.match(await remarks(put, ["a"]), /^type the value/);

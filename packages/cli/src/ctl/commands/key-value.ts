@@ -77,7 +77,7 @@ export const get: CtlCommand = {
 function nothingAt(values: FlagValues, [key, end]: readonly Word[]): string {
   if (values.isTrue("prefix")) return `no key begins with "${key}"`;
   if (values.isTrue("from-key") || end !== undefined) return "there are no keys in this range";
-  return `there is no key "${key}"; --prefix finds those that begin so`;
+  return `there is no key "${key}"; --prefix finds keys that begin with it`;
 }
 
 const ORDERS: Readonly<Record<string, number>> = {
@@ -196,7 +196,7 @@ export const put: CtlCommand = {
   async run(session, operands) {
     const { stdin } = session.io;
     const request = await putRequest(session.values, operands, () => {
-      session.notice("type the value, and end it with Ctrl-D; put KEY VALUE does without");
+      session.notice("type the value and end it with Ctrl-D, or use put KEY VALUE");
       return allOf(stdin);
     });
     const connection = await session.connect();

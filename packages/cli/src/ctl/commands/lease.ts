@@ -256,7 +256,7 @@ function keepAliveFailed(error: unknown): never {
 
 /** Where people find the ID of a lease. */
 const LEASE_ID_HINT =
-  "`quorate ctl lease grant SECONDS` makes a lease and prints its ID, and `quorate ctl lease list` has them all";
+  "`quorate ctl lease grant SECONDS` creates a lease and prints its ID, and `quorate ctl lease list` lists all leases";
 
 /** Throws CommandError. `what` names it: "lease ID" of a flag, "lease ID arg" of an argument. */
 export function leaseIdOf(text: string, what = "lease ID"): bigint {

@@ -66,7 +66,7 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     if (chosen === null) break;
     const { endpoint, connection, hasLeader } = chosen;
     left.splice(left.indexOf(endpoint), 1);
-    if (!hasLeader) session.io.err(`${endpoint} has no leader or no vote, so its data may be old\n`);
+    if (!hasLeader) session.io.err(`${endpoint} has no leader or is not a voter, so its data may be stale\n`);
     try {
       return await saveSnapshot(connection.cluster, path, deadlineMs - performance.now());
     } catch (error) {
@@ -183,11 +183,7 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     if (timeoutMs !== Number.POSITIVE_INFINITY) {
       timers.push(setTimeout(giveUp, Math.max(0, timeoutMs), "the snapshot takes longer than --command-timeout"));
     }
-    const silence = setTimeout(
-      giveUp,
-      IDLE_TIMEOUT_MS,
-      "the member has sent nothing for ten minutes: look at its disk",
-    );
+    const silence = setTimeout(giveUp, IDLE_TIMEOUT_MS, "the member has sent nothing for ten minutes: check its disk");
     timers.push(
       silence,
       setTimeout(() => {
@@ -305,7 +301,7 @@ export function invalidTargetReason(path: string): string | null {
   const isReplaceable = found === undefined || found.isFile() || found.isDirectory();
   // /dev/stdout is a file if the output goes to one.
   if (isReplaceable && dirname(resolve(path)) !== "/dev") return null;
-  return `${path} is no file that a snapshot could replace: name one in a directory`;
+  return `${path} is not a regular file that a snapshot could replace: name a file in a directory`;
 }
 
 /** A snapshot ends with the SHA-256 of what stands before it. The database alone is made of pages, so its size shows whether one follows. */
@@ -334,6 +330,6 @@ export class SnapshotChecksum {
       return `sha256 checksum not found [bytes: ${this.#sizeBytes}]`;
     }
     if (this.#hash.digest().equals(this.#last)) return null;
-    return `the snapshot was damaged on its way: its sha256 checksum does not match [bytes: ${this.#sizeBytes}]`;
+    return `the snapshot was corrupted in transit: its sha256 checksum does not match [bytes: ${this.#sizeBytes}]`;
   }
 }

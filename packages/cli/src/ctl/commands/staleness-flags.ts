@@ -6,8 +6,8 @@ import { badArguments } from "../command.ts";
 import type { Connection } from "../session.ts";
 
 export const BOUND_FLAGS: readonly Flag[] = [
-  flag("max-age", "string", "Use what the member has if it is not older than this, such as 2s"),
-  flag("min-revision", "string", "Use what the member has if it has come to this revision"),
+  flag("max-age", "string", "Bounded staleness: read the member's local data if it is at most this old, such as 2s"),
+  flag("min-revision", "string", "Read the member's local data if it has reached this revision"),
 ].map((each) => ({ ...each, isAdded: true }));
 
 /** Undefined if neither flag is given. Throws CommandError. */
