@@ -14,8 +14,8 @@ const PUT = "/etcdserverpb.KV/Put";
 /** Everything has happened once that series appear with. */
 async function scrape(isExtensive: boolean): Promise<string> {
   const simulated = await SimulatedMember.serving();
-  const { member, platform: world } = simulated;
-  const metrics = new ServerMetrics(isExtensive, 300, world, silentLog);
+  const { member, platform } = simulated;
+  const metrics = new ServerMetrics(isExtensive, 300, platform, silentLog);
   const rpc = { connectionCount: 0, streamCount: 0 } as RpcServer;
   metrics.watch(member, { rpc, limiters: [], features: featuresOf(parseFeatureGates("")) });
   simulated.send(PUT, PutRequest, { key: Buffer.from("k") });

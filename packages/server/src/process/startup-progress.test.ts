@@ -38,8 +38,8 @@ test("a member says how many others it waits for, and for whom", () => {
 
 test("an observer says what is wrong with each of its lines", () => {
   const connections = [
-    { memberId: 1n, urls: ["http://h1:2380"], standing: null, problem: "cluster ID mismatch" },
-    { memberId: 2n, urls: ["http://h2:2380"], standing: null, problem: "" },
+    { memberId: 1n, urls: ["http://h1:2380"], status: null, problem: "cluster ID mismatch" },
+    { memberId: 2n, urls: ["http://h2:2380"], status: null, problem: "" },
   ];
   const { text, isStuck } = waitOf({ ...member(2, []), upstream: { connections, isFetching: false } });
   assert.equal(

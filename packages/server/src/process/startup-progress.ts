@@ -96,7 +96,7 @@ function observersWaitOf(
   if (isFetching) return { text: "waiting for a member's database to arrive", isStuck: false, fields: {} };
   if (hasLeader) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
   const problems = connections
-    .filter(({ status: standing }) => standing === null)
+    .filter(({ status }) => status === null)
     .map(({ urls, problem }) => `${urls.join(" or ")}: ${problem || "no answer yet"}`);
   const what = problems.length < connections.length ? "the members to have a leader" : "a member to follow";
   return { text: [`waiting for ${what}`, ...problems].join("; "), isStuck: problems.length > 0, fields: {} };

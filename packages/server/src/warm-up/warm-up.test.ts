@@ -8,7 +8,7 @@ import { warmUp } from "./warm-up.ts";
 const WAIT_MS = 150;
 
 interface Run {
-  readonly world: ManualPlatform;
+  readonly platform: ManualPlatform;
   readonly ended: Promise<void>;
   isEnded: boolean;
 }
@@ -30,7 +30,7 @@ function begin(
     wallMs: () => platform.wallMs(),
   };
   const ended = warmUp({ clock, timers: platform, waitMs: WAIT_MS, isIdle, isCatchingUp, calls, log });
-  const run: Run = { world: platform, ended, isEnded: false };
+  const run: Run = { platform, ended, isEnded: false };
   ended.then(() => {
     run.isEnded = true;
   });
@@ -40,9 +40,9 @@ function begin(
 /** Turns of the starting member's loop until there are no more; how many there were. */
 async function turns(run: Run, most: number = Number.POSITIVE_INFINITY): Promise<number> {
   // It opens a log in memory first, which takes promises and no turn.
-  for (let waits = 0; waits < 1000 && !run.isEnded && !run.world.runTurn(); waits++) await nextTick();
+  for (let waits = 0; waits < 1000 && !run.isEnded && !run.platform.runTurn(); waits++) await nextTick();
   let count = 1;
-  while (count < most && run.world.runTurn()) count++;
+  while (count < most && run.platform.runTurn()) count++;
   await nextTick();
   return count;
 }
@@ -64,8 +64,8 @@ test("a warm-up leaves no file, no timer, no open handle and no line in the log"
   await turns(run);
   await run.ended;
   assert.deepEqual(lines, []);
-  assert.equal(run.world.timerCount, 0);
-  assert.equal(run.world.runTurn(), false);
+  assert.equal(run.platform.timerCount, 0);
+  assert.equal(run.platform.runTurn(), false);
   assert.deepEqual(readdirSync("."), filesBefore);
   assert.ok(process.getActiveResourcesInfo().length <= handlesBefore);
 });
@@ -75,10 +75,10 @@ test("a start waits no longer than it was told to, and the rest goes on only whi
   const run = begin(Number.POSITIVE_INFINITY, 1, () => isIdle);
   await turns(run, 100);
   assert.ok(run.isEnded, "the start goes on");
-  assert.ok(run.world.runTurn(), "so does the warm-up");
+  assert.ok(run.platform.runTurn(), "so does the warm-up");
   isIdle = false;
-  assert.ok(run.world.runTurn());
-  assert.equal(run.world.runTurn(), false, "a client has come");
+  assert.ok(run.platform.runTurn());
+  assert.equal(run.platform.runTurn(), false, "a client has come");
 });
 
 test("a member that catches up has its turns to itself, and its start does not wait for the warm-up afterwards", async () => {
@@ -92,14 +92,14 @@ test("a member that catches up has its turns to itself, and its start does not w
   );
   await turns(run, 2);
   isCatchingUp = true;
-  assert.ok(run.world.runTurn());
-  assert.equal(run.world.runTurn(), false);
-  for (let i = 0; i < 20; i++) assert.ok(run.world.fireNext(run.world.nowMs + 100));
-  assert.equal(run.world.runTurn(), false);
+  assert.ok(run.platform.runTurn());
+  assert.equal(run.platform.runTurn(), false);
+  for (let i = 0; i < 20; i++) assert.ok(run.platform.fireNext(run.platform.nowMs + 100));
+  assert.equal(run.platform.runTurn(), false);
   await run.ended;
   isCatchingUp = false;
-  run.world.fireNext(run.world.nowMs + 100);
-  assert.ok(run.world.runTurn(), "it goes on");
+  run.platform.fireNext(run.platform.nowMs + 100);
+  assert.ok(run.platform.runTurn(), "it goes on");
 });
 
 test("the member hears from others every few milliseconds meanwhile", async () => {
