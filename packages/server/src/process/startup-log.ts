@@ -2,6 +2,7 @@
 import { isTls, VERSIONS } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { type Config, electionMsOf } from "../config/config.ts";
+import { isLoopback } from "../config/listen-urls.ts";
 
 /** Logs the versions and the settings that matter most, under etcd's names. */
 export function logStart(config: Config, log: Log): void {
@@ -24,13 +25,17 @@ export function logStart(config: Config, log: Log): void {
   });
 }
 
-export function logReady({ listenClientHttpUrls, listenClientUrls }: Config, log: Log): void {
+export function logReady({ builtInCa, listenClientHttpUrls, listenClientUrls }: Config, log: Log): void {
   log.info("ready to serve client requests");
   const traffic = listenClientHttpUrls.length === 0 ? "grpc+http" : "grpc";
   for (const url of listenClientUrls) {
-    const message = isTls(url)
-      ? "serving client traffic securely"
-      : "serving client traffic insecurely; this is strongly discouraged!";
-    log.info(message, { traffic, address: url.text });
+    log.info(servingMessage(url, builtInCa !== null), { traffic, address: url.text });
   }
+}
+
+function servingMessage(url: ServiceUrl, hasBuiltInCa: boolean): string {
+  if (isTls(url)) return "serving client traffic securely";
+  // --address and --join open a plaintext loopback port by design, so there is nothing for the operator to fix.
+  if (hasBuiltInCa && isLoopback(url)) return "serving local clients without TLS on the loopback interface";
+  return "serving client traffic insecurely; this is strongly discouraged!";
 }

@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { configOf } from "../config/config.ts";
+import { logReady } from "./startup-log.ts";
+
+const SECURE = "serving client traffic securely";
+const LOOPBACK = "serving local clients without TLS on the loopback interface";
+const INSECURE = "serving client traffic insecurely; this is strongly discouraged!";
+
+/** Returns the message that is logged for each client URL. */
+function messagesWith(flags: Readonly<Record<string, string>>): string[] {
+  const messages: string[] = [];
+  const log = { ...silentLog, info: (message: string) => void messages.push(message) };
+  logReady(configOf(new Map(Object.entries(flags)), false), log);
+  assert.equal(messages.shift(), "ready to serve client requests");
+  return messages;
+}
+
+test("with --address the plaintext loopback port is not called insecure", () => {
+  assert.deepEqual(messagesWith({ address: "10.0.0.1" }), [SECURE, LOOPBACK]);
+  assert.deepEqual(messagesWith({ address: "127.0.0.2" }), [LOOPBACK]);
+});
+
+test("with --address a plaintext port that other hosts can reach is called insecure", () => {
+  assert.deepEqual(messagesWith({ address: "10.0.0.1", "listen-client-urls": "http://0.0.0.0:2379" }), [INSECURE]);
+});
+
+test("with etcd's flags a plaintext port gets etcd's message, even on loopback", () => {
+  assert.deepEqual(messagesWith({}), [INSECURE]);
+});
