@@ -149,7 +149,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     const cut = join(member.directory, name);
     writeFileSync(cut, readFileSync(join(place, name)).subarray(0, -32));
     const refused = await runQuorate(["cluster", "restore", cut, "--yes", `--data-dir=${member.directory}/data`]);
-    assert.match(refused.stderr, /is not whole: it lacks its digest/);
+    assert.match(refused.stderr, /is incomplete: it lacks its digest/);
 
     const restored = await runQuorate(["cluster", "restore", name, "--yes", `--data-dir=${member.directory}/data`]);
     assert.equal(restored.code, 0, restored.stderr);

@@ -101,7 +101,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     await until("it is refused", () => late.hasExited);
     assert.match(
       late.log,
-      /the invitation is to another cluster than that of the member in .*: start it without --join/,
+      /the join token is for a different cluster than that of the member in .*: start it without --join/,
     );
   });
 

@@ -51,7 +51,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
     const urls = ["--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0"];
     assert.match(
       await quorate("serve", "--observer", `--data-dir=${directory}`, ...urls),
-      /an observer begins no cluster/,
+      /an observer cannot bootstrap a cluster/,
     );
   });
 

@@ -119,7 +119,7 @@ export interface JoinServiceOptions {
   readonly authority: {
     /** Whether this member has the CA's private key. Without it, the rest is not used. */
     readonly hasKey: boolean;
-    readonly invitationSecret: Buffer;
+    readonly joinTokenSecret: Buffer;
     readonly certificatePem: string;
     /** Returns a member's certificate, followed by the CA's, as PEM. */
     certify(publicKey: KeyObject, host: string, clock: Clock, names?: readonly string[]): string;
@@ -160,7 +160,7 @@ export class JoinService {
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
     if (asked.wants === "observer") return this.#options.admitObserver(asked);
-    if (!isGenuine(asked.code, authority.invitationSecret)) return refused(NOT_GENUINE);
+    if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(NOT_GENUINE);
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
       return refused(`this invitation is for observers: add --observer, or for a member that votes ${BY_INVITATION}`);

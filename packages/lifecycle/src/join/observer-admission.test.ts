@@ -12,7 +12,7 @@ const key = generateKeyPairSync("ed25519").publicKey;
 const publicKey = key.export({ type: "spki", format: "pem" }) as string;
 const admission: ObserverAdmission = {
   authority: {
-    invitationSecret: SECRET,
+    joinTokenSecret: SECRET,
     certificatePem: "CA",
     certifyObserver: (_key, _hosts, _clock, previous) => `replaces ${previous?.notAfterMs ?? "none"}`,
   },

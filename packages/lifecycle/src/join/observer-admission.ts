@@ -22,7 +22,7 @@ export interface Subject {
 export interface ObserverAdmission {
   /** The cluster's CA. This member has its key. */
   readonly authority: {
-    readonly invitationSecret: Buffer;
+    readonly joinTokenSecret: Buffer;
     readonly certificatePem: string;
     /** Returns an observer's certificate, followed by the CA's, as PEM. */
     certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock, previous: Validity | null): string;
@@ -67,7 +67,7 @@ function subjectByToken(
   nowMs: number,
   { authority, host, clock }: ObserverAdmission,
 ): Subject | string {
-  if (!isGenuine(code, authority.invitationSecret)) return NOT_GENUINE;
+  if (!isGenuine(code, authority.joinTokenSecret)) return NOT_GENUINE;
   const { memberId, untilMs } = decodeJoinToken(code);
   // People take a used token for worthless, and leave it in unit files and lists of processes.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))

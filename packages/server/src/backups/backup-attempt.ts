@@ -87,7 +87,7 @@ async function verifiedSnapshot(
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const verdict = await deps
       .callWorker(timeoutMs, "try", path, expected)
-      .catch(failedAt("the trial of the snapshot failed"));
+      .catch(failedAt("the test restore of the snapshot failed"));
     const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
     if (verdict === "same") return { path, snapshot, timeoutMs };
     await rm(path);

@@ -349,8 +349,8 @@ export class BackupController {
     if (!this.#isStarted) return "it is starting";
     if (isLearner) return "it is a learner";
     if (consensus.leader === NO_NODE) return "it knows no leader";
-    if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is behind";
-    if (state.corruption.text !== null) return "its database is damaged";
+    if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is lagging";
+    if (state.corruption.text !== null) return "its database is corrupt";
     const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
     return isCorrupt ? "its data differ from the others'" : null;
   }

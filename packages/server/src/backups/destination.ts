@@ -41,7 +41,7 @@ export async function compare(
   readBack: () => Promise<AsyncIterable<Uint8Array>>,
 ): Promise<void> {
   if ((await digestOf(sent)) !== (await digestOf(await readBack()))) {
-    throw new Error("the place gives back other bytes than it was given");
+    throw new Error("the destination returned different bytes than were written");
   }
 }
 

@@ -33,7 +33,7 @@ export async function appendDigest(path: string): Promise<void> {
 /** Restores into a directory beside the file, and removes that again. Rejects if the restore fails or the hashes differ. */
 export async function verifyByRestore(snapshotPath: string, expected: ExpectedHash): Promise<Verdict> {
   const dataDirectory = `${snapshotPath}.restored`;
-  checkFreeSpace(dirname(snapshotPath), "trying the backup", (await stat(snapshotPath)).size);
+  checkFreeSpace(dirname(snapshotPath), "verifying the backup", (await stat(snapshotPath)).size);
   try {
     await restoreSnapshot(
       {

@@ -139,7 +139,7 @@ class S3Destination implements BackupDestination {
       const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
       // The SDK reads any web page as an empty listing.
       if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
-        throw new BucketError("the server's answer is no listing of a bucket; check AWS_ENDPOINT_URL");
+        throw new BucketError("the server's response is not a bucket listing; check AWS_ENDPOINT_URL");
       }
       for (const { Key, Size = 0 } of page.Contents ?? []) {
         if (Key?.startsWith(wanted.Prefix)) objects.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size });
@@ -187,12 +187,13 @@ class S3Destination implements BackupDestination {
     const first = await readBack();
     const second = first === digest ? first : await readBack();
     if (second === digest) return;
-    if (second !== first) throw new BucketError("the backup was uploaded and is kept, but each read gives other bytes");
+    if (second !== first)
+      throw new BucketError("the backup was uploaded and is kept, but each read returns different bytes");
     const outcome = await this.remove(name).then(
       () => "was deleted",
       (error: Error) => `could not be deleted: ${error.message}`,
     );
-    throw new BucketError(`the server gives back other bytes than it was given; ${name} ${outcome}`);
+    throw new BucketError(`the server returned different bytes than were uploaded; ${name} ${outcome}`);
   }
 
   /** The object's bytes from `start` on. A download that breaks goes on where it was, as long as that brings it further. */

@@ -109,7 +109,7 @@ async function documentOf(body: AsyncIterable<Buffer>): Promise<string> {
   let sizeBytes = 0;
   for await (const chunk of body) {
     sizeBytes += chunk.length;
-    if (sizeBytes > DOCUMENT_BYTES_MAX) throw new BucketError("the server's answer is too long to be one of S3");
+    if (sizeBytes > DOCUMENT_BYTES_MAX) throw new BucketError("the server's response is too long to be an S3 response");
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString();

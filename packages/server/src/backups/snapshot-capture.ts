@@ -47,7 +47,7 @@ export async function capture(
   });
   const written = new Promise<Omit<Capture, "expected">>((resolve, reject) => {
     member.state.whenFlushed(() => {
-      if (!isWanted || member.isStopping) return reject(new Error("the member stops"));
+      if (!isWanted || member.isStopping) return reject(new Error("the member is stopping"));
       const { storage } = member.state.backend;
       writing = storage.writeSnapshot(path, (error, cut) => (cut === null ? reject(error) : resolve(cut)), {
         lifetime: "process",

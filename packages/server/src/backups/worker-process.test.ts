@@ -25,7 +25,7 @@ test("a worker that does not answer in time is given up, and the next one works"
   await assert.rejects(list(import.meta.filename), /ENOTDIR/);
   const interrupted = list(import.meta.dirname);
   workers.stop();
-  await assert.rejects(interrupted, { message: "the member stops" });
+  await assert.rejects(interrupted, { message: "the member is stopping" });
 });
 
 test("a member of an earlier release, whose files were upgraded under it, hears nothing before its backup is stored", async (t) => {

@@ -61,9 +61,9 @@ export class BackupWorkers {
 
   /** Runs `work` with a worker of its own, which is killed afterwards, or when `signal` is aborted. */
   async with<Result>(work: (callWorker: CallWorker) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
-    if (this.#isStopped) throw new Error("the member stops");
+    if (this.#isStopped) throw new Error("the member is stopping");
     if (this.#alive.size >= PROCESSES_MAX)
-      throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be ended`);
+      throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be killed`);
     const child = startWorker();
     const { promise: gone, reject } = rejection();
     const cancel = (reason: string): void => {
@@ -77,13 +77,13 @@ export class BackupWorkers {
     signal?.addEventListener("abort", abort);
     child.on("error", (error) => {
       if (child.pid === undefined) this.#alive.delete(child);
-      cancel(`the process for backups failed: ${error.message}`);
+      cancel(`the backup worker process failed: ${error.message}`);
     });
     child.on("exit", (code, killer) => {
       this.#alive.delete(child);
       const how = killer === null ? `with code ${code}` : `by ${killer}`;
       const hint = killer === "SIGKILL" ? ", which Linux sends when memory runs out" : "";
-      reject(new Error(`the process for backups ended ${how}${hint}`));
+      reject(new Error(`the backup worker process exited ${how}${hint}`));
     });
 
     const callWorker = async (timeoutMs: number, kind: WorkerRequest["kind"], ...args: unknown[]): Promise<unknown> => {
@@ -119,7 +119,7 @@ export class BackupWorkers {
   /** Kills the workers without waiting for their end, and starts no more. */
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#alive.values()) cancel("the member stops");
+    for (const cancel of this.#alive.values()) cancel("the member is stopping");
   }
 }
 

@@ -92,7 +92,7 @@ export async function openDataDirectory(
     const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
     if (!hasLog() && databases.hasState()) {
       throw new DataDirectoryError(
-        `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it; if the log is lost for good and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
+        `${memberDirectory} has a database but ${config.walDirectory} has no WAL: refusing to start a new member over it; if the WAL is permanently lost and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
       );
     }
     // Two members with data directories of their own could still share one log, by --wal-dir or by a copied symbolic link.
@@ -247,9 +247,9 @@ export function etcdObstacle(paths: MemberLocation): string | null {
         ? [`the WAL segments with short names in ${walDirectory}`]
         : [];
       const ours = [...databasesIn(disk, memberDirectory), ...wal].join(" and ");
-      return `${walDirectory} has the log of an etcd member, but there is also data of Quorate: neither was touched; check --data-dir and --wal-dir. If etcd's data is the current one, move ${ours} to a safe place outside of the directory, and then ${IMPORT_ADVICE}`;
+      return `${walDirectory} has the WAL of an etcd member, but there is also data of Quorate: neither was touched; check --data-dir and --wal-dir. If etcd's data is the current one, move ${ours} to a safe place outside of the directory, and then ${IMPORT_ADVICE}`;
     }
-    return `${walDirectory} has the log of an etcd member: it was not touched; check --data-dir and --wal-dir, and if they are that member's, ${IMPORT_ADVICE}`;
+    return `${walDirectory} has the WAL of an etcd member: it was not touched; check --data-dir and --wal-dir, and if they are that member's, ${IMPORT_ADVICE}`;
   }
   if (!wasHere) return null;
   switch (hasSnapshot ? "data" : contentsOf(path, disk)) {
@@ -259,9 +259,9 @@ export function etcdObstacle(paths: MemberLocation): string | null {
         ? `${path} is locked: an etcd is running on it, stop it first`
         : null;
     case "unreadable":
-      return `${memberDirectory} is ours, but an etcd was started there, and this user may not read whether it has stored anything in ${path}: give the user that right, or move the file to a safe place outside of the directory`;
+      return `${memberDirectory} belongs to Quorate, but an etcd was started there, and this user may not read ${path} to see whether it has stored anything: grant the user read permission, or move the file to a safe place outside of the directory`;
     case "data":
-      return `${memberDirectory} has the data of two members, ours and an etcd that was started there: neither was touched; to go on with ours, move etcd's, all of ${snapDirectory}, to a safe place outside of the directory. To go on with etcd's, give the --wal-dir that etcd had`;
+      return `${memberDirectory} has the data of two members, Quorate's and that of an etcd that was started there: neither was touched; to continue with Quorate's, move etcd's, all of ${snapDirectory}, to a safe place outside of the directory. To continue with etcd's, give the --wal-dir that etcd had`;
   }
 }
 

@@ -13,7 +13,7 @@ export function rescueCommandFor(paths: MemberPaths): string {
 /** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */
 export function salvageAdvice(paths: MemberPaths): string {
   if (stagedIn(paths.dataDirectory, new NodeDisk()) !== null) {
-    return "a rescue or a restore has prepared new data here: start the member once, and it puts the corrupt files aside";
+    return "a rescue or a restore has prepared new data here: start the member once, and it quarantines the corrupt files";
   }
   return (
     "if other members are healthy, start this one, which tells how it gets its data from them. Otherwise salvage the directory, and " +

@@ -99,11 +99,11 @@ export class JoinController {
       if (ca.hasKey) return;
       makePrivate(config.directory);
       ca.create(deps.clock);
-      deps.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+      deps.log.info("created a CA for this cluster's certificates", { directory: config.directory });
     };
     if (plan.kind === "rejectForeignToken") {
       throw new ForeignToken(
-        `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
+        `the join token is for a different cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
           "or give the new member another --data-dir",
       );
     } else if (plan.kind === "rejectLostData") {
@@ -249,12 +249,12 @@ export class JoinController {
     const { clock, log } = this.#deps;
     try {
       const isRenewed = this.#ca.renew(this.#config.host, clock, isDue, this.#config.names) === "renewed";
-      if (isRenewed) log.info("made this member's certificate", { directory: this.#config.directory });
+      if (isRenewed) log.info("issued this member's certificate", { directory: this.#config.directory });
       this.#hasWarned = false;
       return isRenewed;
     } catch (error) {
       throwIfBroken(error);
-      if (!this.#hasWarned) log.warn("cannot renew this member's certificate; trying on", { error });
+      if (!this.#hasWarned) log.warn("cannot renew this member's certificate; retrying", { error });
       this.#hasWarned = true;
       return false;
     }
@@ -287,7 +287,7 @@ export class JoinController {
       }
     } catch (error) {
       throwIfBroken(error);
-      if (!member.isStopping) log.warn("this member stays without a vote", { error });
+      if (!member.isStopping) log.warn("this member could not be promoted to a voter", { error });
     }
   }
 }

@@ -22,7 +22,7 @@ export function joinClientOf(
     const check: ServerCheck = (presented) => {
       const own = presented.find(({ publicKey }) => fingerprintOf(publicKey).equals(ca));
       if (own === undefined || isObserverCertificate(presented[0]!))
-        return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
+        return { text: "another cluster, or a man in the middle", code: "CERT_REJECTED" };
       const authorities = new Authorities([readCertificate(own)]);
       const verdict = judge(presented, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
       return "refusal" in verdict ? verdict.refusal : null;

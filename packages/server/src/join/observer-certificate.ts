@@ -80,7 +80,7 @@ export class ObserverCertificate {
     } catch (error) {
       throwIfBroken(error);
       const { message } = error as Error;
-      if (message !== this.#problem) log.warn("cannot renew this observer's certificate; trying on", { error });
+      if (message !== this.#problem) log.warn("cannot renew this observer's certificate; retrying", { error });
       this.#problem = message;
     } finally {
       this.#isRenewing = false;

@@ -63,7 +63,7 @@ async function atVoter<T>(
   deps: ApiDeps,
   work: (call: Call) => Promise<T>,
 ): Promise<T> {
-  let problem = new Error("no member has told its client URLs yet");
+  let problem = new Error("no member has published its client URLs yet");
   for (const url of members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls))) {
     let client: RpcClient | null = null;
     let isReached = false;

@@ -130,7 +130,7 @@ export class ObserverController {
       (await untilDone(() => this.#bySecret(obtain), this.#platform))();
     } else if (step === "rejectWithoutToken") {
       throw new BootstrapError(
-        'an observer begins no cluster: start it with the --join that "quorate cluster invite --observer" prints',
+        'an observer cannot bootstrap a cluster: start it with the --join that "quorate cluster invite --observer" prints',
       );
     } else await certificate.renewIfDue(this.seeds);
   }
@@ -225,7 +225,7 @@ export class ObserverController {
       }
     } catch (error) {
       throwIfBroken(error);
-      this.#platform.log.warn("cannot write down who the members are", { error });
+      this.#platform.log.warn("cannot write the cached member list", { error });
     }
   }
 
@@ -279,9 +279,9 @@ export class ObserverController {
 
 function noMembersText({ discovery, name }: Config): string {
   if (discovery !== null)
-    return "--observer does not go with --discovery-endpoints, which begins a cluster: name members by --initial-cluster";
+    return "--observer does not go with --discovery-endpoints, which bootstraps a cluster: name members by --initial-cluster";
   return (
-    `an observer begins no cluster, and no member is named besides this one (--name=${name}): give it --join with an invitation, ` +
+    `an observer cannot bootstrap a cluster, and no member is named besides this one (--name=${name}): give it --join with a join token, ` +
     "--initial-cluster with members' names and peer URLs, or --discovery-srv"
   );
 }

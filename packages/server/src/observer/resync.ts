@@ -20,7 +20,7 @@ export async function quarantineForResync(
 ): Promise<void> {
   const { clock, timers, log } = platform;
   rejectUnknownWal(paths, platform);
-  log.warn("this observer begins anew, and gets its data from the members", { why });
+  log.warn("this observer resyncs, and fetches its data from the members", { why });
   const quarantineDirectory = quarantineDirectoryOf(paths.dataDirectory);
   const names = (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []).filter((name) =>
     SUFFIX.test(name),
@@ -45,7 +45,7 @@ function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "dis
   if (!hasWalElsewhere(paths) || !Wal.exists({ disk, directory: walDirectory })) return;
   if (new MemberIdFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
   throw new DataDirectoryError(
-    `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
+    `${walDirectory} has a WAL that the observer in ${dataDirectory} has never opened, and which may be a member's: give the observer an empty --wal-dir`,
   );
 }
 

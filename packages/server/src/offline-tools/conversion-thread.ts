@@ -48,7 +48,7 @@ export function convertInThread(request: ConversionRequest, log: Log): Promise<v
   return new Promise((resolve, reject) => {
     worker.on("exit", (code) => {
       if (failure === null && code === 0) resolve();
-      else reject(failure ?? new Error(`the conversion's thread has ended with code ${code}`));
+      else reject(failure ?? new Error(`the conversion thread exited with code ${code}`));
     });
   });
 }

@@ -67,7 +67,7 @@ async function withDatabase<Result>(
       for (const storage of storages) await closeDatabase(storage);
     }
     throw new RefusedError(
-      `${memberDirectory} has ${storages.length} databases: the member ended while it took up a snapshot; start it once`,
+      `${memberDirectory} has ${storages.length} databases: the member exited while it was installing a snapshot; start it once`,
     );
   } finally {
     lock?.release();

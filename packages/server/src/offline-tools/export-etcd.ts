@@ -82,18 +82,18 @@ export async function openForExport(
     const why = exportObstacle(inspect(platform.disk, config));
     return why === null
       ? null
-      : new RefusedError(`the member in ${from} cannot go on as it is, also not as etcd: ${why}`);
+      : new RefusedError(`the member in ${from} cannot run as it is, not even as etcd: ${why}`);
   };
   const known = obstacle();
   if (known !== null) throw known;
   if (!Wal.exists({ disk: platform.disk, directory: config.walDirectory })) {
     throw new RefusedError(
-      `${from} is not the data directory of a member of ours: there is no log in ${config.walDirectory}`,
+      `${from} is not the data directory of a Quorate member: there is no WAL in ${config.walDirectory}`,
     );
   }
   const member = await retryWhileBusy(timeoutMs, isInUse, () => {
     return openDataDirectory(config, platform, () => {
-      throw new RefusedError(`${from} has no entries: this member has not begun, start a new one instead`);
+      throw new RefusedError(`${from} has no entries: this member has never run, start a new one instead`);
     });
   });
   // The member may have written a marker while this process waited for its lock.

@@ -231,14 +231,17 @@ test("a database received from the leader is taken if a crash came before it was
 
 test("a database and a log that do not belong together are refused", async () => {
   await refused(etcdDirectory({ appliedIndex: 9 }), /has applied entries up to 9, but the log in .* ends at 8/);
-  await refused(etcdDirectory({ appliedTerm: 2 }), /has applied entry 5 of term 2, in the log it is of term 3/);
+  await refused(
+    etcdDirectory({ appliedTerm: 2 }),
+    /has applied entry 5 of term 2, but in the WAL that entry has term 3/,
+  );
   const directory = etcdDirectory();
   const metadata = { index: index(2), term: term(3), confState: EMPTY_CONF_STATE };
   const path = `${directory}/member/snap/${snapFileName(metadata)}`;
   rmSync(path);
   writeSnapFile(disk, `${directory}/member/snap`, { data: NO_BYTES, metadata: { ...metadata, index: index(1) } });
   renameSync(`${directory}/member/snap/${snapFileName({ ...metadata, index: 1 })}`, path);
-  await refused(directory, /\.snap is damaged at offset 0: it is of entry 1 of term 3/);
+  await refused(directory, /\.snap is corrupt at offset 0: it is of entry 1 of term 3/);
 });
 
 test("a member that was removed, and one that never began, are refused", async () => {

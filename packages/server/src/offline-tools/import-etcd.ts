@@ -125,22 +125,22 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
   const etcdLog = readEtcdLog({ disk, directory: etcd.walDirectory });
   const { start, hardState, torn } = etcdLog;
   const entries = etcdLog.entries.map(withoutLegacy);
-  if (torn !== null) log.warn("the log's last record was torn by a crash: it is left out, as etcd does", { ...torn });
+  if (torn !== null) log.warn("the last WAL record was torn by a crash: it is left out, as etcd does", { ...torn });
   const lastIndex = start.index + entries.length;
   if (lastIndex === 0) {
-    throw new RefusedError(`${etcd.walDirectory} has no entries: this member has not begun, start a new one instead`);
+    throw new RefusedError(`${etcd.walDirectory} has no entries: this member has never run, start a new one instead`);
   }
   checkSnapFile(etcd, etcdLog, disk);
   const { path, appliedIndex, appliedTerm } = chooseDatabase(etcd, start.index, disk);
   if (appliedIndex > lastIndex) {
     throw new RefusedError(
-      `${path} has applied entries up to ${appliedIndex}, but the log in ${etcd.walDirectory} ends at ${lastIndex}`,
+      `${path} has applied entries up to ${appliedIndex}, but the WAL in ${etcd.walDirectory} ends at ${lastIndex}`,
     );
   }
   const term = termAt(etcdLog, appliedIndex);
   if (appliedTerm !== 0 && appliedTerm !== term) {
     throw new RefusedError(
-      `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, in the log it is of term ${term}: they do not belong together`,
+      `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, but in the WAL that entry has term ${term}: they do not belong together`,
     );
   }
   // If anything is applied, our log must not begin with entry 1: a start could then take a missing database for one that is
@@ -185,7 +185,7 @@ function chooseDatabase(
     if (position.appliedIndex >= startIndex) return { path, ...position };
   }
   throw new RefusedError(
-    `the log in ${etcd.walDirectory} begins behind entry ${startIndex}, and no database in ${etcd.snapDirectory} has come so far`,
+    `the WAL in ${etcd.walDirectory} begins after entry ${startIndex}, and no database in ${etcd.snapDirectory} has applied that entry`,
   );
 }
 
@@ -199,13 +199,13 @@ function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTe
       const value = reader.get(Buffer.from("meta"), Buffer.from(key));
       if (value === null) return 0;
       const number = value.length === 8 ? Number(Buffer.from(value).readBigUInt64BE()) : Number.NaN;
-      if (!Number.isSafeInteger(number)) throw new RefusedError(`${path} is damaged: its ${key} is no number`);
+      if (!Number.isSafeInteger(number)) throw new RefusedError(`${path} is corrupt: its ${key} is no number`);
       return number;
     };
     return { appliedIndex: numberOf("consistent_index"), appliedTerm: numberOf("term") };
   } catch (error) {
     if (!(error instanceof BboltDamagedError)) throw error;
-    throw new RefusedError(`${path} is damaged at page ${error.page}, offset ${error.offset}: ${error.detail}`, {
+    throw new RefusedError(`${path} is corrupt at page ${error.page}, offset ${error.offset}: ${error.detail}`, {
       cause: error,
     });
   } finally {
@@ -228,7 +228,7 @@ async function importDatabase(source: Source, directory: string, platform: Platf
     if (!storageVersion.isSupported)
       throw new RefusedError(`${source.databasePath}: ${storageVersion.unsupportedReason}`);
     if (membership.isRemoved(memberId)) {
-      throw new RefusedError(`member ${idText(memberId)} was removed from its cluster: it cannot come back`);
+      throw new RefusedError(`member ${idText(memberId)} was removed from its cluster: it cannot rejoin`);
     }
     const confState = confStateOf(membership.voters(), membership.learners());
     const rows: TableChange[] = [{ table: "meta", key: CONF_STATE_KEY, value: Buffer.from(confStateJson(confState)) }];
@@ -315,7 +315,7 @@ function requireEtcdDirectory(directory: EtcdDirectory, disk: Disk): void {
   const { dataDirectory, snapDirectory, walDirectory } = directory;
   if (Wal.exists({ disk, directory: walDirectory })) {
     throw new RefusedError(
-      `${dataDirectory} is the data directory of a Quorate member already: ${walDirectory} has its log`,
+      `${dataDirectory} is the data directory of a Quorate member already: ${walDirectory} has its WAL`,
     );
   }
   for (const needed of [snapDirectory, walDirectory]) {

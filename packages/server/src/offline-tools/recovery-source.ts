@@ -52,13 +52,13 @@ export async function readCopy(paths: CopyLocation, platform: Platform): Promise
   if (!existsSync(walDirectory)) {
     const isMembers = existsSync(`${path}/member`);
     throw new RefusedError(
-      isMembers ? "it has no log in member/wal" : "it is no data directory: there is no member/ in it",
+      isMembers ? "it has no WAL in member/wal" : "it is no data directory: there is no member/ in it",
     );
   }
   const writtenMs = lastWrittenMs(walDirectory);
   if (Wal.exists({ disk: platform.disk, directory: walDirectory }))
     await copyAtRest(path, walDirectory, scratch, platform);
-  else if (hasDatabase(`${path}/member`)) throw new RefusedError(`its log in ${walDirectory} has no files`);
+  else if (hasDatabase(`${path}/member`)) throw new RefusedError(`its WAL directory ${walDirectory} has no files`);
   else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: platform.log });
   const contents = await applyAll(configOfDirectory(scratch), platform).catch((error: Error) => {
     throwIfBroken(error);
@@ -96,7 +96,7 @@ export function readSnapshot(
     // The database file of an etcd has none.
     if (source.hasDigest) source.checkDigest();
     else if (backupOf(basename(path, ".gz")) !== null) {
-      throw new RefusedError(`the backup ${path} is not whole: it lacks its digest`);
+      throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);
     }
     const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
     const state = AppliedState.open(new BboltStorage(path, source), options);

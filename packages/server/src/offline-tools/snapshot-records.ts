@@ -35,7 +35,7 @@ export async function visitSnapshotRecords(
     return { revision, compactRevision: storedCompactions(storage).scheduled };
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
-    throw new IntegrityError(`snapshot ${path} is damaged at revision ${revision}: ${error.message}`, { cause: error });
+    throw new IntegrityError(`snapshot ${path} is corrupt at revision ${revision}: ${error.message}`, { cause: error });
   } finally {
     source.close();
   }

@@ -48,7 +48,7 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   const save = async (response: IncomingMessage): Promise<SavedDatabase> => {
     if (response.statusCode !== 200) throw new Error(textOf((await readResponse(response)).body));
     const index = headerOf(response.headers, "x-quorate-index");
-    if (!/^\d{1,15}$/.test(index)) throw new Error("the answer is no database");
+    if (!/^\d{1,15}$/.test(index)) throw new Error("the response is not a database");
     const body = new IncomingBody(response, http.timers, DATABASE_IDLE_TIMEOUT_MS);
     await body.saveTo(path, "required").finally(() => body.done());
     const snapshot = headerOf(response.headers, "x-quorate-snapshot");

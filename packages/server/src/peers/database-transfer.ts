@@ -32,7 +32,7 @@ import type { TransportDeps } from "./transport-deps.ts";
 
 /** The status of a member that has not applied enough yet. */
 export const STATUS_LAGGING = 409;
-const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index to give\n");
+const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index\n");
 
 export class DatabaseDonor {
   readonly #deps: TransportDeps;
@@ -85,9 +85,9 @@ export class DatabaseDonor {
       "snapshot-index": index,
       bytes: snapshot.sizeBytes,
     };
-    if (to === NO_NODE) log.info("giving the database to an observer", fields);
+    if (to === NO_NODE) log.info("sending the database to an observer", fields);
     else {
-      log.info("giving the database to a member whose own is damaged", fields);
+      log.info("sending the database to a member whose own is corrupt", fields);
       this.#responses.get(to)?.destroy();
       this.#responses.set(to, response);
     }
@@ -105,7 +105,7 @@ export class DatabaseDonor {
     });
     sendFile(response, { file, sizeBytes: snapshot.sizeBytes, timers, stallMs: 6 * timeouts.writeMs }).catch(
       (error: unknown) => {
-        log.warn("failed to give the database", { ...fields, error });
+        log.warn("failed to send the database", { ...fields, error });
         response.destroy();
       },
     );

@@ -143,7 +143,7 @@ function hostOf(url: ServiceUrl): string {
   return url.host === "" ? "localhost" : url.host;
 }
 
-type BodyProblem = "too large" | "cut off";
+type BodyProblem = "too large" | "truncated";
 
 interface BodyLimits {
   /** The longest pause before the next bytes arrive. */
@@ -185,6 +185,6 @@ export function readSmallBody(
     else finish(null, "too large");
   });
   message.on("end", () => finish(Buffer.concat(chunks), null));
-  message.on("error", () => finish(null, "cut off"));
-  message.on("close", () => finish(null, "cut off"));
+  message.on("error", () => finish(null, "truncated"));
+  message.on("close", () => finish(null, "truncated"));
 }

@@ -71,7 +71,7 @@ export class HttpClient {
         isStranger = true;
         const outcome = read(answer);
         if (outcome !== null) return outcome;
-        message = `${text}${spec.path} answered with status ${answer.status} and nothing of use`;
+        message = `${text}${spec.path} answered with status ${answer.status} and an unusable body`;
       } catch (error) {
         throwIfBroken(error);
         message = `${text}${spec.path}: ${(error as Error).message}`;
@@ -105,7 +105,7 @@ export class HttpClient {
       const length = body === undefined && method === "GET" ? {} : { "Content-Length": body?.length ?? 0 };
       const agent = spec.isFrequent ? { agent: this.#agentFor(url) } : {};
       const request = this.dialer.request(url, { method, path, headers: { ...spec.headers, ...length }, ...agent });
-      signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was given up")));
+      signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was aborted")));
       const timedOut = (): void => void request.destroy(new Error("request timed out"));
       let timer = this.timers.after(timeoutMs, timedOut);
       const restartTimer = (): void => {
@@ -153,7 +153,7 @@ export function readResponse(response: IncomingMessage, sizeBytes: number = RESP
   return new Promise((resolve, reject) => {
     readSmallBody(response, { idleTimeoutMs: RESPONSE_IDLE_TIMEOUT_MS, sizeBytes }, (body, problem) => {
       if (body !== null) return resolve({ status: response.statusCode ?? 0, headers: response.headers, body });
-      reject(new Error(`the answer is ${problem}`));
+      reject(new Error(`the response is ${problem}`));
       response.destroy();
     });
   });

@@ -143,7 +143,7 @@ export class PeerHandler {
   #observe({ request, response, respond }: PeerCall): void {
     const { replicationSender: feeds } = this.#requests;
     if (feeds.canAccept) acceptObserverStream(request, response, feeds);
-    else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
+    else respond(text(503, `this member accepts no more observers: it has ${OBSERVERS_MAX}, or it is stopping\n`));
   }
 
   #stream({ path, request, response, respond }: PeerCall): void {

@@ -204,4 +204,4 @@ export class ResponseSocket extends Duplex {
 }
 
 const HEAD_END = [13, 10, 13, 10];
-const NO_HEAD = "what came is not the head of an answer";
+const NO_HEAD = "the received bytes are not an HTTP response head";

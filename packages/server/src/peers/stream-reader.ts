@@ -130,7 +130,7 @@ export class StreamReader {
         answer.leaveBody();
         this.#rejected(request, url, response);
       } else if (gate?.acceptsStream(this.#peer, claim, url.text) === false) {
-        this.#failed(request, url, "a copy of the member answers, or a member of another history");
+        this.#failed(request, url, "a clone of the member responds, or a member with another history ID");
         request.destroy();
       } else {
         this.#isOpen = true;

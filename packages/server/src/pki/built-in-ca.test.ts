@@ -62,7 +62,7 @@ test("a client's certificate is good for nothing else, and never has a member's 
 test("it is renewed when half of its time has passed, or for another address, with the same key", () => {
   const ca = begun();
   const key = createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" });
-  assert.equal(ca.renew(HOST, at(START_MS + 180 * DAY_MS)), "still good");
+  assert.equal(ca.renew(HOST, at(START_MS + 180 * DAY_MS)), "still valid");
   assert.equal(ca.renew("10.0.0.9", at(START_MS + 180 * DAY_MS)), "renewed");
   assert.equal(ca.renew("10.0.0.9", at(START_MS + 370 * DAY_MS)), "renewed");
   assert.equal(createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }), key);
@@ -107,7 +107,7 @@ for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
       assert.equal(verdictOf(ca, memberPem(ca), "server", HOST, START_MS), "good");
       assert.ok(memberPem(ca).endsWith(ca.certificatePem));
       assert.deepEqual([ca.fingerprint, ca.joinTokenSecret], [fingerprint, secret]);
-      assert.equal(ca.renew(HOST, at(START_MS)), "still good");
+      assert.equal(ca.renew(HOST, at(START_MS)), "still valid");
     });
   }
 

@@ -226,11 +226,16 @@ export class BuiltInCa {
    * Issues this member's certificate if there is a {@link renewalReason}, or it `isDue` anyway. A CA certificate of an earlier release is
    * reissued before it. Does nothing without the CA key.
    */
-  renew(host: string, clock: Clock, isDue = false, names: readonly string[] = []): "renewed" | "still good" | "no key" {
+  renew(
+    host: string,
+    clock: Clock,
+    isDue = false,
+    names: readonly string[] = [],
+  ): "renewed" | "still valid" | "no key" {
     const hosts = [host, ...names];
     const ca = this.hasKey ? validityOf(new X509Certificate(this.certificatePem)) : null;
     const plan = planRenewal({ ca, isRequested: isDue, reason: () => this.renewalReason(hosts, clock) });
-    if (plan === "none") return "still good";
+    if (plan === "none") return "still valid";
     if (plan === "noKey") return "no key";
     if (plan === "caAndLeaf") this.#write("authority.pem", this.#currentCertificatePem(clock));
     const notAfterMs = nextExpiryMs(this.#ownValidity(), clock.wallMs());
@@ -275,7 +280,7 @@ export class BuiltInCa {
   /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
   becomeVoter(keyPem: string): void {
     if (!new X509Certificate(this.certificatePem).checkPrivateKey(createPrivateKey(keyPem))) {
-      throw new Error("the key that another member sent is not the authority's");
+      throw new Error("the key that another member sent is not the CA key");
     }
     this.#write("authority.key", keyPem);
     rmSync(this.#path("invitation"), { force: true });

@@ -54,7 +54,7 @@ export function directoryWithData(workingDirectory: string): string | undefined 
     throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
   const closed = here.length === 0 ? unreadableDirectory(undefined, workingDirectory) : null;
   if (closed !== null)
-    throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
+    throw new Error(`only the member's own user can do that, and you have no permission to read its data: ${closed}`);
   return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
 }
 
@@ -145,7 +145,7 @@ function signingCa(dataDirectory: string): BuiltInCa {
     accessSync(`${ca.directory}/authority.key`, constants.R_OK);
     return ca;
   } catch (error) {
-    throw new Error("only the member's own user can do that, because the authority's key is for nobody else's eyes", {
+    throw new Error("only the member's own user can do that, because only that user may read the CA key", {
       cause: error,
     });
   }

@@ -22,7 +22,7 @@ export function restoreCorruptionState(member: Member, config: Config, log: Log)
 
 function advise(config: Config, log: Log): void {
   log.warn(
-    "if no other member has a whole database, overwrite or delete the corrupt keys and compact, or stop this member and salvage its directory",
+    "if no other member has an intact database, overwrite or delete the corrupt keys and compact, or stop this member and salvage its directory",
     { command: rescueCommandFor(config) },
   );
 }

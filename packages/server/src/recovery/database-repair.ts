@@ -39,7 +39,7 @@ export async function repairDatabase(
     });
   } catch (error) {
     throwIfBroken(error);
-    platform.log.warn("cannot mend the database", { error });
+    platform.log.warn("cannot repair the database", { error });
     return false;
   }
 }

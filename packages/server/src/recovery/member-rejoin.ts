@@ -76,15 +76,15 @@ export function rejoinAdvice(config: Config, cause: RejoinCause): string {
     ca === null
       ? `run "quorate cluster ${cause === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
       : BY_INVITATION;
-  if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is kept aside then`;
-  if (cause !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
+  if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is quarantined then`;
+  if (cause !== "damaged") return `to let it rejoin, ${wayIn}; its files are quarantined then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
   if (readCachedMemberList(dataDirectory)?.members.length === 1)
     return `this member has no others to get its data from, so ${salvage}`;
   const ifHealthy = ca === null ? wayIn : `start this one again, or ${wayIn}`;
   return (
-    `if most of the other members are well, ${ifHealthy}: it keeps the damaged files aside and gets its data from them. If not, ` +
-    `go on with "quorate cluster rescue" where the data is whole, or with "quorate cluster restore" and a backup, or ${salvage}`
+    `if most of the other members are healthy, ${ifHealthy}: it quarantines the corrupt files and gets its data from them. If not, ` +
+    `continue with "quorate cluster rescue" where the data is intact, or with "quorate cluster restore" and a backup, or ${salvage}`
   );
 }
 
@@ -148,7 +148,7 @@ async function redeemJoinToken(config: Config, platform: Platform): Promise<bool
     return true;
   } catch (error) {
     if (!(error instanceof BootstrapError)) throw error;
-    platform.log.warn("the invitation of --join does not bring this member back", { error });
+    platform.log.warn("this member cannot rejoin with the token of --join", { error });
     return false;
   }
 }

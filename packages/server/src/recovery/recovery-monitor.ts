@@ -78,7 +78,7 @@ export class RecoveryMonitor {
       writeCachedMemberList(dataDirectory, encoded);
     } catch (error) {
       throwIfBroken(error);
-      log.warn("cannot write down who the members are", { error });
+      log.warn("cannot write the cached member list", { error });
     }
   }
 

@@ -322,7 +322,7 @@ export class RecoveryTarget {
     for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += POLL_INTERVAL_MS) {
       if (waitedMs >= ADOPTION_TIMEOUT_MS && withdraw(dataDirectory, kind)) {
         throw new RefusedError(
-          "the member here has not taken the new data, and goes on as it was: stop it, and try again",
+          "the member here has not adopted the new data, and keeps running unchanged: stop it, and try again",
         );
       }
       await sleep(this.#platform.timers, POLL_INTERVAL_MS);

@@ -110,7 +110,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
       }
       assert.equal(lines.length, 1, lines.join("\n"));
       const [message, error] = lines[0]!.split(/: (.*)/);
-      assert.equal(message, "cannot use a changed TLS file; going on with what it was before");
+      assert.equal(message, "cannot use a changed TLS file; keeping its previous contents");
       assert.match(error!, reason);
       assert.throws(open, (rejection) => rejection instanceof UnusableTlsFile && reason.test(rejection.message));
 

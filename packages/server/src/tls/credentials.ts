@@ -98,7 +98,7 @@ export class Credentials {
       try {
         use();
       } catch (error) {
-        this.#log.warn("cannot use a changed TLS file; going on with what it was before", { error });
+        this.#log.warn("cannot use a changed TLS file; keeping its previous contents", { error });
       }
     };
     for (const part of new Set<WatchedFiles<unknown>>([this.#presented, this.#dialled, this.#trusted, this.#revoked])) {

@@ -27,7 +27,7 @@ export function joinServiceAt(
     throw new Error("simulated machines ask for no certificate");
   };
   return new JoinService({
-    authority: { hasKey: true, invitationSecret: TOKEN_SECRET, certificatePem: "", certify: absent },
+    authority: { hasKey: true, joinTokenSecret: TOKEN_SECRET, certificatePem: "", certify: absent },
     admitObserver: absent,
     host: {
       ...host,

@@ -244,6 +244,6 @@ export class SimReplicationStreams {
         });
       });
     network.carryRequest(node.id, donor.node.id, () => donor.process.deliver(ask), broken);
-    return () => fail("the transfer was given up");
+    return () => fail("the transfer was aborted");
   }
 }

@@ -24,7 +24,7 @@ export function signingDirectory(values: OptionValues): string {
   if (directory !== null) return directory;
   const closed = unreadableDirectory(given, process.cwd());
   if (closed !== null)
-    throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
+    throw new Error(`only the member's own user can do that, and you have no permission to read its data: ${closed}`);
   throw new Error(
     given === undefined
       ? "no member that was started with --address or --join was found here: --data-dir says where its data is"

@@ -219,7 +219,7 @@ export class ClusterSupervisor implements ControlHandler {
   async #reconcileInBackground(): Promise<void> {
     await this.settle().catch((error: Error) => {
       throwIfBroken(error);
-      this.#print(`cannot write down who the members are: ${error.message}`);
+      this.#print(`cannot write the cached member list: ${error.message}`);
     });
   }
 

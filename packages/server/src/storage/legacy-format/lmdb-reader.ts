@@ -122,7 +122,7 @@ export class LmdbFile {
     const meta = Buffer.alloc(META_BYTES);
     this.#read(meta, at, META_BYTES);
     const magic = meta.readUInt32LE(HEADER_BYTES);
-    if (magic !== MAGIC) this.#fail(at + HEADER_BYTES, `0x${magic.toString(16)} is not LMDB's mark`);
+    if (magic !== MAGIC) this.#fail(at + HEADER_BYTES, `0x${magic.toString(16)} is not LMDB's magic number`);
     // Only the lower half is the format's version.
     const version = meta.readUInt16LE(HEADER_BYTES + 4);
     if (version !== VERSION) this.#fail(at + HEADER_BYTES + 4, `format ${version} of LMDB instead of ${VERSION}`);
