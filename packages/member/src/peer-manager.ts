@@ -53,7 +53,7 @@ type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 
 interface PeerManagerCallbacks {
   /** Another member's process has ended, or it was removed from the cluster. */
-  gone(id: NodeId, why: "has ended" | "was removed"): void;
+  gone(id: NodeId, why: "has exited" | "was removed"): void;
   /** A message to this member did not arrive. */
   unreachable(id: NodeId): void;
   /** The snapshot that a follower needs could not be written. */
@@ -197,7 +197,7 @@ export class PeerManager {
         }
       },
       receiveSnapshot: (message, path, done, checkpoint) => installation.receive(message, path, done, checkpoint),
-      peerGone: (id) => this.#callbacks.gone(id, "has ended"),
+      peerGone: (id) => this.#callbacks.gone(id, "has exited"),
       peerConnected: () => consensus.sendHeartbeats(),
       reportUnreachable: (id) => {
         consensus.reportUnreachable(id);
@@ -247,7 +247,7 @@ export class PeerManager {
     if (last === undefined || more.length > 0) return this.#removed();
     this.#isRemoved = true;
     consensus.trustLogOf(last.id);
-    this.#options.log.info("this member was removed, and stays until the last voter has shown that it knows", {
+    this.#options.log.info("this member was removed, and keeps running until the last voter confirms the removal", {
       "remote-peer-id": idText(last.id),
     });
   }
@@ -267,8 +267,8 @@ export class PeerManager {
     // that was forced into a cluster of its own may lack what was acknowledged here.
     if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
     this.#options.log.warn(
-      "another member says that this one was removed from the cluster; this one goes on until most of the others say so. One that " +
-        "was started with --force-new-cluster says so, too",
+      "a peer reports that this member was removed from the cluster; this member keeps running until most other voters agree. A peer that " +
+        "was started with --force-new-cluster reports the same",
       {
         "local-member-id": idText(memberId),
         "remote-peer-id": idText(by),

@@ -24,7 +24,7 @@ export function copyBytes(from: Uint8Array, start: number, end: number, into: Ui
     fill.call(into, from.subarray(start, end), at, at + length);
   } else if (length >= NATIVE_BYTES_MIN) {
     // Unlike set(), copy() needs no view of the source. But it would cut off what does not fit.
-    if (at + length > into.length) throw new RangeError("no room for the bytes to be copied");
+    if (at + length > into.length) throw new RangeError("the target is too small for the bytes to be copied");
     copy.call(from, into, at, start, end);
   } else for (let i = 0; i < length; i++) into[at + i] = from[start + i]!;
   return at + length;

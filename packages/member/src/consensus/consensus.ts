@@ -457,7 +457,7 @@ export class Consensus {
     const sizeBytes = messageSizeBytes(message);
     // A single forwarded message may have any size.
     if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > FORWARDED_BYTES_MAX) {
-      this.#log.debug("storage is behind, dropped a proposal of a peer", { from: message.from.toString(16) });
+      this.#log.debug("storage is lagging, dropped a proposal from a peer", { from: message.from.toString(16) });
       return;
     }
     this.#forwarded.push(message);
@@ -786,7 +786,7 @@ export class Consensus {
           this.#send(message);
         }
       }
-      assert(voteRequests.length === 0, "a term that votes are asked for goes to the log");
+      assert(voteRequests.length === 0, "a candidate's new term is written to the WAL");
       // Messages leave first, because the other members' answers take longest, and then the disk starts to write. Both work
       // while the entries that are already committed are applied.
       this.#flushPeers();

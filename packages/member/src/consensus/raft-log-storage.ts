@@ -51,7 +51,7 @@ export class RaftLogStorage extends MemoryLogStorage {
     this.append(replay.entries);
     const saved = replay.hardState ?? EMPTY_HARD_STATE;
     // The log saves a new commit index only with the next entries, so the applied index may be ahead of the saved one.
-    assert(appliedIndex <= replay.lastIndex, "what was applied is in the log");
+    assert(appliedIndex <= replay.lastIndex, "every applied entry is in the WAL");
     this.setHardState({ ...saved, commit: index(Math.max(saved.commit, appliedIndex)) });
   }
 }

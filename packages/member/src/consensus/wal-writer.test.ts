@@ -63,7 +63,7 @@ test("a mark waits for the save under way, goes before the next, and releases on
     heard.push("saved 1");
     writer.save([], state(2), () => heard.push("saved 2"));
   });
-  writer.marker(marker(1), state(1), () => heard.push("marked"));
+  writer.writeMarker(marker(1), state(1), () => heard.push("marked"));
   assert.deepEqual(log.calls, ["save 1"]);
   log.end();
   assert.deepEqual(log.calls, ["save 1", "mark 1 (1)"]);
@@ -76,9 +76,9 @@ test("a mark waits for the save under way, goes before the next, and releases on
 test("of two marks that wait the newer is written, and one that is not newer than the last is none", () => {
   const { log, writer, heard } = make();
   writer.save([], state(9), () => {});
-  writer.marker(marker(3), state(9), () => {});
-  writer.marker(marker(5), state(9), () => heard.push("five"));
-  writer.marker(marker(4), state(9), () => heard.push("four"));
+  writer.writeMarker(marker(3), state(9), () => {});
+  writer.writeMarker(marker(5), state(9), () => heard.push("five"));
+  writer.writeMarker(marker(4), state(9), () => heard.push("four"));
   log.end();
   log.end();
   assert.deepEqual(log.calls, ["save 9", "mark 5 (9)", "release 5"]);
@@ -90,12 +90,12 @@ test("a mark that becomes due while another is written goes behind a save that w
   const { log, writer, heard } = make();
   writer.save([], state(1), () => {});
   log.end();
-  writer.marker(marker(1), state(1), () => {});
+  writer.writeMarker(marker(1), state(1), () => {});
   writer.save([], state(5), () => {
     heard.push("saved 5");
     writer.save([], state(6), () => {});
   });
-  writer.marker(marker(4), state(5), () => heard.push("marked 4"));
+  writer.writeMarker(marker(4), state(5), () => heard.push("marked 4"));
   log.end();
   log.end();
   log.end();
@@ -107,8 +107,8 @@ test("a mark that a later save overtakes takes back neither that save's vote nor
   const { log, writer } = make();
   const unvoted = { term: term(2), vote: 0n, commit: index(5) };
   const voted = { term: term(2), vote: 7n, commit: index(6) };
-  writer.marker(marker(1), unvoted, () => {});
-  writer.marker(marker(5), unvoted, () => {});
+  writer.writeMarker(marker(1), unvoted, () => {});
+  writer.writeMarker(marker(5), unvoted, () => {});
   writer.save([], voted, () => {});
   log.end();
   log.end();
@@ -132,7 +132,7 @@ test("after a failure of whatever kind nothing more is written", () => {
   for (const kind of ["save", "mark", "release", "refused save"] as const) {
     const { log, writer, failures, heard } = make();
     if (kind === "refused save") log.refusal = new Error("ENOSPC");
-    if (kind === "mark" || kind === "release") writer.marker(marker(1), state(1), () => heard.push("marked"));
+    if (kind === "mark" || kind === "release") writer.writeMarker(marker(1), state(1), () => heard.push("marked"));
     if (kind === "release") log.refusal = new Error("ENOSPC");
     writer.save([], state(1), (error) => {
       heard.push("saved");
@@ -142,7 +142,7 @@ test("after a failure of whatever kind nothing more is written", () => {
     assert.deepEqual(failures, ["ENOSPC"], kind);
     const written = log.calls.length;
     log.refusal = null;
-    writer.marker(marker(7), state(7), () => heard.push("marked"));
+    writer.writeMarker(marker(7), state(7), () => heard.push("marked"));
     writer.whenIdle(() => heard.push("idle"));
     assert.equal(log.calls.length, written, kind);
     assert.deepEqual(heard, kind === "save" ? ["saved"] : [], kind);
@@ -152,12 +152,12 @@ test("after a failure of whatever kind nothing more is written", () => {
 // covers: SN-01
 test("a snapshot takes the log's place after the mark under way, and makes marks of what it replaced worthless", () => {
   const { log, writer, heard } = make();
-  writer.marker(marker(1), state(1), () => heard.push("marked"));
+  writer.writeMarker(marker(1), state(1), () => heard.push("marked"));
   writer.replace(marker(9), state(9), () => heard.push("replaced"));
   assert.deepEqual(log.calls, ["mark 1 (1)"]);
   log.end();
   assert.deepEqual(log.calls, ["mark 1 (1)", "release 1", "replace 9 (9)"]);
-  writer.marker(marker(5), state(5), () => heard.push("late"));
+  writer.writeMarker(marker(5), state(5), () => heard.push("late"));
   log.end();
   assert.deepEqual(log.calls.slice(3), ["release 9"]);
   assert.deepEqual(heard, ["marked", "replaced", "late"]);

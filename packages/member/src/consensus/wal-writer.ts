@@ -123,7 +123,7 @@ export class AppendBatcher {
     }
     const silentMs = nowMs - Math.max(this.#savingSinceMs, this.#lastProgressMs);
     const isStalled = this.#callbacks.isLeader() && this.isSaving && silentMs >= stallMs;
-    if (isStalled && !this.#wasStalled) log.warn("the log does not answer: this leader sends no more heartbeats");
+    if (isStalled && !this.#wasStalled) log.warn("WAL writes are stalled; this leader has stopped sending heartbeats");
     this.#wasStalled = isStalled;
     return isStalled;
   }
@@ -412,7 +412,7 @@ export class WalWriter implements DurableLog {
    * Writes a mark and releases the segments before it, then calls `done`. `hardState` must say that the mark's index is
    * committed. A newer mark replaces one that still waits.
    */
-  marker(marker: SnapshotMark, hardState: HardState, done: () => void): void {
+  writeMarker(marker: SnapshotMark, hardState: HardState, done: () => void): void {
     if (marker.index <= this.#markerIndex) {
       this.whenIdle(done);
       return;
@@ -424,7 +424,7 @@ export class WalWriter implements DurableLog {
 
   /** Begins the log anew behind a snapshot. Calls `done` when that is durable and the old segments are released. */
   replace(marker: SnapshotMark, hardState: HardState, done: () => void): void {
-    assert(this.#save === null && this.#saveDone === null, "no save is under way when the log is replaced");
+    assert(this.#save === null && this.#saveDone === null, "no save is in progress when the WAL is replaced");
     this.whenIdle(() => {
       this.#markerIndex = marker.index;
       this.#isBusy = true;

@@ -121,7 +121,7 @@ export class DiskSpaceGuard {
     const { state, alarmOf } = this.#deps;
     if (state.backend.appliedIndex < this.#alarmIndex || state.alarms.isRaised(AlarmType.NOSPACE)) return null;
     this.#alarmIndex = index;
-    this.#options.log.warn("a member's volume has no room for more writes; raising alarm", {
+    this.#options.log.warn("a member's volume has no space for more writes; raising alarm", {
       "member-id": idText(this.#fullestId),
     });
     return alarmOf(this.#fullestId);

@@ -125,7 +125,7 @@ class Fixture {
 
   /** The leader ends; `meanwhile` happens before our turn comes. Whether we stand for election then. */
   standsAfter(meanwhile: (consensus: Fixture["consensus"]) => void): boolean {
-    this.succession.memberGone(5n, "has ended");
+    this.succession.memberGone(5n, "has exited");
     meanwhile(this.consensus);
     this.timers[0]!.fire();
     return this.consensus.campaigns > 0;
@@ -173,7 +173,7 @@ test("a follower stands for election when the leader has ended, unless there has
 test("no two followers stand for election at the same moment, however chance has it", () => {
   const span = (id: bigint): [number, number] => {
     const [least, most] = [new Fixture(id, 0), new Fixture(id, 0.999)];
-    for (const fixture of [least, most]) fixture.succession.memberGone(5n, "has ended");
+    for (const fixture of [least, most]) fixture.succession.memberGone(5n, "has exited");
     return [least.timers[0]!.delayMs, most.timers[0]!.delayMs];
   };
   const spans = [1n, 2n, 3n, 4n].map(span);
@@ -183,14 +183,14 @@ test("no two followers stand for election at the same moment, however chance has
 
 test("a leader's end is one reason to stand for election, however often it is told", () => {
   const fixture = new Fixture(1n);
-  fixture.succession.memberGone(5n, "has ended");
+  fixture.succession.memberGone(5n, "has exited");
   fixture.consensus.leader = 5n;
-  fixture.succession.memberGone(5n, "has ended");
+  fixture.succession.memberGone(5n, "has exited");
   assert.equal(fixture.timers.length, 1);
   // The next leader ends before our turn has come.
   fixture.consensus.electionsSeen++;
   fixture.consensus.leader = 4n;
-  fixture.succession.memberGone(4n, "has ended");
+  fixture.succession.memberGone(4n, "has exited");
   assert.equal(fixture.timers.length, 2);
   for (const { fire } of fixture.timers) fire();
   assert.equal(fixture.consensus.campaigns, 1);
@@ -198,13 +198,13 @@ test("a leader's end is one reason to stand for election, however often it is to
 
 test("who is no voter has no turn", () => {
   const fixture = new Fixture(7n);
-  fixture.succession.memberGone(5n, "has ended");
+  fixture.succession.memberGone(5n, "has exited");
   assert.equal(fixture.timers.length, 0);
 });
 
 test("who is not the leader may end without an election", () => {
   const fixture = new Fixture(1n);
-  fixture.succession.memberGone(2n, "has ended");
+  fixture.succession.memberGone(2n, "has exited");
   assert.equal(fixture.timers.length, 0);
 });
 

@@ -208,7 +208,7 @@ export class FastFailover {
     );
     if (fit.length === 0) return;
     const { id } = fit[random.below(fit.length)]!;
-    log.warn("handing over the leadership, because a follower needs a snapshot that this member cannot write", {
+    log.warn("transferring leadership, because a follower needs a snapshot that this member cannot write", {
       "transferee-member-id": idText(id),
     });
     this.#isTransferring = true;
@@ -226,7 +226,7 @@ export class FastFailover {
    * If only this member has lost the leader, the others refuse the pre-vote, and the leader's next heartbeat makes this one
    * follow again. Without pre-vote the attempt would depose a healthy leader, so nothing is done then.
    */
-  memberGone(id: NodeId, why: "has ended" | "was removed"): void {
+  memberGone(id: NodeId, why: "has exited" | "was removed"): void {
     const { memberId, state, consensus } = this.#deps;
     const { preVote, timers, random, log } = this.#options;
     if (id !== consensus.leader || consensus.role === Role.Leader || !preVote || this.#isStopped) return;

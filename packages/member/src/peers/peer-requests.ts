@@ -181,7 +181,7 @@ export const NO_LEADER_LINK: LeaderLink = {
   promote: (_urls, _id, _token, done) => done(UNREACHABLE),
 };
 
-const UNREACHABLE = { kind: "failed", message: "there is no way to other members" } as const;
+const UNREACHABLE = { kind: "failed", message: "this member has no network connection to other members" } as const;
 
 /** The question, and what to do with the answer. One of `answered`, `leads` and `gaveUp` is called, once. */
 interface LeaderRequestHandler<Outcome> {

@@ -24,7 +24,7 @@ const request = new RaftRequestView();
 const put = new PutView();
 const deleteRange = new DeleteRangeView();
 const PUTS_HAVE_KEYS: OpVisitor = { put: ({ key }) => key.length > 0 };
-const NO_KEY = "a put without a key, which no store can hold";
+const NO_KEY = "a put without a key";
 
 /** Throws MalformedMessage if the message forwards an entry that members could not apply. Called for every message of a peer. */
 export function checkForwarded(message: Message): void {
@@ -45,7 +45,7 @@ function checkChange(data: Uint8Array): void {
     decodeChange(change);
   } catch (cause) {
     if (!(cause instanceof MalformedMember)) throw cause;
-    throw new MalformedMessage("a change of the configuration that nobody could apply", { cause });
+    throw new MalformedMessage("a configuration change that no member could apply", { cause });
   }
 }
 
@@ -56,7 +56,7 @@ function checkOperation(data: Uint8Array): void {
     decodeOperation(request.op, data, request.start, request.end);
   } catch (cause) {
     if (!(cause instanceof MalformedWire)) throw cause;
-    throw new MalformedMessage("an operation that nobody could apply", { cause });
+    throw new MalformedMessage("an operation that no member could apply", { cause });
   }
 }
 
@@ -88,7 +88,7 @@ function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: num
       const { enabled, ver } = DowngradeInfoSetRequest.decode(buffer, start, end);
       // An etcd member in the same cluster would end on such a version.
       if (enabled && parseVersion(ver) === null)
-        throw new MalformedMessage(`a downgrade to ${ver}, which is no version`);
+        throw new MalformedMessage(`a downgrade to ${ver}, which is not a valid version`);
       return;
     }
     case RaftOp.Range:

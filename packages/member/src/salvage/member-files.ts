@@ -34,7 +34,7 @@ export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: M
     checkWalOwner(owner, log.metadata, memberDirectory, walDirectory);
     const path = `${memberDirectory}/owner`;
     if (disk.exists(path) && owner !== decodeIdentity(log.metadata).memberId) {
-      corruptions.push({ path, offset: 0, detail: "it does not have the member's id", severity: "harmless" });
+      corruptions.push({ path, offset: 0, detail: "it does not contain the member's ID", severity: "harmless" });
     }
   }
   const report = (path: string, detail: string): void => {

@@ -34,7 +34,7 @@ export class TooManySnapshots extends RequestRefusal {
 /** The client had read nothing for long, and another needed the room. */
 export class SnapshotGivenUp extends Error {
   constructor() {
-    super("snapshot was given up: nothing of it was read for too long, and another one needs its place");
+    super("snapshot was evicted: it was not read for too long, and another snapshot needs the space");
     this.name = "SnapshotGivenUp";
   }
 }
@@ -119,7 +119,7 @@ export class ClientSnapshots {
   /** Makes a place for another file, if need be by giving up one that no client reads. */
   #add(): SnapshotFile {
     if (!this.#hasCapacity() && !this.#evictIdle()) {
-      throw new TooManySnapshots(`${this.#files.size} snapshots are being made or read already`);
+      throw new TooManySnapshots(`${this.#files.size} snapshots are already being created or read`);
     }
     const snapshot = new SnapshotFile();
     this.#files.add(snapshot);

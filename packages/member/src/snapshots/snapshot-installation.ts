@@ -123,7 +123,11 @@ export class SnapshotInstallation {
     }
     if (this.#isInProgress || this.#isStopped || metadata === undefined) {
       databases.removeFile(path);
-      done(new UselessSnapshot(metadata === undefined ? "the message has no snapshot" : "another snapshot is at work"));
+      done(
+        new UselessSnapshot(
+          metadata === undefined ? "the message has no snapshot" : "another snapshot is being installed",
+        ),
+      );
       return;
     }
     this.#isInProgress = true;
@@ -185,13 +189,13 @@ export class SnapshotInstallation {
     const { appliedIndex, appliedTerm } = state.backend;
     if (appliedIndex !== metadata.index || appliedTerm !== metadata.term) {
       throw new UselessSnapshot(
-        `the message speaks of index ${metadata.index} of term ${metadata.term}, its database is at ${appliedIndex} of term ${appliedTerm}`,
+        `the message announces index ${metadata.index} of term ${metadata.term}, its database is at ${appliedIndex} of term ${appliedTerm}`,
       );
     }
     const listed = state.membership.members().map(({ id }) => id);
     const configured = [...metadata.confState.voters, ...metadata.confState.learners].sort(ascending);
     if (listed.length !== configured.length || listed.some((id, i) => id !== configured[i])) {
-      throw new UselessSnapshot("the database is of other members than the message: it belongs to another cluster");
+      throw new UselessSnapshot("the database lists different members than the message: it belongs to another cluster");
     }
     return state;
   }
@@ -244,7 +248,10 @@ export class SnapshotInstallation {
 
   #take(metadata: SnapshotMetadata): AppliedState {
     const state = this.#received;
-    assert(state !== null && state.backend.appliedIndex === metadata.index, "raft takes up the snapshot it was shown");
+    assert(
+      state !== null && state.backend.appliedIndex === metadata.index,
+      "Raft installs the snapshot that it was given",
+    );
     this.#received = null;
     this.#isInProgress = false;
     state.confState = metadata.confState;
@@ -253,7 +260,7 @@ export class SnapshotInstallation {
 
   #reject(error: Error, done: (error: Error | null) => void): void {
     this.#isInProgress = false;
-    this.#options.log.warn("failed to take up a snapshot from the leader", { error });
+    this.#options.log.warn("failed to install a snapshot from the leader", { error });
     done(error);
   }
 

@@ -112,7 +112,7 @@ export class DatabaseRepair {
         if (offer.kind === "behind") continue;
         const problem = offer.kind === "offered" ? await this.#fetchFrom(donor) : offer.message;
         if (problem === null) return true;
-        log.warn("another member cannot give its database", { "remote-peer-urls": donor.peerUrls, error: problem });
+        log.warn("another member cannot provide its database", { "remote-peer-urls": donor.peerUrls, error: problem });
         open.delete(donor);
       }
       if (open.size === 0 || isCanceled()) return false;
@@ -120,7 +120,7 @@ export class DatabaseRepair {
       if (nowMs - warnedMs >= WARN_INTERVAL_MS) {
         warnedMs = nowMs;
         log.warn(
-          'no other member answers with a database that is recent enough; if none is left, stop this one: "quorate cluster rescue" salvages its directory, and "quorate cluster restore" makes a cluster of a backup',
+          'no other member offers a database that is recent enough; if none is left, stop this member: "quorate cluster rescue" salvages its directory, and "quorate cluster restore" creates a cluster from a backup',
           { "remote-peer-urls": [...open].flatMap(({ peerUrls }) => peerUrls), "least-index": leastIndex },
         );
       }
@@ -134,7 +134,7 @@ export class DatabaseRepair {
    * since. Rejects with the log's error or the system's.
    */
   async finish(): Promise<boolean> {
-    const { wal: log, platform, databasesAt } = this.#options;
+    const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
     removeTree(disk, this.#stagingDirectory);
     if (!disk.exists(this.#readyDirectory)) return false;
@@ -144,36 +144,36 @@ export class DatabaseRepair {
     if (intact !== undefined) {
       try {
         const storage = databasesAt(this.#readyDirectory).open()[0]!;
-        await closing(storage, () => log.adopt(storage));
+        await closing(storage, () => wal.adopt(storage));
       } catch (error) {
         if (!isDatabaseCorruption(error) && (error as { kind?: string }).kind !== "UselessSnapshot") throw error;
-        platform.log.warn("the database that another member gave is of no use", { error });
+        platform.log.warn("the database fetched from another member is unusable", { error });
         this.#removeReadyDirectory();
         return false;
       }
       this.#swapIn(intact);
     }
     this.#removeReadyDirectory();
-    platform.log.info("the database is mended, with that of another member");
+    platform.log.info("repaired the database with a copy from another member");
     return true;
   }
 
   /** Makes `mended/` of the giver's database. Resolves with null, or with what went wrong. */
   async #fetchFrom(donor: Donor): Promise<string | null> {
-    const { wal: log, platform, databasesAt } = this.#options;
+    const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
     const directory = this.#stagingDirectory;
-    platform.log.info("getting a whole database from another member", { "remote-peer-urls": donor.peerUrls });
+    platform.log.info("fetching an intact database from another member", { "remote-peer-urls": donor.peerUrls });
     try {
       removeTree(disk, directory);
       disk.makeDirectory(directory);
       disk.syncDirectory(this.#member);
       const path = `${directory}/snapshot`;
-      const index = await donor.download(log.leastIndex, path);
+      const index = await donor.download(wal.leastIndex, path);
       const storage = await new Promise<Storage>((resolve, reject) => {
         databasesAt(directory).receive(path, index, (error, made) => (made === null ? reject(error) : resolve(made)));
       });
-      await closing(storage, () => log.check(storage));
+      await closing(storage, () => wal.check(storage));
       disk.syncDirectory(directory);
       disk.rename(directory, this.#readyDirectory);
       return null;

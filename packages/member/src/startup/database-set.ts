@@ -104,8 +104,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
     assert(directory !== undefined, "a discarded database is one of ours");
     storage.close((error) => {
       this.#directories.delete(storage);
-      if (error !== null)
-        this.#options.log.warn("failed to close a database that is not used any more", { directory, error });
+      if (error !== null) this.#options.log.warn("failed to close a discarded database", { directory, error });
       removeDirectory(this.#disk, directory);
     });
   }
@@ -126,7 +125,11 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
   #open(directory: string): Storage {
     const format = formatOf(this.#disk, directory);
     if (format !== null && !ANY_FORMAT.test(format)) {
-      throw new StorageCorruptError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
+      throw new StorageCorruptError(
+        `${directory}/version`,
+        0,
+        `${JSON.stringify(format)} is not a known storage format`,
+      );
     }
     if (format === null && this.#disk.exists(`${directory}/manifest`)) {
       throw new StorageCorruptError(`${directory}/version`, 0, "the file is missing");

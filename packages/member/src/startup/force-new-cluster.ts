@@ -127,8 +127,8 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const { replay, wal, state, memberId, marker, log } = options;
   if (marker.exists()) {
     log.warn(
-      "--force-new-cluster is ignored, because it has done its work at an earlier start: remove it. Should most members be lost " +
-        "once more, start this one without the flag before you use it again",
+      "--force-new-cluster is ignored, because it took effect at an earlier start: remove it. If the quorum is lost " +
+        "again, start this member once without the flag before you use it again",
     );
     return replay;
   }
@@ -136,8 +136,8 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), options.maxLearners);
   if (atEnd.isRemoved(memberId)) {
     throw new BootstrapError(
-      "--force-new-cluster cannot go on with this member: its log has its own removal, and a removed id never returns. Use the flag on " +
-        'another member, or "quorate cluster rescue", which goes on with the same data under a new id',
+      "--force-new-cluster cannot be used on this member: its WAL contains its own removal, and a removed ID cannot be reused. Use the flag on " +
+        'another member, or "quorate cluster rescue", which recovers the same data under a new ID',
     );
   }
   const members = atEnd.members();
@@ -178,7 +178,7 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
   if (survivors.length === 0) return;
   const found = survivors.map(({ member, url, revision }) => {
     const name = member.name || idText(member.id);
-    return `${name} at ${url}, ${revision === null ? "which does not tell its revision" : `with revision ${revision}`}`;
+    return `${name} at ${url}, ${revision === null ? "which does not report its revision" : `with revision ${revision}`}`;
   });
   // After a crash storage lacks the newest writes, which are in the log. Each is a revision, if it changed anything.
   const { revision } = state.store;
@@ -187,9 +187,9 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
   ).length;
   const own = writeCount === 0 ? `${revision}` : `between ${revision} and ${revision + writeCount}`;
   throw new BootstrapError(
-    `--force-new-cluster would throw away what other members have, and there are some: ${found.join("; ")} (this one has revision ` +
-      `${own}). Start it without the flag. If most members are lost for good, "quorate cluster rescue" goes on with the best data; ` +
-      "or end those that are left, and use the flag on the one with the highest revision",
+    `--force-new-cluster would discard the data of other members that are still running: ${found.join("; ")} (this one has revision ` +
+      `${own}). Start it without the flag. If the quorum is permanently lost, "quorate cluster rescue" recovers from the newest data; ` +
+      "or stop the remaining members, and use the flag on the one with the highest revision",
   );
 }
 
@@ -226,7 +226,7 @@ export class ForceNewClusterMarker {
       this.#disk.syncDirectory(this.#directory);
     } catch (error) {
       throwIfBroken(error);
-      this.#log.warn("cannot write down that --force-new-cluster has done its work: remove the flag", { error });
+      this.#log.warn("cannot record that --force-new-cluster has taken effect: remove the flag", { error });
     }
   }
 

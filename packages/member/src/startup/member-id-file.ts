@@ -63,7 +63,7 @@ export class MemberIdFile {
       this.#disk.syncDirectory(this.#directory);
     } catch (error) {
       throwIfBroken(error);
-      this.#log.warn("cannot write down whose database this is", { "local-member-id": idText(memberId), error });
+      this.#log.warn("cannot record which member owns this database", { "local-member-id": idText(memberId), error });
     }
   }
 

@@ -71,15 +71,15 @@ export class OfflineWal {
     const { appliedIndex, appliedTerm } = state.backend;
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     if (state.membership.member(memberId) === undefined) {
-      throw new UselessSnapshot("the database does not have this member among its members");
+      throw new UselessSnapshot("the database does not list this member");
     }
     if (appliedIndex < this.leastIndex) {
-      throw new UselessSnapshot(`the database is at index ${appliedIndex}, the log goes on from ${this.leastIndex}`);
+      throw new UselessSnapshot(`the database is at index ${appliedIndex}, the WAL starts at ${this.leastIndex}`);
     }
     const isCommitted = appliedIndex <= (this.#replay.hardState?.commit ?? 0);
     if (isCommitted && termAt(this.#replay, appliedIndex) !== appliedTerm) {
       throw new UselessSnapshot(
-        `the database has another history: its entry ${appliedIndex} is of term ${appliedTerm}, the log has committed one of term ${termAt(this.#replay, appliedIndex)}`,
+        `the database has another history: its entry ${appliedIndex} is of term ${appliedTerm}, the WAL has committed one of term ${termAt(this.#replay, appliedIndex)}`,
       );
     }
     return state;

@@ -214,7 +214,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   const isObserver = identity.kind === "observer";
   if (isObserver && settings.forceNewCluster) {
     throw new DataDirectoryError(
-      `${memberDirectory} is an observer's, which --force-new-cluster cannot make a member: force one that votes, or restore a snapshot`,
+      `${memberDirectory} belongs to an observer, which --force-new-cluster cannot turn into a member: use the flag on a voter, or restore a snapshot`,
     );
   }
   if (owner !== memberId) memberIdFile.write(memberId);
@@ -337,7 +337,7 @@ export function checkWalOwner(
   const { memberId } = decodeIdentity(metadata);
   if (isOwnedBy(owner, memberId)) return;
   throw new DataDirectoryError(
-    `${walDirectory} is the log of member ${idText(memberId)}, but ${memberDirectory} has the database of member ${idText(owner!)}: give each member its own --wal-dir`,
+    `${walDirectory} is the WAL of member ${idText(memberId)}, but ${memberDirectory} has the database of member ${idText(owner!)}: give each member its own --wal-dir`,
   );
 }
 
@@ -388,7 +388,7 @@ export function decodeIdentity(metadata: Uint8Array): WalIdentity {
   const kindByte = metadata.length === IDENTITY_BYTES + 1 ? metadata[IDENTITY_BYTES] : null;
   const kind = kindByte === KIND_BYTES.join ? "join" : kindByte === KIND_BYTES.observer ? "observer" : "new";
   if (metadata.length !== IDENTITY_BYTES && kind === "new") {
-    throw new DataDirectoryError(`the log's identity has ${metadata.length} bytes, expected ${IDENTITY_BYTES}`);
+    throw new DataDirectoryError(`the identity in the WAL has ${metadata.length} bytes, expected ${IDENTITY_BYTES}`);
   }
   const bytes = Buffer.from(metadata);
   return {

@@ -129,7 +129,7 @@ class StorageVersion {
 
   /** Tells an operator why the database is not supported. */
   get unsupportedReason(): string {
-    return `the database has the form of version ${this.text}, this server knows those up to ${VERSIONS.cluster}`;
+    return `the database has storage version ${this.text}, this server supports versions up to ${VERSIONS.cluster}`;
   }
 
   /** Changes to the cluster's version if both formats are known. Returns true if there is something to flush. */

@@ -78,7 +78,7 @@ export class CompactionDriver {
       if (!(error instanceof StorageCorruptError)) throw error;
       this.#isRunning = false;
       this.#options.stepped();
-      this.#options.log.warn("compactions free no space as long as the database is damaged", { error });
+      this.#options.log.warn("compactions free no space while the database is corrupt", { error });
       this.#options.stuck(error);
       return;
     }

@@ -17,7 +17,7 @@ export class MemberHalted extends Error {
   readonly kind = "MemberHalted";
 
   constructor(cause: StorageCorruptError) {
-    super(`the entries of the log cannot be applied, because ${cause.message}`, { cause });
+    super(`Raft log entries cannot be applied, because ${cause.message}`, { cause });
   }
 }
 
@@ -67,7 +67,7 @@ export class CorruptionTracker {
     this.#logged.add(error.message);
     const { revisions } = error;
     const fields = revisions === null ? {} : { "first-revision": revisions.first, "last-revision": revisions.last };
-    this.#log.error("the database is damaged", { ...fields, error });
+    this.#log.error("the database is corrupt", { ...fields, error });
     if (this.#logged.size > 1) return;
     this.#text = corruptionMessage(error);
     this.#onFirstCorruption(error);

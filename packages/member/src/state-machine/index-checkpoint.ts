@@ -243,7 +243,7 @@ class CheckpointWrite {
       this.#disk.rename(this.#temporary, this.#path);
     } catch (error) {
       throwIfBroken(error);
-      this.#log.warn("cannot put the checkpoint of the key index in place", { path: this.#path, error });
+      this.#log.warn("cannot rename the checkpoint of the key index into place", { path: this.#path, error });
     }
   }
 

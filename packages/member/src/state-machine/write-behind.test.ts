@@ -22,14 +22,14 @@ beforeEach(() => {
   platform = new ManualPlatform();
   storage = new MemoryStorage();
   backend = new Backend({ storage });
-  const walWriter = { markedIndex: 0, mark: () => {} };
+  const walWriter = { markerIndex: 0, writeMarker: () => {} };
   const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
   const deps = {
     backend,
     walWriter,
     logStorage,
     wal: null,
-    indexFile: { saveIfDue: () => {}, abandon: () => {} },
+    indexCheckpoint: { saveIfDue: () => {}, abandon: () => {} },
   };
   const { flushIntervalMs, flushOperations } = configOf(new Map(), true);
   const options = { flushIntervalMs, flushOperations, snapshotCount: 1e6, snapshotCatchupEntries: 5000 };

@@ -276,7 +276,7 @@ export class WriteBehind {
         return;
       }
       this.#flushedConfState = confState;
-      walWriter.marker(this.#marker(), this.#callbacks.hardStateForMarker(), () => this.#closeFiles(done, true));
+      walWriter.writeMarker(this.#marker(), this.#callbacks.hardStateForMarker(), () => this.#closeFiles(done, true));
     });
   }
 
@@ -300,7 +300,7 @@ export class WriteBehind {
     const startedMs = clock.monotonicMs();
     const marker = this.#marker();
     const encodeMs = clock.monotonicMs() - startedMs;
-    walWriter.marker(marker, this.#callbacks.hardStateForMarker(), () => {
+    walWriter.writeMarker(marker, this.#callbacks.hardStateForMarker(), () => {
       this.#callbacks.markerWritten(encodeMs, clock.monotonicMs() - startedMs);
     });
     if (this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveIfDue();

@@ -123,7 +123,7 @@ export class SimulatedCluster {
   /** The leader, among machines that are not cut off. */
   get leader(): ClusterMachine {
     const leader = this.machines.find((each) => !each.isPartitioned && each.member.consensus.isLeader);
-    assert(leader !== undefined, "somebody leads");
+    assert(leader !== undefined, "the cluster has a leader");
     return leader;
   }
 
@@ -168,7 +168,7 @@ export class SimulatedCluster {
       }
       if (!isBusy) return;
     }
-    throw new Error("the cluster does not come to rest");
+    throw new Error("the cluster does not become idle");
   }
 
   /** Lets time pass, and settles after each timer. */
@@ -183,7 +183,7 @@ export class SimulatedCluster {
     return ({ id }, _clusterId, revision, done) =>
       this.platform.nextTurn(() => {
         const reached = this.#reached(machine, id);
-        if (reached === null) done({ kind: "unreachable", message: "cut off" });
+        if (reached === null) done({ kind: "unreachable", message: "partitioned" });
         else reached.requests!.hashKv(revision, done);
       });
   }

@@ -161,7 +161,10 @@ export class SimulatedDatabases implements Databases {
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
           // A task is one step here. In a thread it reads for long, and tidying would take its files away.
-          assert(request.kind === "commit" || !copied.has(setup.directory), "no space is given back under a snapshot");
+          assert(
+            request.kind === "commit" || !copied.has(setup.directory),
+            "no space is reclaimed while a snapshot is written",
+          );
           ask(request, (answer) => {
             this.#work.delete(setup.directory);
             answered(answer);

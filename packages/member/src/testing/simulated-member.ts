@@ -61,7 +61,7 @@ export class SimulatedMember extends SimulatedMachine {
     await this.open(memberOptions);
     this.member.start();
     this.settle();
-    assert(this.isReady, "a member without others becomes ready by itself");
+    assert(this.isReady, "a single-member cluster becomes ready on its own");
   }
 
   /** Runs turns and completes writes and commits until everything left waits for a timer. */
@@ -75,7 +75,7 @@ export class SimulatedMember extends SimulatedMachine {
       if (this.databases.step()) isBusy = true;
       if (!isBusy) return;
     }
-    throw new Error("the member does not come to rest");
+    throw new Error("the member does not become idle");
   }
 
   /** Completes the log's writes and runs the turns that follow, but completes nothing in storage. */
@@ -142,7 +142,7 @@ export class SimulatedMember extends SimulatedMachine {
     });
     this.settle();
     const result = ended as { readonly error: Error | null } | null;
-    assert(result !== null, "a stop comes to its end");
+    assert(result !== null, "a stop completes");
     this.platform.forget();
     return result.error;
   }

@@ -116,7 +116,7 @@ export class ReserveFile {
   #warn(error: unknown): void {
     if (this.#hasWarned || isNoSpace(error)) return;
     this.#hasWarned = true;
-    this.#log.warn("cannot keep a reserve of space in a file", { path: this.#path, error });
+    this.#log.warn("cannot maintain the disk space reserve file", { path: this.#path, error });
   }
 }
 

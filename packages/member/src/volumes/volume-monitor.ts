@@ -202,7 +202,7 @@ export class VolumeMonitor {
     ];
     if (ofWal !== undefined) reports.push(ofWal);
     this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
-    const leastBytes = Math.min(...reports.map(({ roomBytes: headroomBytes }) => headroomBytes));
+    const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
     // Entries use up the room of the database's volume only: the WAL stays within its segments.
     this.headroomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
     this.measuredIndex = sample.appliedIndex;

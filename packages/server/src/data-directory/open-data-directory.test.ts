@@ -361,7 +361,7 @@ test("another member's log is refused, nothing is changed, and both members star
   const exchanged = configFor(first.directory, { ...first.own, "wal-dir": second.own["wal-dir"] });
   await assert.rejects(openFor(exchanged, worldOf(new NodeDisk())), {
     kind: "DataDirectory",
-    message: /log-of-second is the log of member [0-9a-f]+, but .*exchanged-first\/member has the database of member/,
+    message: /log-of-second is the WAL of member [0-9a-f]+, but .*exchanged-first\/member has the database of member/,
   });
   assert.deepEqual(places.map(bytesOf), before);
   for (const { directory, own } of configs)
