@@ -238,6 +238,8 @@ for (const [server, flags] of [
     // Found through one of them as well.
     const one = await runQuorate(["cluster", "status", `--endpoints=${up.endpoints.split(",")[0]}`]);
     assert.match(one.stdout, new RegExp(`Everything is well: ${leading.name} leads 3 voting members; .*1 failure`));
+    // etcd reports its quota only since 3.6.
+    if (server === "quorate") assert.match(one.stdout, /\| QUOTA USED \|.*\n.*\n(\| m\d .*\| 0 % +\| +\|\n){3}/);
 
     const [firstDead, secondDead] = ["m1", "m2", "m3"].filter((name) => name !== leading.name);
     process.kill(up.pids(firstDead)[0]!, "SIGKILL");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { SeenObserver } from "@quorate/health";
+import type { SeenObserver, SelfReport } from "@quorate/health";
 import type { MemberStatus } from "./status-report.ts";
 import { tablesOf } from "./status-tables.ts";
 
@@ -31,4 +31,34 @@ test("of many observers only those in trouble have rows, and a line counts all",
     "41 observers (up to date: 40, silent: 1); m1 feeds 40. -w json lists all.",
     "",
   ]);
+});
+
+/** Returns the cells, by column name, of a member whose report has these fields. */
+function cellsFor(fields: Partial<SelfReport> | null): Record<string, string> {
+  const report = fields && { id: "a", leader: "a", databaseBytes: 0, databaseBytesInUse: 0, followers: [], ...fields };
+  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as MemberStatus;
+  const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
+  const [, head, , row] = tablesOf({ ...cluster, later: cluster })[0]!.split("\n");
+  const [columns, cells] = [head!, row!].map((line) => line.split("|").map((cell) => cell.trim()));
+  assert.equal(cells!.length, columns!.length);
+  return Object.fromEntries(columns!.map((column, i) => [column, cells![i]!]));
+}
+
+test("QUOTA USED is the share of the limit at which the member rejects writes", () => {
+  const space = { liveBytes: 0, quotaBytes: 1000, historyBytes: 0, historyLimitBytes: 1000, compactsForSpace: false };
+  const cases: [Partial<SelfReport> | null, string][] = [
+    [{ space, databaseBytes: 20, databaseBytesInUse: 20 }, "0 %"],
+    [{ space: { ...space, liveBytes: 999, historyBytes: 100 } }, "99 %"],
+    [{ space: { ...space, liveBytes: 100, historyBytes: 850 } }, "85 %"],
+    [{ space: { ...space, liveBytes: 100, historyBytes: 850, compactsForSpace: true } }, "10 %"],
+    [{ quotaBytes: 1000, databaseBytes: 900, databaseBytesInUse: 100 }, "90 %"],
+    [{ quotaBytes: 0, databaseBytes: 900 }, ""],
+    [null, ""],
+  ];
+  for (const [fields, expected] of cases) assert.equal(cellsFor(fields)["QUOTA USED"], expected);
+});
+
+test("RECLAIMABLE is what a defragmentation would free", () => {
+  assert.equal(cellsFor({ databaseBytes: 900, databaseBytesInUse: 100 }).RECLAIMABLE, "800 B");
+  assert.equal(cellsFor({ databaseBytes: 900, databaseBytesInUse: 900 }).RECLAIMABLE, "0 B");
 });

@@ -2,11 +2,13 @@
 import {
   conditionText,
   entriesBehind,
+  fullnessOf,
   isObserverMember,
   nameOf,
   type Observer,
   observersOf,
   observersText,
+  type SelfReport,
   shortened,
   unlistedCount,
 } from "@quorate/health";
