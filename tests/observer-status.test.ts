@@ -28,7 +28,7 @@ describe("a member and its observer", () => {
   it("status gets the member's report through the observer, whose name stays text", async () => {
     const { code, stdout } = await run(observer, "cluster", "status");
     assert.equal(code, 0, stdout);
-    assert.match(stdout, /^\| m1 .* leader /m);
+    assert.match(stdout, /^\| m1 .* Quorate \d\S+ \| leader /m);
     assert.match(stdout, /^\| o1\\n\\x1b\[2J .* m1 .* up to date \|$/m);
     assert.match(stdout, /^Note: An observer has told how these members are, which do not answer from here: m1 /m);
   });

@@ -14,6 +14,7 @@ import {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
 } from "@quorate/api/messages";
+import { VERSIONS } from "@quorate/membership";
 import { Load } from "../faults/load.ts";
 import { sameHash, verify } from "../faults/verify.ts";
 import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
@@ -26,11 +27,11 @@ const KEY = "leased";
 
 /** `readsOurFormat`: the way back is a plain restart. */
 const RELEASES = [
-  { title: "the last release", name: LAST_RELEASE, readsOurFormat: true },
-  { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false },
+  { title: "the last release", name: LAST_RELEASE, readsOurFormat: true, shownAs: /^Quorate \d+\.\d+\.\d+$/ },
+  { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false, shownAs: /^Quorate < 1\.0\.0$/ },
 ] as const;
 
-for (const { title, name, readsOurFormat } of RELEASES) {
+for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
   const skip = withoutReleases(name);
   const main = skip === false ? release(name) : "";
 
@@ -58,6 +59,8 @@ for (const { title, name, readsOurFormat } of RELEASES) {
             await load.untilAnswered(50);
             await sameHash(cluster);
             await checkLease(member);
+            const isFirstUpgraded = cluster.members.filter((each) => each.program === THIS_PROGRAM).length === 1;
+            if (program === THIS_PROGRAM && isFirstUpgraded) await checkVersionColumn(cluster, shownAs);
           }
         }
         await verify(cluster, load);
@@ -99,6 +102,21 @@ async function failToRoll(cluster: Cluster, older: Program, load: Load): Promise
   member.program = THIS_PROGRAM;
   await member.start();
   await cluster.untilHealthy();
+}
+
+/** `cluster status` shows each member's own release while the cluster runs two. `older` matches that of the earlier one. */
+async function checkVersionColumn({ members }: Cluster, older: RegExp): Promise<void> {
+  const { stdout } = await runQuorate([
+    "cluster",
+    "status",
+    `--endpoints=${members.map(({ clientUrl }) => clientUrl)}`,
+  ]);
+  const rows = stdout.split("\n").map((line) => line.split("|").map((cell) => cell.trim()));
+  for (const { name, program } of members) {
+    const shown = rows.find((row) => row[1] === name)?.[4] ?? stdout;
+    if (program === THIS_PROGRAM) assert.equal(shown, `Quorate ${VERSIONS.own}`);
+    else assert.match(shown, older);
+  }
 }
 
 async function grant({ calls }: ClusterMember): Promise<void> {

@@ -26,6 +26,8 @@ interface Played {
   members?: () => readonly Init<Member>[];
   /** With this, calls need the last of the tokens; a log-in adds one. */
   tokens?: string[];
+  /** The paths of further methods, which always fail. */
+  failingMethods?: readonly string[];
 }
 
 /** A member that answers Status and MemberList as it is told; resolves with its port. */
@@ -61,6 +63,7 @@ async function play(t: TestContext, member: Played): Promise<number> {
       ["/etcdserverpb.Auth/Authenticate", logIn],
       ["/etcdserverpb.Maintenance/Status", status],
       ["/etcdserverpb.Cluster/MemberList", members],
+      ...(member.failingMethods ?? []).map((path) => [path, answering(() => undefined)] as const),
     ]),
     clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
     timers: {
@@ -267,4 +270,19 @@ test("if no endpoint lists the members, the finding says whether they are down o
     assert.match(title, /^No endpoint .*: a:1 \(/);
     assert.match(advice, expectedAdvice);
   }
+});
+
+test("without a self-report, the services that a member offers distinguish etcd from Quorate", async (t) => {
+  const status = () => ({ version: "3.7.1" });
+  const members: Init<Member>[] = [];
+  const offered = [[], ["/quorate.KV/Versions"], ["/quorate.KV/Versions", "/quorate.Diagnosis/Report"]];
+  const ports: number[] = [];
+  for (const [i, failingMethods] of offered.entries()) {
+    ports.push(await play(t, { id: BigInt(i + 1), status, members: () => members, failingMethods }));
+    members.push(listed(BigInt(i + 1), ports[i]!));
+  }
+  assert.deepEqual(
+    (await ask(ports)).report!.members.map(({ release }) => release),
+    ["etcd 3.7.1", "Quorate < 1.0.0", "Quorate"],
+  );
 });

@@ -38,6 +38,7 @@ import {
   LOGIN_TIMED_OUT,
   parseAddress,
 } from "../connection/endpoint-client.ts";
+import { probeRelease, reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 import { ownReportAt, relayFindings, withObservers } from "./status-via-observer.ts";
 
@@ -157,14 +158,17 @@ interface MemberResult {
   readonly response: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
   /** What it has told beyond its status. */
   readonly own?: SelfReport;
+  readonly release?: string;
 }
 
 /** A member that does not know the method, or fails at it, is judged by its status. */
-async function withReport(queryMember: MemberResult): Promise<MemberResult> {
-  if (!("at" in queryMember.response)) return queryMember;
-  const own = await ownReportAt(queryMember.response.at);
+async function withReport(result: MemberResult): Promise<MemberResult> {
+  if (!("at" in result.response)) return result;
+  const { at, status } = result.response;
+  const own = await ownReportAt(at);
   // Behind a load balancer another member may have answered.
-  return own?.id === idText(queryMember.member.ID) ? { ...queryMember, own } : queryMember;
+  if (own?.id !== idText(result.member.ID)) return { ...result, release: await probeRelease(at, status.version) };
+  return { ...result, own, release: reportedRelease({ report: own, etcdVersion: null }) };
 }
 
 /** An endpoint that answers and is not in the list of members is an observer, or a member that was removed. */
@@ -249,7 +253,7 @@ function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
 }
 
-function memberOf({ member, response, own }: MemberResult): MemberStatus {
+function memberOf({ member, response, own, release = "" }: MemberResult): MemberStatus {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
   const unknown = { etcdVersion: null, roundTripMs: null };
@@ -266,6 +270,7 @@ function memberOf({ member, response, own }: MemberResult): MemberStatus {
       endpoint,
       errors: [],
       apiVersion: null,
+      release,
       isStatusOnly: false,
     };
   }
@@ -275,6 +280,7 @@ function memberOf({ member, response, own }: MemberResult): MemberStatus {
     endpoint: at.text,
     errors: status.errors,
     apiVersion: status.version,
+    release,
     isStatusOnly: own === undefined,
   };
   return { ...listed, ...unknown, ...reported, kind: "reported", report, problem: null };

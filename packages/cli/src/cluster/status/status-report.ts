@@ -16,6 +16,8 @@ export interface MemberStatus extends ReportedMember {
   readonly errors: readonly string[];
   /** The version of etcd that its status names; null without an answer. */
   readonly apiVersion: string | null;
+  /** The server and its release, such as "Quorate 1.0.0" or "etcd 3.6.4"; "" without a response. */
+  readonly release: string;
   /** It has told no more than its status, as members of etcd and of earlier releases do. */
   readonly isStatusOnly: boolean;
   /** Why it does not answer us, if its report has come through an observer. */

@@ -12,7 +12,15 @@ function linesFor(silencesMs: readonly number[]): string[] {
   });
   const observers = { connectedCount: listed.length, listed };
   const report = { id: "a", leader: "a", committedIndex: 100, databaseBytes: 0, followers: [], observers };
-  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as MemberStatus;
+  const member = {
+    id: "a",
+    name: "m1",
+    endpoint: "",
+    release: "",
+    clientUrls: [],
+    errors: [],
+    report,
+  } as unknown as MemberStatus;
   const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
   return tablesOf({ ...cluster, later: cluster })
     .slice(2)
@@ -36,7 +44,15 @@ test("of many observers only those in trouble have rows, and a line counts all",
 /** Returns the cells, by column name, of a member whose report has these fields. */
 function cellsFor(fields: Partial<SelfReport> | null): Record<string, string> {
   const report = fields && { id: "a", leader: "a", databaseBytes: 0, databaseBytesInUse: 0, followers: [], ...fields };
-  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as MemberStatus;
+  const member = {
+    id: "a",
+    name: "m1",
+    endpoint: "",
+    release: "",
+    clientUrls: [],
+    errors: [],
+    report,
+  } as unknown as MemberStatus;
   const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
   const [, head, , row] = tablesOf({ ...cluster, later: cluster })[0]!.split("\n");
   const [columns, cells] = [head!, row!].map((line) => line.split("|").map((cell) => cell.trim()));

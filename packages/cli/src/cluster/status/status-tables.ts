@@ -91,11 +91,12 @@ function tableText(columns: readonly string[], rows: readonly (readonly string[]
 function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
-  if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", "", member.problem ?? ""];
+  const release = printable(shortened(member.release));
+  if (report === null) return [...start, release, roleOf(member), "", "", "", "", "", "", "", member.problem ?? ""];
   const { databaseBytes, databaseBytesInUse } = report;
   return [
     ...start,
-    member.apiVersion ?? "",
+    release,
     roleOf(member),
     String(report.term),
     String(report.committedIndex),

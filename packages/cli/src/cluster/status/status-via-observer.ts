@@ -12,6 +12,7 @@ import {
   type SelfReport,
 } from "@quorate/health";
 import type { Endpoint } from "../connection/endpoint-client.ts";
+import { reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 
 /** Null if it does not know the method, or fails at it. */
@@ -62,6 +63,7 @@ function withRelayed(member: MemberStatus, { kind, report, etcdVersion }: Report
     report,
     etcdVersion,
     apiVersion: etcdVersion,
+    release: reportedRelease({ report, etcdVersion }),
     problem: null,
     relayedFor: member.problem ?? "",
   };
