@@ -473,7 +473,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     const path = find("wal", ".wal");
     // Before the last mark, so that the database is of no use either.
     truncateSync(path, 4000);
-    await refused(directory, /damaged|the log in .* ends at/);
+    await refused(directory, /damaged|the WAL in .* ends at/);
   });
 
   test("a snapshot file that is cut short or altered is refused", async () => {
@@ -487,13 +487,13 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
   // covers: SN-09 (etcd#8815, etcd#21768)
   test("a database that is cut short, altered or missing is refused and not touched", async () => {
     const changes: readonly (readonly [RegExp, (path: string) => void])[] = [
-      [/db is damaged at page \d+/, (path) => truncateSync(path, 9000)],
-      [/db is damaged at page 0/, (path) => writeFileSync(path, Buffer.alloc(40_000))],
+      [/db is corrupt at page \d+/, (path) => truncateSync(path, 9000)],
+      [/db is corrupt at page 0/, (path) => writeFileSync(path, Buffer.alloc(40_000))],
       [
         /damaged/,
         (path) => writeFileSync(path, Buffer.concat([readFileSync(path).subarray(0, 8192), Buffer.alloc(60_000, 1)])),
       ],
-      [/no database in .* has come so far/, (path) => rmSync(path)],
+      [/no database in .* has applied that entry/, (path) => rmSync(path)],
     ];
     for (const [reason, change] of changes) {
       const { directory } = await copied();

@@ -73,7 +73,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       await member.ended();
       member.wipe();
       await member.start();
-      await untilLogged(observer, /this observer begins anew.*not in its cluster's history/);
+      await untilLogged(observer, /this observer resyncs.*not in its cluster's history/);
       await until("it serves again", () => observer.log.split(READY).length === 3);
       assert.equal(await ctl(observer, `get ${observer.name}`), "");
 
@@ -176,7 +176,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       await ctl(member, `snapshot save ${backup}`);
       const said = await quorate("cluster", "restore", backup, `--data-dir=${join(member.directory, "data")}`, "--yes");
       assert.match(said, /Done: 1 of 1 voter answers.*\nClients find the cluster at \S+\n/);
-      await untilLogged(learner, /this observer begins anew.*the cluster was restored at.*ready to serve/s);
+      await untilLogged(learner, /this observer resyncs.*the cluster was restored at.*ready to serve/s);
       assert.match(await ctl(learner, "put key value"), /OK/);
     }));
 

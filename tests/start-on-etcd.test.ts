@@ -270,7 +270,7 @@ test("no copy for etcd is made of a member with a stale history", async (context
     "member.restored",
   ]) {
     writeFileSync(join(machine.data, name), "");
-    await assert.rejects(exportEtcd({ from: machine.data, to, log: silentLog }), /cannot go on as it is/, name);
+    await assert.rejects(exportEtcd({ from: machine.data, to, log: silentLog }), /cannot run as it is/, name);
     assert.equal(existsSync(to), false);
     rmSync(join(machine.data, name));
   }
@@ -283,7 +283,7 @@ for (const marker of ["superseded", "diverged"]) {
     const member = await machine.start("quorate");
     // The call inspects the directory before it returns.
     const exported = exportInPlace({ dataDirectory: machine.data, timeoutMs: 0, log: silentLog });
-    const refused = assert.rejects(exported, /cannot go on as it is/);
+    const refused = assert.rejects(exported, /cannot run as it is/);
     writeFileSync(join(machine.data, "member", marker), "");
     await member.kill("SIGKILL");
     await refused;

@@ -49,7 +49,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       writeFileSync(segment, readFileSync(segment).fill("rot", 10, 13));
       assert.match(
         await b.serve().untilEnded(),
-        /cannot start: .*; if most of the other members are well, run \\"quorate cluster replace b/,
+        /cannot start: .*; if most of the other members are healthy, run \\"quorate cluster replace b/,
       );
       const replace = a.type("cluster", "replace", "b", "--yes", at(a));
       await replace.said("On ");

@@ -106,7 +106,7 @@ describe("an observer of a cluster with an authority of its own", {
     for (const name of readdirSync(log).filter((each) => each.endsWith(".wal")))
       writeFileSync(join(log, name), "rot".repeat(9999));
     await observer.serve(["--address", observer.address]).untilLogged(READY);
-    assert.match(observer.member.log, /this observer begins anew/);
+    assert.match(observer.member.log, /this observer resyncs/);
     const renewed = new X509Certificate(readFileSync(fileOf(observer, "member.pem")));
     assert.ok(Date.parse(renewed.validTo) > Date.now() + 360 * DAY_MS);
     await untilReads(observer, "first");
@@ -117,7 +117,7 @@ describe("an observer of a cluster with an authority of its own", {
     await observer.run("ctl put key second");
     await voter.run(`cluster restore ${join(observer.directory, "backup.db")} --yes`);
     for (const each of [observer, other]) {
-      await each.untilLogged(/this observer begins anew.*the cluster was restored at/);
+      await each.untilLogged(/this observer resyncs.*the cluster was restored at/);
       await until("it serves again", () => readyCount(each) === 2);
       await untilReads(each, "first");
     }

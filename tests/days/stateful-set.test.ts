@@ -28,7 +28,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
       () => null,
     );
   async function untilVote(...ordinals: number[]): Promise<void> {
-    for (const ordinal of ordinals) await pods.untilLogged(ordinal, /this member votes now|made an authority/);
+    for (const ordinal of ordinals) await pods.untilLogged(ordinal, /this member votes now|created a CA/);
   }
   async function assertMembers(...ordinals: number[]): Promise<void> {
     await until(`the voters are ${ordinals}`, async () => {

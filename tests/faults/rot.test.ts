@@ -118,7 +118,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       await assert.rejects(member.calls.get("rot/0"), LOST);
       assert.match(logOf(member), /"the database is damaged".*"first-revision":2,.*\.rev/);
       await untilLogged(member, MENDED);
-      assert.match(cluster.members.map(({ log }) => log).join(), /giving the database.*"remote-addr":"[^"]*\d:\d+"/);
+      assert.match(cluster.members.map(({ log }) => log).join(), /sending the database.*"remote-addr":"[^"]*\d:\d+"/);
       await load.untilAnswered(100);
       await verify(cluster, load);
       await assertMended(cluster, member);

@@ -72,7 +72,7 @@ test("bytes that come back changed are noticed", async () => {
   const bytes = (text: string): Readable => Readable.from([Buffer.from(text)]);
   await assert.rejects(
     compare(bytes("sent"), async () => bytes("sen")),
-    /other bytes/,
+    /different bytes/,
   );
 });
 

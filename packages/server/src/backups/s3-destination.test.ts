@@ -147,7 +147,10 @@ for (const [what, fault] of Object.entries(FAILED_READS)) {
 
 test("an object that is read back changed twice is deleted, or the error says that it could not be", async (t) => {
   const { s3, place: destination } = await bucket(t, { GetObject: (call) => call.answer(200, "something else") });
-  await assert.rejects(destination.put(SMALL.path, NAME), /other bytes than it was given; quorate-\S+ was deleted/);
+  await assert.rejects(
+    destination.put(SMALL.path, NAME),
+    /different bytes than were uploaded; quorate-\S+ was deleted/,
+  );
   assert.deepEqual(s3.operations, ["PutObject", "GetObject", "GetObject", "DeleteObject"]);
   s3.faults.DeleteObject = (call) => call.refuse(403, "AccessDenied");
   await assert.rejects(destination.put(SMALL.path, NAME), /could not be deleted: .* needs s3:DeleteObject/);

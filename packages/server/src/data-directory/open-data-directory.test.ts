@@ -158,7 +158,7 @@ test("a database without its log is refused, and neither is touched", async () =
   const before = contentsOf(join(directory, "member"));
   await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
     kind: "DataDirectory",
-    message: /has a database but .* has no log/,
+    message: /has a database but .* has no WAL/,
   });
   assert.deepEqual(contentsOf(join(directory, "member")), before);
 });

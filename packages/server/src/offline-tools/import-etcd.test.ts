@@ -221,7 +221,7 @@ test("a database received from the leader is taken if a crash came before it was
   const received = etcdDirectory({ appliedIndex: 2, members: [member(IDENTITY.memberId), member(OTHER)] });
   database(`${directory}/member/snap/old`, [{ table: "meta", key: "consistent_index", value: eight(1) }]);
   renameSync(`${directory}/member/snap/old`, `${directory}/member/snap/db`);
-  await refused(directory, /begins behind entry 2, and no database in .* has come so far/);
+  await refused(directory, /begins after entry 2, and no database in .* has applied that entry/);
   renameSync(`${received}/member/snap/db`, `${directory}/member/snap/0000000000000002.snap.db`);
   await imported(directory, ({ state }) => {
     assert.equal(state.backend.flushedIndex, 2);
@@ -230,7 +230,7 @@ test("a database received from the leader is taken if a crash came before it was
 });
 
 test("a database and a log that do not belong together are refused", async () => {
-  await refused(etcdDirectory({ appliedIndex: 9 }), /has applied entries up to 9, but the log in .* ends at 8/);
+  await refused(etcdDirectory({ appliedIndex: 9 }), /has applied entries up to 9, but the WAL in .* ends at 8/);
   await refused(
     etcdDirectory({ appliedTerm: 2 }),
     /has applied entry 5 of term 2, but in the WAL that entry has term 3/,
@@ -249,7 +249,7 @@ test("a member that was removed, and one that never began, are refused", async (
   await refused(removed, /member 8e9e05c52164694d was removed from its cluster/);
   const hardState = { term: term(0), vote: 0n, commit: index(0) };
   const fresh = etcdDirectory({ startIndex: 0, entries: [], hardState, appliedIndex: 0, appliedTerm: null });
-  await refused(fresh, /has no entries: this member has not begun/);
+  await refused(fresh, /has no entries: this member has never run/);
 });
 
 test("a database of a version that a start would refuse is refused", async () => {

@@ -82,7 +82,7 @@ test("a fetch ends when its donor falls silent, or when it is cancelled, and lea
     const { path, fetched } = await fetching(t, [(response) => response.write("x")], timers, cancel.signal);
     let hasEnded = false;
     const ended = assert
-      .rejects(fetched, isCancelled ? /aborted|Premature close|given up/ : /i\/o timeout|Premature close/)
+      .rejects(fetched, isCancelled ? /aborted|Premature close/ : /i\/o timeout|Premature close/)
       .finally(() => {
         hasEnded = true;
       });

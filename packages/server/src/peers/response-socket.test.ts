@@ -122,7 +122,7 @@ for (const useOnread of [true, false]) {
     for (const rest of ["", HEAD, "x".repeat(100_000)]) {
       serve = (socket) => socket.write(`HTTP/1.1 103 Early Hints\r\n\r\n${rest}`);
       const { response } = ask(useOnread, () => assert.fail("there is no answer"));
-      await assert.rejects(response, /not the head of an answer/);
+      await assert.rejects(response, /not an HTTP response head/);
     }
   });
 

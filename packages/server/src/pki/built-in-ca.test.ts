@@ -81,10 +81,7 @@ test("a new voter takes only the authority's own key, and then makes the same pr
   assert.equal(second.invitation, "q1-code");
   assert.equal(second.renew(HOST, at(START_MS + 300 * DAY_MS)), "no key");
   const strange = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey;
-  assert.throws(
-    () => second.becomeVoter(strange.export({ type: "pkcs8", format: "pem" }) as string),
-    /not the authority's/,
-  );
+  assert.throws(() => second.becomeVoter(strange.export({ type: "pkcs8", format: "pem" }) as string), /not the CA key/);
   second.becomeVoter(first.keyPem);
   assert.deepEqual(second.joinTokenSecret, first.joinTokenSecret);
   assert.equal(second.invitation, null);
