@@ -23,7 +23,9 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
   const title = isRemoval ? `Remove ${name}` : `Give ${name} its vote`;
   const seats = memberStatesOf(report, earlier);
   const isListed = seats.some(({ id }) => id === member.id);
-  const change = isRemoval ? { comes: [], goes: [member.id] } : { comes: isListed ? member.peerUrls : [], goes: [] };
+  const change = isRemoval
+    ? { toAdd: [], toRemove: [member.id] }
+    : { toAdd: isListed ? member.peerUrls : [], toRemove: [] };
   const { steps, refusal } = planOf(seats, change);
   const first = steps[0]?.step;
   const plan = (

@@ -144,8 +144,8 @@ test("a newcomer takes the place of the member that had its address, or that its
   const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.joinTokenSecret);
   assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
   assert.deepEqual(changes, [
-    { comes: [], goes: ["9"] },
-    { comes: [URL], goes: ["b"] },
+    { toAdd: [], toRemove: ["9"] },
+    { toAdd: [URL], toRemove: ["b"] },
   ]);
 });
 

@@ -195,13 +195,13 @@ class BoundedWatch implements StreamHandler {
 
   message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
-    const { staleness: freshness } = this.#member;
+    const { staleness } = this.#member;
     if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
       // No watcher begins. The answer may be the stream's first, after which no header can be sent.
-      call.sendHeader(AGE, ageText(freshness.ageMs));
+      call.sendHeader(AGE, ageText(staleness.ageMs));
       return this.#inner.message(call, buffer, start, end);
     }
-    const ageMs = freshness.ageWithin(this.#bound);
+    const ageMs = staleness.ageWithin(this.#bound);
     if (ageMs !== null) {
       this.#begin(call, ageMs);
       return this.#inner.message(call, buffer, start, end);

@@ -111,11 +111,11 @@ export function scheduled(member: Pick<MemberView, "requestScheduler">, method: 
   return {
     kind: "unary",
     handle(call, buffer, start, end) {
-      const { requestScheduler: requestTurns } = member;
-      if (requestTurns.mayBegin()) return method.handle(call, buffer, start, end);
+      const { requestScheduler } = member;
+      if (requestScheduler.mayBegin()) return method.handle(call, buffer, start, end);
       const request = Buffer.from(buffer.subarray(start, end));
       const run = (): void => method.handle(call, request, 0, request.length);
-      requestTurns.wait({ call, sizeBytes: request.length, run });
+      requestScheduler.wait({ call, sizeBytes: request.length, run });
     },
   };
 }

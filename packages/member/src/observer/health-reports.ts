@@ -12,10 +12,10 @@ export function observerReportOf(
   member: Pick<MemberView, "replicationSender" | "isObserver" | "options" | "state" | "upstream">,
 ): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
   if (member.upstream !== null) return { isObserver: true, upstream: upstreamReportOf(member.upstream, member) };
-  const { observers, disconnected: departed } = member.replicationSender;
+  const { observers, disconnected } = member.replicationSender;
   const listed = [
     ...observers.map((each) => seenOf(each, "open")),
-    ...departed.map((each) => seenOf(each, each.isLeaving ? "closed" : "broken")),
+    ...disconnected.map((each) => seenOf(each, each.isLeaving ? "closed" : "broken")),
   ];
   return {
     ...(member.isObserver ? { isObserver: true } : {}),
@@ -43,7 +43,7 @@ function seenOf(observer: ConnectedObserver, line: SeenObserver["line"]): SeenOb
 }
 
 function upstreamReportOf(
-  { sourceId, entriesBehind, behindMs, isFetching, connections: lines }: NonNullable<MemberView["upstream"]>,
+  { sourceId, entriesBehind, behindMs, isFetching, connections }: NonNullable<MemberView["upstream"]>,
   { options, state }: Pick<MemberView, "options" | "state">,
 ): UpstreamReport {
   return {
@@ -53,7 +53,7 @@ function upstreamReportOf(
     entriesBehind,
     behindMs,
     isFetching,
-    lines: lines
+    lines: connections
       .filter(({ memberId }) => memberId !== NO_NODE)
       .map(({ memberId, status, problem }) => ({
         id: idText(memberId),

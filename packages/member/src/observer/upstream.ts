@@ -192,10 +192,10 @@ export class Upstream implements PeerNetwork {
 
   get connections(): UpstreamConnection[] {
     const seeds = this.#seeds.map((seed) => [NO_NODE, seed] as const);
-    return [...this.#members, ...seeds].map(([memberId, { urls, isResponsive: isHeard, status, problem }]) => ({
+    return [...this.#members, ...seeds].map(([memberId, { urls, isResponsive, status, problem }]) => ({
       memberId,
       urls,
-      status: isHeard ? status : null,
+      status: isResponsive ? status : null,
       problem,
     }));
   }
@@ -287,7 +287,7 @@ export class Upstream implements PeerNetwork {
   }
 
   #responsive(): MemberConnection[] {
-    return this.#connections.filter(({ isResponsive: isHeard }) => isHeard);
+    return this.#connections.filter(({ isResponsive }) => isResponsive);
   }
 
   /** A member has the history of its leader, even if it has not come far enough to see that the observer's is another. */
@@ -302,14 +302,12 @@ export class Upstream implements PeerNetwork {
 
   /** All members that the observer knows may have been replaced while it was away. */
   #updateSeeds(): void {
-    const isLost = ![...this.#members.values()].some(({ isResponsive: isHeard }) => isHeard);
+    const isLost = ![...this.#members.values()].some(({ isResponsive }) => isResponsive);
     const { link } = this.#deps;
     const known = [...this.#members.values()].flatMap(({ urls }) => urls);
     const wanted = isLost ? link.seeds.filter((url) => !known.includes(url)) : [];
     // The seeds may change, as DNS does. One that answers stays in any case, until a member does.
-    const kept = this.#seeds.filter(
-      ({ urls, isResponsive: isHeard }) => wanted.includes(urls[0]!) || (isLost && isHeard),
-    );
+    const kept = this.#seeds.filter(({ urls, isResponsive }) => wanted.includes(urls[0]!) || (isLost && isResponsive));
     for (const seed of this.#seeds) if (!kept.includes(seed)) seed.close();
     const added = wanted.filter((url) => !kept.some(({ urls }) => urls[0] === url));
     this.#seeds = [
@@ -401,7 +399,7 @@ export class Upstream implements PeerNetwork {
       entriesBehind: this.entriesBehind,
       behindMs: Math.round(this.behindMs),
       isFetching: this.isFetching,
-      unreached: [...this.#members].flatMap(([id, { isResponsive: isHeard }]) => (isHeard ? [] : id)),
+      unreached: [...this.#members].flatMap(([id, { isResponsive }]) => (isResponsive ? [] : id)),
       isLeaving: this.#isLeaving,
     };
     connection.send(frameOf(FrameKind.Progress, ObserverProgress, progress));

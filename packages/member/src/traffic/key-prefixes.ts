@@ -59,13 +59,13 @@ export class Prefixes {
   /** The prefix of the key `buffer[start, end)`, which is borrowed. `isCostly`: the call is never left out of a sample. Hot. */
   ofKey(buffer: Uint8Array, start: number, end: number, isCostly: boolean): Prefix {
     const cut = Math.min(end, start + PREFIX_BYTES_MAX);
-    const { bytes, segments: folders } = this.#last;
+    const { bytes, segments } = this.#last;
     const lastEnd = start + bytes.length;
     const isLast =
-      folders > 0 &&
+      segments > 0 &&
       lastEnd <= cut &&
       isAt(bytes, buffer, start) &&
-      (folders === 2 || nameEndOf(buffer, lastEnd, cut) === lastEnd);
+      (segments === 2 || nameEndOf(buffer, lastEnd, cut) === lastEnd);
     if (!isLast) this.#last = this.#find(buffer, start, prefixEndOf(buffer, start, cut) - start, isCostly);
     return this.#last;
   }

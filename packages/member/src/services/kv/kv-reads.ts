@@ -101,13 +101,13 @@ export class KvReads {
 
   /** Answers `txn`, which only reads and was decoded from `buffer[start, end)`. */
   txn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
-    const { requestScheduler: requestTurns } = this.#member;
+    const { requestScheduler } = this.#member;
     call.isRead = true;
     if (!isSerializableTxn(txn) && !this.#member.consensus.mayReadNow) {
       this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryTxn));
-    } else if (requestTurns.mayBegin()) {
+    } else if (requestScheduler.mayBegin()) {
       this.#serveReadOnlyTxn(call, txn, buffer, start, end);
-    } else requestTurns.wait(this.#waiting(call, buffer, start, end, this.#retryTxn));
+    } else requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryTxn));
   }
 
   readonly #retryRange: ReadHandler = (call, request) => {
