@@ -403,7 +403,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       call.cancel();
     });
     assert.deepEqual(readdirSync(join(ours.directory, "data/member/snap")), []);
-    assert.match(ours.log, /client gave up a database snapshot|successfully sent database snapshot/);
+    assert.match(ours.log, /client cancelled a database snapshot|successfully sent database snapshot/);
   });
 });
 

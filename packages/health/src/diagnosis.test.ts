@@ -85,7 +85,7 @@ test("an alarm is a finding, with its member and the commands that help", () => 
   assert.deepEqual(titles(seen), [
     "Alarm NOSPACE at m2.",
     "Alarm CORRUPT at m3.",
-    "Alarm CORRUPT at a member that nobody can name.",
+    "Alarm CORRUPT at an unidentified member.",
   ]);
   const [full, corrupt, unnamed] = seen.findings;
   assert.deepEqual(full!.commands, ["compact --physical 42", "defrag --cluster", "alarm disarm"]);
@@ -137,7 +137,7 @@ test("members that refuse to tell us anything do not make the cluster down", () 
   const refusing = (n: number): ReportedMember => silent(n, { kind: "refusing", problem: "certificate required" });
   const unsure = diagnoseMembers([member(1), refusing(2), refusing(3)]);
   assert.deepEqual([unsure.health, kinds(unsure)], ["unknown", ["not-admitted", "not-admitted", "not-admitted"]]);
-  assert.equal(titles(unsure)[1], "m2 at m2:2379 answers, but tells us nothing: certificate required.");
+  assert.equal(titles(unsure)[1], "m2 at m2:2379 answers, but does not report its status: certificate required.");
   assert.equal(diagnoseMembers([member(1), member(2), refusing(3)]).health, "degraded");
   assert.equal(diagnoseMembers([silent(1), silent(2), refusing(3)]).health, "down");
 });
@@ -225,10 +225,7 @@ test("a certificate counts from 30 days before its end, and the advice fits who 
   assert.deepEqual(expiring(182, "member"), [], "a member renews its own at half a year");
   assert.equal(expiring(3, "member")[0]!.clusterCommand, "certificates --renew");
   assert.match(expiring(3, "auto-tls")[0]!.advice!, /delete fixtures/);
-  assert.equal(
-    expiring(3, "authority")[0]!.title,
-    "The certificate of an authority that vouches for m1 expires in 3 days.",
-  );
+  assert.equal(expiring(3, "authority")[0]!.title, "The CA certificate for m1 expires in 3 days.");
 });
 
 test("a certificate that is not yet valid is a finding", () => {

@@ -84,7 +84,7 @@ export function nextStep(members: readonly MemberState[], change: Change): NextS
   if (observer !== undefined) {
     return {
       kind: "refused",
-      why: `${memberName(observer)} is an observer, and gets no vote unless it is started without --observer`,
+      why: `${memberName(observer)} is an observer, and cannot be promoted unless it is started without --observer`,
     };
   }
   if (!hasMajority(members)) return { kind: "refused", why: `now ${quorumText(members)}: nothing can be changed` };

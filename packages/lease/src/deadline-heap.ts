@@ -44,7 +44,7 @@ export class DeadlineHeap<Entry extends DeadlineEntry> {
   remove(entry: Entry): void {
     const index = entry.heapIndex;
     if (index === NOT_IN_HEAP) return;
-    assert(this.#entries[index] === entry, "an entry knows its place in the heap");
+    assert(this.#entries[index] === entry, "an entry's heapIndex is its position in the heap");
     entry.heapIndex = NOT_IN_HEAP;
     const last = this.#entries.pop()!;
     if (last === entry) return;

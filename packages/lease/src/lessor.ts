@@ -117,9 +117,9 @@ export class Lessor {
   #promotion: Promotion | null = null;
 
   constructor(options: LessorOptions) {
-    assert(options.minTtlSeconds >= 1 && options.minTtlSeconds <= TTL_SECONDS_MAX, "the least TTL is a legal TTL");
-    assert((options.checkpointIntervalMs ?? 1) > 0, "checkpoints are some time apart");
-    assert((options.expiryRetryMs ?? 1) > 0, "retries of an expiry are some time apart");
+    assert(options.minTtlSeconds >= 1 && options.minTtlSeconds <= TTL_SECONDS_MAX, "the minimum TTL is a valid TTL");
+    assert((options.checkpointIntervalMs ?? 1) > 0, "the checkpoint interval is positive");
+    assert((options.expiryRetryMs ?? 1) > 0, "the expiry retry interval is positive");
     this.#clock = options.clock;
     this.#table = options.table;
     this.#minTtlSeconds = options.minTtlSeconds;

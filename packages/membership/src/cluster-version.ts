@@ -150,7 +150,7 @@ export function decodeDowngrade(text: string): string | null {
   }
   const { "target-version": target, enabled } = (parsed ?? {}) as { "target-version"?: unknown; enabled?: unknown };
   if (typeof target !== "string" || typeof enabled !== "boolean") {
-    throw new MalformedDowngrade(`a downgrade of the cluster has a target and is enabled or not: ${text}`);
+    throw new MalformedDowngrade(`a stored downgrade must have a target version and an enabled flag: ${text}`);
   }
   return enabled ? target : null;
 }

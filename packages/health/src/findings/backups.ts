@@ -81,10 +81,10 @@ function failureFindings(
   const title = `${name} cannot back up to ${destination}: ${failure.cause}.`;
   const remedy = /not enough memory|when memory runs out/.test(failure.cause)
     ? "Give the members more memory, or compact the history and delete keys."
-    : "Mend the place, or restart the members with another --backup-to.";
+    : "Fix the backup destination, or restart the members with another --backup-to.";
   const advice = isCovered
-    ? "Another member has stood in, and this one tries again when the next backup is due."
-    : `${remedy} They try again by themselves while a backup is due.`;
+    ? "Another member made the backup instead. This member retries when the next backup is due."
+    : `${remedy} The members retry automatically while a backup is due.`;
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
 }
 

@@ -17,7 +17,7 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
   },
   member: {
     advice:
-      "Members renew these themselves, which has failed: look at their clocks and logs, and renew them on the machine of a voter.",
+      "Automatic renewal has failed: check the members' clocks and log output, and renew the certificates on the machine of a voter.",
     clusterCommand: "certificates --renew",
   },
   "auto-tls": {
@@ -27,7 +27,7 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
   },
   authority: {
     advice:
-      "Give the authority a new certificate with the same name and key, and put it wherever the old one is trusted or sent along.",
+      "Issue a new CA certificate with the same name and key, and install it wherever the old one is trusted or is part of a chain.",
     clusterCommand: "certificates",
   },
 };
@@ -55,7 +55,7 @@ function notYetValidFinding(those: readonly (Certificate & { name: string })[], 
   const what = those.every(({ renewer }) => renewer === "authority") ? "A CA certificate" : "A certificate";
   return finding("degraded", "certificate", `${what} of ${names} is not valid until ${timeText(fromMs)}.`, {
     advice:
-      `Clients and members refuse it until then. If it is ${timeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
+      `Clients and members reject it until then. If it is ${timeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
       "has to be replaced; otherwise set this machine's clock.",
     clusterCommand: "certificates",
   });
@@ -79,21 +79,16 @@ function expiryFinding(those: readonly (Certificate & { name: string })[], renew
   const ends = when === null ? "has expired" : `expires ${when}`;
   if (renewer === "authority") {
     const names = [...new Set(those.map((each) => each.name))].join(", ");
-    return finding(
-      "degraded",
-      "certificate",
-      `The certificate of an authority that vouches for ${names} ${ends}.`,
-      renewal,
-    );
+    return finding("degraded", "certificate", `The CA certificate for ${names} ${ends}.`, renewal);
   }
   if (those.length === 1) {
-    const title = `The certificate that ${name} shows to ${AUDIENCES[shownTo]} ${ends}.`;
+    const title = `The certificate that ${name} presents to ${AUDIENCES[shownTo]} ${ends}.`;
     return finding("degraded", "certificate", title, renewal);
   }
   const title = `${those.length} certificates ${when === null ? "have expired" : `expire soon, the first ${when}`}.`;
   const shown = (["clients", "members"] as const).map((audience) => {
     const names = new Set(those.filter((each) => each.shownTo === audience).map((each) => each.name));
-    return names.size === 0 ? "" : `Shown to ${AUDIENCES[audience]}: ${[...names].join(", ")}. `;
+    return names.size === 0 ? "" : `Presented to ${AUDIENCES[audience]}: ${[...names].join(", ")}. `;
   });
   return finding("degraded", "certificate", title, { ...renewal, advice: shown.join("") + renewal.advice });
 }

@@ -7,7 +7,8 @@ export function clusterSetupFindings(members: readonly ReportedMember[], voters:
     .filter((member) => member.isLearner && isReachable(member) && !isObserverMember(member))
     .map((member) => {
       const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
-      const advice = "Once it has caught up, promote it. One that came by an invitation gets its vote by itself.";
+      const advice =
+        "Once it has caught up, promote it. A learner that joined with a join token is promoted automatically.";
       return finding("note", "learner", title, {
         advice,
         memberId: member.id,

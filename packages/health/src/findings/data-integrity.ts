@@ -19,12 +19,12 @@ export function revisionMismatchFindings(members: readonly ReportedMember[]): Fi
 
 export function corruptionFindings(members: readonly ReportedMember[]): Finding[] {
   const advice =
-    "Reads of what is damaged fail there. It mends itself once another member of Quorate has a whole database and the majority can " +
-    'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, overwrite or ' +
+    "Reads of the corrupt records fail on that member. It repairs itself once another Quorate member has an intact database and the quorum can " +
+    'do without it; check its disk. If the others are etcd, use "quorate cluster replace". If no member is intact, overwrite or ' +
     'delete the corrupt keys and compact, or stop the member and salvage its directory with "quorate cluster rescue" on its machine.';
   return namedReportsOf(members).flatMap(({ id: memberId, name, damage }) => {
     if (damage === undefined) return [];
-    const title = `The database of ${name} is damaged${damage === "" ? "" : ` ${damage}`}.`;
+    const title = `The database of ${name} is corrupt${damage === "" ? "" : ` ${damage}`}.`;
     return finding("degraded", "database-damaged", title, { advice, memberId });
   });
 }
@@ -34,13 +34,13 @@ const HASHES = "endpoint hashkv --cluster";
 export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const { memberId, type } = alarm;
   const member = report.members.find(({ id }) => id === memberId);
-  const unlisted = memberId === "0" ? "a member that nobody can name" : `member ${memberId}`;
+  const unlisted = memberId === "0" ? "an unidentified member" : `member ${memberId}`;
   const title = `Alarm ${type} at ${member === undefined ? unlisted : nameOf(member)}.`;
   if (type === "NOSPACE") return finding("down", "alarm", title, noSpaceRemedy(alarm, member?.report ?? null, report));
   if (type !== "CORRUPT") return finding("degraded", "alarm", title, { commands: ["alarm list"], alarm });
   const advice =
-    "Its data differs from the others' and the cluster refuses every write. Compare the members' hashes and replace " +
-    "the member that differs. By hand: remove it, add it anew, and start it with an empty directory and " +
+    "Its data differs from the other members', and the cluster rejects every write. Compare the members' hashes and replace " +
+    "the member that differs. By hand: remove it, add it again, and start it with an empty directory and " +
     "--initial-cluster-state=existing. Then disarm the alarm.";
   const removal = `member remove ${member?.id ?? "ID"}`;
   const urls = asWord(member?.peerUrls.join(), "URL");

@@ -34,7 +34,7 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
   if (fullest === undefined || fullest.share < NEARLY_FULL) return [];
   const { name, space } = fullest;
   const title = `At ${name}, ${usageText(space, part)}.`;
-  const advice = `At 100 % the cluster refuses writes. ${REMEDIES[part]}`;
+  const advice = `At 100 % the cluster rejects writes. ${REMEDIES[part]}`;
   const kind = part === "live" ? "database-nearly-full" : "history-nearly-full";
   return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeCommand(space, part)] })];
 }
@@ -45,14 +45,14 @@ function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Find
   if (quotaBytes <= 0 || databaseBytes < NEARLY_FULL * quotaBytes) return [];
   const has = `The database of ${name} has ${percentOf(databaseBytes, quotaBytes)} of its quota`;
   if (databaseBytesInUse >= NEARLY_FULL * quotaBytes) {
-    const advice = "Compact old revisions, and defragment members of etcd's; or raise --quota-backend-bytes.";
+    const advice = "Compact old revisions, and defragment etcd members; or raise --quota-backend-bytes.";
     const commands = [compaction(report), DEFRAGMENT];
     return [
-      finding("degraded", "database-nearly-full", `${has}; at 100 % the cluster refuses writes.`, { advice, commands }),
+      finding("degraded", "database-nearly-full", `${has}; at 100 % the cluster rejects writes.`, { advice, commands }),
     ];
   }
   const advice =
-    "Quorate counts what is in use; a member of etcd's refuses writes at 100 %, and defragmenting gives the rest back.";
+    "Quorate counts what is in use; an etcd member rejects writes at 100 %, and defragmenting frees the rest.";
   const title = `${has}, ${percentOf(databaseBytesInUse, quotaBytes)} in use.`;
   return [finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] })];
 }
@@ -63,7 +63,7 @@ export function noSpaceRemedy(
   reported: SelfReport | null,
   report: ClusterReport,
 ): Omit<Finding, "severity" | "kind" | "title"> {
-  const refuses = "The whole cluster refuses writes but deletes";
+  const refuses = "The whole cluster rejects all writes except deletes";
   const volume = reported === null ? undefined : fullestOf(reported);
   if (reported !== null && volume !== undefined && volume.missingBytes > 0) {
     const remedy = volumeRemedy(reported, volume);
@@ -72,14 +72,14 @@ export function noSpaceRemedy(
   const member = report.members.find(({ id }) => id === alarm.memberId);
   if (member?.kind === "silent") {
     const advice =
-      `${refuses}. That member does not answer, so it cannot end its alarm: its volume or its database was full. Make room and ` +
-      "start it; or disarm the alarm, and the others go on without it.";
+      `${refuses}. That member does not answer, so it cannot clear its alarm: its volume or its database was full. Free space and ` +
+      "start it; or disarm the alarm, and the others continue without it.";
     return { advice, commands: [DISARM], alarm };
   }
   if (reported?.space === undefined) {
     const advice =
       `${refuses}: its database has reached the quota. Free the history, or a prefix with it. The commands of ctl do the first ` +
-      "by hand; only members of etcd's need the defragmentation.";
+      "by hand; only etcd members need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
   // Under an alarm, a history that should have made room by itself has not.
@@ -87,7 +87,7 @@ export function noSpaceRemedy(
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
     const advice =
-      `${refuses}, although that member has room. The alarm ends by itself, unless it was raised by hand or by a write that ` +
+      `${refuses}, although that member has free space. The alarm clears automatically, unless it was raised by hand or by a write that ` +
       "would still not fit, or --auto-disarm-nospace is off.";
     return { advice, commands: [DISARM], alarm };
   }

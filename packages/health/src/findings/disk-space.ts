@@ -12,7 +12,7 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
     const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === reported.id);
     // The finding about the alarm says the same.
     if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
-    const consequence = voters.includes(reported.id) ? "the cluster refuses writes" : "it falls behind";
+    const consequence = voters.includes(reported.id) ? "the cluster rejects writes" : "it lags behind";
     const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";
     const { advice, ownCommands } = volumeRemedy(reported, volume);
     const more = {

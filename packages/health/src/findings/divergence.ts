@@ -32,6 +32,6 @@ function divergedFinding(member: ReportedMember): Finding {
   const title = `${name} holds acknowledged writes that the cluster has lost, as happens when another member's VM or disk is reverted.`;
   const advice =
     `Keep its data directory, which may be their only copy. ${name} takes no part in the cluster until they are merged. On its machine, ` +
-    "this command lists them and offers to apply them. With --dismiss it gives them up. Add --data-dir if the directory is not found.";
+    "this command lists them and offers to apply them. With --dismiss it discards them. Add --data-dir if the directory is not found.";
   return finding("degraded", "unmerged-writes", title, { advice, memberId: member.id, clusterCommand: "merge" });
 }

@@ -6,7 +6,7 @@ import { type Finding, finding, namedReportsOf } from "./finding.ts";
 const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: number) => string, remedy: string]>> = {
   reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],
   writes: [(bytes) => `writes ${Math.round(bytes / 1e6)} MB`, "write less, before the database is full"],
-  scans: [(keys) => `goes through ${Math.round(keys / 1e6)} million keys`, "ask for narrower ranges, and less often"],
+  scans: [(keys) => `scans ${Math.round(keys / 1e6)} million keys`, "request narrower ranges, and less often"],
   calls: [
     (calls) => `makes ${calls.toLocaleString("en-US")} calls`,
     "pause between its calls, or watch instead of polling",
@@ -21,7 +21,7 @@ export function heavyHitterFindings(members: readonly ReportedMember[]): Finding
       .filter(({ excess }) => Object.hasOwn(EXCESSES, excess))
       .map(({ excess, perSecond, forRoot }) => {
         const [does, remedy] = EXCESSES[excess];
-        const title = `${whoOf(forRoot)} asks too much of ${name}: it ${does(perSecond)} a second${whatOf(forRoot)}.`;
+        const title = `${whoOf(forRoot)} is overloading ${name}: it ${does(perSecond)} a second${whatOf(forRoot)}.`;
         const advice = `Other clients wait meanwhile. Stop that program, or make it ${remedy}.`;
         return finding("note", "greedy-client", title, { advice, memberId, ownCommands: ["top --since 5m"] });
       }),

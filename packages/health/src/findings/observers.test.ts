@@ -28,12 +28,20 @@ function own(rest: Partial<UpstreamReport>): SelfReport {
 }
 
 for (const [state, health, title] of [
-  [{ line: "broken", silentMs: 9000 }, "degraded", "has gone without a word; it was last heard 9.0 s ago"],
-  [{ line: "broken", silentMs: 900_000 }, "healthy", "has gone without a word; it was last heard 15 min ago"],
+  [{ line: "broken", silentMs: 9000 }, "degraded", "disconnected without a clean shutdown; it was last seen 9.0 s ago"],
+  [
+    { line: "broken", silentMs: 900_000 },
+    "healthy",
+    "disconnected without a clean shutdown; it was last seen 15 min ago",
+  ],
   [{ silentMs: 4000 }, "degraded", "has been silent for 4.0 s"],
   [{ source: null, behindMs: 5000 }, "degraded", "follows no member, and has not kept up for 5.0 s"],
   [{ entriesBehind: 2500, behindMs: 5000 }, "degraded", "is 2,500 entries behind, and has not kept up for 5.0 s"],
-  [{ isFetching: true, behindMs: 9000 }, "healthy", "fetches a whole database, because it is new or was far behind"],
+  [
+    { isFetching: true, behindMs: 9000 },
+    "healthy",
+    "is fetching a database snapshot, because it is new or was lagging far behind",
+  ],
   [{ unreached: ["a1", "a3"] }, "healthy", "does not reach m1, m3"],
 ] as const) {
   test(`the cluster is ${health}, and as safe as before, with an observer that ${title}`, () => {
@@ -123,6 +131,6 @@ test("a learner that observes is neither told to be promoted nor promoted by a p
   assert.deepEqual(kinds(diagnoseMembers(members)), []);
   assert.deepEqual(planOf(memberStatesOf(cluster(members)), { toAdd: observer.peerUrls, toRemove: [] }), {
     steps: [],
-    refusal: "m4 is an observer, and gets no vote unless it is started without --observer",
+    refusal: "m4 is an observer, and cannot be promoted unless it is started without --observer",
   });
 });

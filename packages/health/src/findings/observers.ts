@@ -27,9 +27,9 @@ const NETWORK = "firewalls, routes and certificates on the way to the members' p
 
 const GONE: Omit<ObserverProblem, "has" | "severity"> = {
   kind: "observer-gone",
-  one: ({ silentMs }) => `has gone without a word; it was last heard ${durationText(silentMs)} ago`,
-  several: "have gone without a word",
-  advice: `Start it again; if it runs, look at ${NETWORK}. Nothing has to be removed: members forget it after an hour.`,
+  one: ({ silentMs }) => `disconnected without a clean shutdown; it was last seen ${durationText(silentMs)} ago`,
+  several: "disconnected without a clean shutdown",
+  advice: `Start it again; if it is running, check ${NETWORK}. Nothing has to be removed: members forget it after an hour.`,
 };
 
 const PROBLEMS: readonly ObserverProblem[] = [
@@ -41,8 +41,7 @@ const PROBLEMS: readonly ObserverProblem[] = [
     has: is("silent"),
     one: ({ silentMs }) => `has been silent for ${durationText(silentMs)}`,
     several: "are silent",
-    advice:
-      "Its process stands still, or its machine or its network has failed. Restart it, or send its clients elsewhere.",
+    advice: "Its process hangs, or its machine or its network has failed. Restart it, or send its clients elsewhere.",
   },
   {
     kind: "observer-follows-nobody",
@@ -51,26 +50,25 @@ const PROBLEMS: readonly ObserverProblem[] = [
     one: ({ behindMs }, unreached) =>
       `follows no member, and has not kept up for ${durationText(behindMs)}${unreached && `: it does not reach ${unreached}`}`,
     several: "follow no member",
-    advice: `Its watches and serializable reads grow old. Its log has the cause; look at ${NETWORK}.`,
+    advice: `Its watches and serializable reads become stale. Its log output has the cause; check ${NETWORK}.`,
   },
   {
     kind: "observer-behind",
     severity: "degraded",
     has: is("behind"),
     one: ({ entriesBehind, behindMs }) =>
-      `is ${entriesBehind.toLocaleString("en-US")} ${entriesBehind === 1 ? "entry" : "entries"} behind, and has not kept up for ${durationText(behindMs)}`,
-    several: "fall behind",
-    advice:
-      "Its disk, its processor or its network is too slow. Give it a faster one, or spread its clients over more observers.",
+      `is ${entriesBehind.toLocaleString("en-US")} ${entriesBehind === 1 ? "entry" : "entries"} behind, and has not kept up for ${durationText(behindMs)} (replication lag)`,
+    several: "have replication lag",
+    advice: "Its disk, CPU or network is too slow. Give it a faster one, or spread its clients over more observers.",
     ownCommands: [RECENT_LOAD],
   },
   {
     kind: "observer-behind",
     severity: "note",
     has: is("fetching"),
-    one: () => "fetches a whole database, because it is new or was far behind",
-    several: "fetch a whole database",
-    advice: "If that happens again and again, raise --snapshot-catchup-entries at the members.",
+    one: () => "is fetching a database snapshot, because it is new or was lagging far behind",
+    several: "are fetching a database snapshot",
+    advice: "If that happens repeatedly, raise --snapshot-catchup-entries on the members.",
   },
   {
     kind: "observer-cut-off",
@@ -78,7 +76,7 @@ const PROBLEMS: readonly ObserverProblem[] = [
     has: ({ condition, unreached }) => condition !== "sourceless" && unreached.length > 0,
     one: (_observer, unreached) => `does not reach ${unreached}`,
     several: "do not reach all members",
-    advice: `It works as long as it reaches one member that has a leader. If this stays, look at ${NETWORK}.`,
+    advice: `It works as long as it reaches one member that has a leader. If this persists, check ${NETWORK}.`,
   },
 ];
 
@@ -121,7 +119,7 @@ function findingsFor(
       });
     }
     const named = `${those.slice(0, LISTED_MAX).map(labelOf).join(", ")} and ${those.length - LISTED_MAX} more`;
-    const advice = `The same goes for each. ${remedy.advice}`;
+    const advice = `For each of them: ${remedy.advice}`;
     return finding(severity, kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
   });
   const processes = asked.map(asMember);

@@ -17,9 +17,9 @@ export function partitionFindings(report: ClusterReport): Finding[] {
   return pairsOf(report.members)
     .filter(([a, b]) => linkOf(a, b)?.isCut && linkOf(b, a)?.isCut)
     .map(([a, b]) => {
-      const title = `${nameOf(a)} and ${nameOf(b)} both run, but cannot reach each other.`;
+      const title = `${nameOf(a)} and ${nameOf(b)} are both running, but cannot reach each other: network partition.`;
       const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");
-      const advice = `Look at firewalls, routes and certificates between ${urls}; their logs have the error.`;
+      const advice = `Check firewalls, routes and certificates between ${urls}; the members' log output has the error.`;
       // Whoever is cut off from the leader gets no entries.
       const lost = a === leader ? b : b === leader ? a : undefined;
       return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
@@ -48,7 +48,7 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
   const title = `${takes}, too long for the election timeout of ${durationText(electionMs)}.`;
   const advisedMs = Math.min(ELECTION_MOST_MS, Math.ceil((ROUND_TRIPS_ADVISED * ms) / 1000) * 1000);
   const advice =
-    "Leaders may change for no reason. Unless the network or a processor is overloaded, restart all members with " +
+    "Leaders may change for no reason. Unless the network or a CPU is overloaded, restart all members with " +
     `--heartbeat-interval=${advisedMs / 10} --election-timeout=${advisedMs}.`;
   const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
   return [finding(severity, "round-trip", title, { advice, clusterCommand: ROLL })];
@@ -57,8 +57,8 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
 /** From this difference on etcd warns, too. */
 const CLOCKS_APART_MS = 1000;
 const CLOCK_ADVICE =
-  "Consensus and leases do not depend on it; certificates, signed tokens and the times in the history do. " +
-  'Let the machines keep their time by NTP: "timedatectl set-ntp true".';
+  "Clock skew does not affect consensus or leases; certificates, signed tokens and the timestamps in the history depend on the clock. " +
+  'Synchronize the clocks with NTP: "timedatectl set-ntp true".';
 
 /** The clocks are taken as the member sees them that knows the most. If a majority agrees, the others are wrong. */
 export function clockSkewFindings(members: readonly ReportedMember[]): Finding[] {

@@ -30,7 +30,7 @@ export function reachedOnlyByPeers({ members, isSeenByObserver = false }: Cluste
 export function observerPartitionFindings(reachedByPeers: readonly ReportedMember[]): Finding[] {
   if (reachedByPeers.length === 0) return [];
   const title = `The observer that was asked does not reach ${reachedByPeers.map(nameOf).join(", ")}, while other members do.`;
-  const advice = `Look at firewalls, routes and certificates on its way to ${reachedByPeers.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
+  const advice = `Check firewalls, routes and certificates on its way to ${reachedByPeers.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
   return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
 }
 
@@ -71,7 +71,7 @@ export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
 export function inconclusiveAdvice(members: readonly ReportedMember[]): string {
   const hasTimedOut = members.some((each) => each.kind === "silent" && TIMEOUT.test(each.problem ?? ""));
   return hasTimedOut
-    ? "A timeout does not show whether a machine is down, slow or cut off from here: check the machine and the network. " +
+    ? "A timeout does not show whether a machine is down, slow or partitioned from here: check the machine and the network. " +
         'For a machine that turns out to be lost, see "quorate cluster help".'
     : "That error does not show that a member is down: correct its cause first.";
 }
@@ -80,17 +80,17 @@ export function quorumFindings(report: ClusterReport, { voters, needed, reachabl
   const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
   if (isSeenByObserver) {
-    const title = `The observer that was asked reaches ${reachable} of ${voters} voting members, so nobody can say from here whether the cluster takes writes.`;
+    const title = `The observer that was asked reaches ${reachable} of ${voters} voting members, so it is unknown whether the cluster accepts writes.`;
     return [
       finding("unknown", "no-answer", title, {
-        advice: "Either they are down, or it is cut off. Ask a voting member.",
+        advice: "Either they are down, or a network partition isolates the observer. Query a voting member.",
       }),
     ];
   }
   const refusing = members.filter(({ isLearner, kind }) => !isLearner && kind === "refusing").length;
   if (reachable + refusing >= needed) {
-    const unsure = "so nobody can say from here whether the cluster takes writes";
-    const title = `Only ${reachable} of ${voters} voting members tell us how they are, ${unsure}.`;
+    const unsure = "so it is unknown whether the cluster accepts writes";
+    const title = `Only ${reachable} of ${voters} voting members report their status, ${unsure}.`;
     return [finding("unknown", "not-admitted", title)];
   }
   const missing = needed - reachable;
@@ -104,9 +104,9 @@ export function quorumFindings(report: ClusterReport, { voters, needed, reachabl
 }
 
 const RESCUE =
-  "Start the others again if you can: nothing is lost then. If they are gone for good, rescue the cluster on the machine of a " +
+  "Start the others again if you can: nothing is lost then. If they are permanently lost, recover from the quorum loss: rescue the cluster on the machine of a " +
   "member that is left.";
-const REPLACE = "Start it again, or replace it if its machine or its data is gone for good.";
+const REPLACE = "Start it again, or replace it if its machine or its data is permanently lost.";
 const FOLLOWING =
   " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
 
@@ -127,7 +127,7 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
       const { id: memberId, isLearner, kind, clientUrls, peerUrls, problem } = member;
       const address = (clientUrls[0] ?? peerUrls[0] ?? "").replace(/^https?:\/\//, "");
       if (kind === "refusing") {
-        const title = `${nameOf(member)} at ${address} answers, but tells us nothing: ${problem}.`;
+        const title = `${nameOf(member)} at ${address} answers, but does not report its status: ${problem}.`;
         return finding(hasQuorum ? "degraded" : "unknown", "not-admitted", title, { memberId });
       }
       const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
@@ -148,7 +148,7 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
       }
       const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
       const start =
-        "Start it with --initial-cluster-state=existing and an empty data directory, unless it is joining by an invitation just now.";
+        "Start it with --initial-cluster-state=existing and an empty data directory, unless it is joining with a join token right now.";
       return finding("degraded", "unreachable", title, { advice: `${without(member)} ${start}`.trim(), memberId });
     });
 }
@@ -162,7 +162,7 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
     // Without a quorum there can be no leader, and there is a finding about that already.
     if (reachable < needed) return [];
     const advice =
-      "Enough members answer, so an election should be under way; if this stays, the members cannot reach each other's peer " +
+      "Enough members answer, so an election should be under way; if this persists, the members cannot reach each other's peer " +
       "addresses.";
     return [finding("down", "no-leader", "There is no leader: nothing can be written.", { advice })];
   }
@@ -214,13 +214,13 @@ export function faultToleranceFindings(
   if (reachable < needed) return [];
   const hanging = having(["disk-hangs"]);
   if (reachable - hanging.length < needed) {
-    const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are no majority"}.`;
+    const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are not a quorum"}.`;
     return [finding("down", "no-margin", title)];
   }
   const weak = having(WEAKNESSES);
   const sound = reachable - weak.length;
   if (weak.length === 0 || sound > needed) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${needed} are needed`;
-  const advice = "Restart or remove no other member until that is mended.";
+  const advice = "Do not restart or remove another member until that is fixed.";
   return [finding("degraded", "no-margin", `The cluster has no safety margin: ${left}.`, { advice })];
 }

@@ -14,12 +14,12 @@ export function lagFindings(report: ClusterReport, earlier: ClusterReport): Find
     if (before === undefined || !isReachable(member)) return [];
     const lag = entriesBehind(before, earlier) ?? 0;
     if (lag >= FAR_BEHIND_ENTRIES && entriesBehind(member, report, earlier) !== 0) {
-      const was = `${nameOf(member)} was ${lag.toLocaleString("en-US")} entries behind the leader and has not caught up with that`;
-      const causes = "its disk, its processor or its network is too slow, or it has just come back";
+      const was = `${nameOf(member)} was ${lag.toLocaleString("en-US")} entries behind the leader and has not caught up (replication lag)`;
+      const causes = "its disk, CPU or network is too slow, or it has just restarted or reconnected";
       return finding("degraded", "behind", `${was}: ${causes}.`, { memberId: member.id, ownCommands: [RECENT_LOAD] });
     }
     if (Math.min(member.roundTripMs ?? 0, before.roundTripMs ?? 0) < SLOW_ANSWER_MS) return [];
-    const advice = "If it stays so, its disk, its processor or its network is too slow.";
+    const advice = "If this persists, its disk, CPU or network is too slow.";
     return finding("degraded", "slow", `${nameOf(member)} answers slowly.`, {
       advice,
       memberId: member.id,

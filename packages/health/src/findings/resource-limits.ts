@@ -18,7 +18,7 @@ function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] 
   const [used, limit] = [memory.used, memory.limit].map((bytes) => Math.round(bytes / 1e6).toLocaleString("en-US"));
   const title = `${name} uses ${used} MB of the ${limit} MB of memory that its ${memory.limitedBy} has.`;
   const advice =
-    "At the limit the system ends it. Memory grows with keys, their history, watchers and large reads: see which it is, or give it more.";
+    "At the limit the system kills it (OOM). Memory grows with keys, their history, watchers and large reads: find the cause, or add memory.";
   return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [RECENT_LOAD, "space"] })];
 }
 
@@ -27,7 +27,7 @@ function socketFindings({ id: memberId, name, descriptors, connections }: NamedR
   const of = ({ used, limit }: ResourceUse): string =>
     `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;
   const remedy = (limits: string): Pick<Finding, "advice" | "memberId" | "ownCommands"> => ({
-    advice: `At the limit it turns new clients away. Look for who opens connections and keeps them, or raise ${limits}.`,
+    advice: `At the limit it rejects new connections. Find the client that opens connections and keeps them, or raise ${limits}.`,
     memberId,
     ownCommands: [RECENT_LOAD],
   });
@@ -36,6 +36,6 @@ function socketFindings({ id: memberId, name, descriptors, connections }: NamedR
     return [finding("degraded", "descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy(files))];
   }
   if (!isNearlyUsedUp(connections)) return [];
-  const title = `${name} has ${of(connections)} possible connections of clients.`;
+  const title = `${name} has ${of(connections)} possible client connections.`;
   return [finding("degraded", "connections", title, remedy(`--max-client-connections and ${files}`))];
 }

@@ -61,7 +61,7 @@ function slowDiskFinding(
   if (times === undefined) return undefined;
   const { lastMs, idleMs, pendingMs, stallsMs } = times;
   const { noticeableMs, slowMs, hangsMs } = LIMITS[part];
-  const subject = `The ${part} of ${member.name}${leaderOf(report)?.id === member.id && all.length > 1 ? ", the leader," : ""}`;
+  const subject = `The ${part === "log" ? "WAL" : part} of ${member.name}${leaderOf(report)?.id === member.id && all.length > 1 ? ", the leader," : ""}`;
   const others = all.filter((each) => each !== member);
   const remedy = remedyFor(member, others, part, report);
   if (pendingMs >= hangsMs) {
@@ -86,7 +86,7 @@ function slowDiskFinding(
   if (part === "database" || stallsMs.length < STALLS_LEAST) return undefined;
   const longest = durationText(Math.max(...stallsMs));
   const title = `${subject} has stalled in the last five minutes, for up to ${longest}; its last writes were faster.`;
-  const advice = "If that comes back, look for what else uses its disk at those times, and at who writes.";
+  const advice = "If that recurs, check what else uses its disk at those times, and which clients write.";
   return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [RECENT_LOAD] });
 }
 
@@ -108,9 +108,9 @@ function remedyFor(
     .filter((each) => report.members.some(({ id, isLearner }) => id === each.id && !isLearner))
     .filter((each) => timeOf(each) < LIMITS[part].noticeableMs)
     .sort((a, b) => timeOf(a) - timeOf(b));
-  const look = "Look for what else uses that disk";
+  const look = "Check what else uses that disk";
   if (fastest === undefined) {
-    const advice = `${look}, and at who writes. A faster disk helps, or one for the log alone (--wal-dir).`;
+    const advice = `${look}, and which clients write. A faster disk helps, or a dedicated disk for the WAL (--wal-dir).`;
     return { memberId, advice, ownCommands: [RECENT_LOAD] };
   }
   if (member !== leaderOf(report)) {

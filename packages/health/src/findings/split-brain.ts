@@ -63,13 +63,13 @@ export function splitText(
   own: { readonly memberCount: number; readonly revision: number },
 ): string {
   const size =
-    other.memberCount === undefined ? "does not tell its size" : `says that it has ${membersText(other.memberCount)}`;
+    other.memberCount === undefined ? "does not report its size" : `says that it has ${membersText(other.memberCount)}`;
   const writes = other.hasWrites === undefined ? "" : ` and has taken ${other.hasWrites ? "writes" : "no writes"}`;
   const ownWrites = own.revision > 1 ? `has taken writes up to revision ${own.revision}` : "has taken no writes";
   const claim = other.isCaller
     ? `a caller that gives its address as ${other.peerUrl} claims ${other.claimedUrl} for a member of another cluster`
     : `another cluster answers at ${other.claimedUrl}, the address of a member of this one`;
-  return `The cluster ${other.isCaller ? "may be" : "is"} split: ${claim}. That cluster ${size}${writes}; this one has ${membersText(own.memberCount)} and ${ownWrites}.`;
+  return `${other.isCaller ? "Possible split brain" : "Split brain"}: ${claim}. That cluster ${size}${writes}; this one has ${membersText(own.memberCount)} and ${ownWrites}.`;
 }
 
 function displacedFinding(

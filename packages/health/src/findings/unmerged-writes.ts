@@ -19,7 +19,7 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
     if (cause === "split") return quarantinedFinding(records.find(({ forRoot }) => forRoot) ?? records[0]!, target);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
-    const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
+    const beside = `The old cluster kept running alongside the ${cause === "force" ? "forced" : "rescued"} one`;
     const title =
       cause === "secondRecovery"
         ? `Another rescue or restore made a second cluster, which has stopped. The writes that it rescued or acknowledged are missing here: its revisions up to ${revision} or later are held by ${holders}.`
@@ -32,7 +32,7 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
               `are held by ${holders}.`;
     const advice =
       `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
-      `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it gives them up.`;
+      `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it discards them.`;
     return finding("degraded", "unmerged-writes", title, { advice });
   });
 }
@@ -52,6 +52,6 @@ function quarantinedFinding(
   const advice =
     "Keep that directory. On that machine, this lists the changes and offers to apply them: " +
     `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}${target}". ` +
-    `"quorate cluster merge --dismiss${target}" gives them up.`;
+    `"quorate cluster merge --dismiss${target}" discards them.`;
   return finding("degraded", "unmerged-writes", title, { advice });
 }

@@ -37,7 +37,7 @@ export class AuthInterceptor {
   /** Wraps the check around a method. */
   guard(path: string, method: Method): Method {
     const row = METHODS_BY_PATH.get(path);
-    assert(row !== undefined, "every method that is served says what its caller needs");
+    assert(row !== undefined, "every served method has a row with its required permission");
     const { permission } = row;
     if (permission === "none" || permission === "byParts") return method;
     if (method.kind === "stream") {

@@ -84,7 +84,7 @@ export class DatabaseFetch {
   begin(donor: MemberConnection): void {
     const { consensus, link } = this.#deps;
     const lastIndex = consensus.lastEntry.index;
-    this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
+    this.#options.log.info("fetching a member's database, because its Raft log does not reach back far enough", {
       "remote-peer-id": idText(donor.status!.id),
       "last-index": lastIndex,
     });

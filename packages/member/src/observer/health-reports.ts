@@ -58,7 +58,7 @@ function upstreamReportOf(
       .map(({ memberId, status, problem }) => ({
         id: idText(memberId),
         name: state.membership.member(memberId)?.name ?? "",
-        problem: status === null ? problem || "it says nothing" : null,
+        problem: status === null ? problem || "no status received" : null,
       })),
   };
 }

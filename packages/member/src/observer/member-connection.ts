@@ -104,7 +104,7 @@ export class MemberConnection {
     if (this.#stream === null) {
       if (this.#silentTicks >= this.#backoffTicks) this.dial();
     } else if (this.#silentTicks > SILENT_ELECTIONS_MAX * this.#electionTicks) {
-      this.#end("it has fallen silent");
+      this.#end("no data received before the timeout");
     }
   }
 
@@ -143,7 +143,8 @@ export class MemberConnection {
 
   #end(why: string): void {
     const { clock, electionTicks, heartbeatMs, log } = this.#options;
-    if (why !== this.problem) log.warn("no line to a member", { "remote-peer-urls": this.urls, error: why });
+    if (why !== this.problem)
+      log.warn("no replication stream to a member", { "remote-peer-urls": this.urls, error: why });
     this.problem = why;
     const hasLasted = this.status !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
     this.#failureCount = hasLasted ? 0 : this.#failureCount + 1;

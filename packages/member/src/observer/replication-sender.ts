@@ -157,7 +157,8 @@ export class ReplicationSender {
   tick(): void {
     const { electionTicks } = this.#options;
     for (const session of this.#sessions) {
-      if (++session.silentTicks > SILENT_ELECTIONS_MAX * electionTicks) this.#end(session, "it has fallen silent");
+      if (++session.silentTicks > SILENT_ELECTIONS_MAX * electionTicks)
+        this.#end(session, "no data received before the timeout");
       else if (session.hello !== null) this.#checkIdentity(session, session.hello);
     }
     if (++this.#ticks % keepaliveTicksOf(electionTicks) === 0) this.broadcastStatus();
@@ -190,7 +191,7 @@ export class ReplicationSender {
   #handleFrame(session: ObserverSession, frame: Uint8Array): void {
     const kind = frame[0];
     if ((session.hello === null) !== (kind === FrameKind.Hello))
-      throw new MalformedMessage("a line begins with one hello");
+      throw new MalformedMessage("a replication stream must begin with exactly one hello");
     switch (kind) {
       case FrameKind.Hello:
         if (frame.length > HELLO_BYTES_MAX) throw new MalformedMessage("its name and URLs are too long");
@@ -273,12 +274,15 @@ export class ReplicationSender {
     const isOriginal = ({ hello, silentTicks, isDuplicate }: ObserverSession): boolean =>
       hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
     session.isDuplicate = this.#sessions.slice(0, this.#sessions.indexOf(session)).some(isOriginal);
-    if (session.isDuplicate) log.warn("an observer is a copy of another one that runs", fieldsOf(session.hello!));
+    if (session.isDuplicate) log.warn("an observer is a clone of another running observer", fieldsOf(session.hello!));
   }
 
   #markDiverged(session: ObserverSession): void {
     if (!session.hasDiverged)
-      this.#options.log.warn("an observer has entries of another history", fieldsOf(session.hello!));
+      this.#options.log.warn(
+        "an observer's Raft log has diverged from the cluster's history",
+        fieldsOf(session.hello!),
+      );
     session.hasDiverged = true;
     session.unchecked = null;
     session.sentIndex = null;
@@ -354,7 +358,7 @@ export class ReplicationSender {
     if (session.hello === null) return;
     this.#disconnected.add(this.#lastStatusOf(session), this.#nowMs);
     const cause = session.progress.isLeaving ? "it was stopped" : why;
-    this.#options.log.info("an observer's line has ended", { ...fieldsOf(session.hello), why: cause });
+    this.#options.log.info("an observer's replication stream has closed", { ...fieldsOf(session.hello), why: cause });
   }
 }
 

@@ -343,7 +343,8 @@ export class Upstream implements PeerNetwork {
       connection.status = status;
       return this.#reevaluate();
     }
-    if (connection.status === null) throw new MalformedMessage("a line begins with the member's standing");
+    if (connection.status === null)
+      throw new MalformedMessage("a replication stream must begin with the member's status");
     if (frame[0] === FrameKind.Entries && connection === this.#source) {
       this.#unconfirmedBytes += windowBytesOf(frame);
       this.#append(decodeMessage(frame, 1).entries);
@@ -435,7 +436,9 @@ export class Upstream implements PeerNetwork {
     const { maxLearners } = this.#options;
     if (this.#responsive().some(({ status }) => status!.isDuplicate)) {
       this.stop();
-      return this.#failed(new ObserverCloned("another observer runs with this one's id, so this one is a copy of it"));
+      return this.#failed(
+        new ObserverCloned("another observer is running with this observer's ID, so this observer is a clone"),
+      );
     }
     const led = this.#responsive().flatMap(({ status }) => (status!.leader === NO_NODE ? [] : [status!]));
     const other = led.find((each) => each.maxLearners !== maxLearners);

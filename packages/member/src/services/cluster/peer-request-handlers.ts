@@ -141,7 +141,7 @@ function respondDatabase(member: MemberView, request: DatabaseRequest, done: (ou
   const { corruption: damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });
   // One that --force-new-cluster has left behind has the same cluster id, and another history.
-  if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the member that asks was removed" });
+  if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the requesting member was removed" });
   const isUnknown = memberId !== NO_NODE && membership.member(memberId) === undefined;
   const isBehind = member.consensus.appliedIndex < leastIndex || isUnknown;
   if (isBehind || member.isStopping) return done({ kind: "behind" });

@@ -384,7 +384,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
         return this.demoted();
       case Renewal.Overdue:
         this.#awaiting = lessor;
-        assert(lessor.awaitRevoke(this.#id, this), "a lease past its time waits for its revoke");
+        assert(lessor.awaitRevoke(this.#id, this), "an expired lease is waiting to be revoked");
         return;
       case Renewal.CheckpointFirst: {
         this.#cleared = lessor.beginClearing(this.#id);

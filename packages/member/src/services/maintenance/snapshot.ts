@@ -64,7 +64,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
 
   cancelled(): void {
     const { log } = this.#member.options;
-    log.warn("client gave up a database snapshot", { "sent-bytes": this.#sentBytes });
+    log.warn("client cancelled a database snapshot", { "sent-bytes": this.#sentBytes });
     this.#snapshot.release();
   }
 
