@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
+import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/cluster/local/cluster-config.ts";
 import { freshDirectory, Up } from "./harness/cluster-up.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
@@ -182,4 +183,19 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
     if (isStopped) running = await up();
     for (const name of ["m1", "m3"]) assert.equal(await ctl(name, "get", "k"), "k\nsaved\n", state);
   }
+});
+
+test("remove does not turn to another cluster if the local one is stopped or mistyped, and add names the commands for others", async (t) => {
+  const cwd = dirname(freshDirectory(t));
+  const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${await freePort()}` };
+  const failure = async (...args: string[]): Promise<string> => {
+    const { code, stderr } = await runQuorate(["cluster", ...args, "--yes"], { cwd, env });
+    assert.equal(code, 1, stderr);
+    return stderr;
+  };
+  assert.match(await failure("add", "10.0.0.4"), /cluster resize ADDRESS.*\n.* cluster invite/);
+  assert.match(await failure("remove", "m1", "--data-dir=typo"), /there is no cluster in \S+typo/);
+  writeClusterConfig(join(cwd, "quorate-cluster.etcd"), newClusterConfigOnPorts([await freePort(), await freePort()]));
+  assert.match(await failure("remove", "m1"), /is not running; start it with/);
+  assert.match(await failure("remove", "10.0.0.4"), /ECONNREFUSED/);
 });

@@ -146,6 +146,27 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       const words = `cluster restore ${backup} --data-dir empty --peer-url http://${lost.address}:2380 --yes`;
       assert.match(await lost.run(words, 1), /a member at \S+ calls this machine as one of its cluster/);
     }));
+
+  it("has members removed by name, ID or address, but never at the cost of the quorum, and never the last voter", (t) =>
+    machines.during(async () => {
+      const [first, second] = [a, b, c].filter((each) => each !== lost) as [Machine, Machine];
+      const remove = (words: string, code = 0, asked = first) =>
+        asked.run(`cluster remove ${words} ${at(asked)}`, code);
+      const [nameOf, list] = [(machine: Machine) => "abc"[[a, b, c].indexOf(machine)], `ctl member list ${at(first)}`];
+      assert.match(await remove(`${nameOf(second)} --yes`, 1), /1 of 2 voters answers, and 2 are needed: refused/);
+      assert.match(await remove(`${d.address} --yes`, 1), /has no member "\S+"; its members are a, b, c$/m);
+      assert.match(await remove(`${nameOf(lost)}`, 2), /1\. remove [abc]: after this step 2 of 2 voters answer/);
+      const id = new RegExp(`^(\\w+), started, ${nameOf(lost)},`, "m").exec(await first.run(list))![1]!;
+      assert.match(await remove(`${id} --yes`), /Done: 2 of 2 voters answer/);
+
+      // The leader is removed through its own endpoint.
+      const isFirstLeader = (await untilWell(first, at(first))).leader === first.address;
+      const [leader, follower] = isFirstLeader ? [first, second] : [second, first];
+      assert.match(await remove(`${leader.address} --yes`, 0, leader), /1\. .*leadership(.|\n)*Done: 1 of 1 voter/);
+      assert.match(await leader.untilEnded(), /removed from/);
+      assert.match(await remove(`${follower.address} --yes`, 1, follower), /no voter is left: refused/);
+      await writer.verify(t);
+    }));
 });
 
 describe("a cluster of etcd members", { skip: withoutNamespaces() || without("etcd 3.6"), timeout: 300_000 }, () => {

@@ -257,6 +257,8 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     () => [e],
     1,
     async () => {
+      const plan = await e.run(`cluster remove ${b.address} --dry-run --endpoints=https://${e.address}:2379`);
+      assert.match(plan, /remove \S+: after this step 2 of 2 voters answer/);
       await e.run(`cluster resize ${e.address} --yes`);
       for (const log of await Promise.all([b.untilEnded(), c.untilEnded()])) assert.match(log, /removed from/);
     },

@@ -35,9 +35,9 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     load: async () => (await import("./local/member-commands.ts")).addCommand,
   },
   remove: {
-    operands: " NAME [flags]",
-    does: "Remove a member from such a cluster, and keep its data aside.",
-    load: async () => (await import("./local/member-commands.ts")).removeCommand,
+    operands: " MEMBER [flags]",
+    does: "Remove a member from any cluster, unless that would cost the quorum.",
+    load: async () => (await import("./membership/membership-commands.ts")).removeCommand,
   },
   status: {
     operands: " [flags]",

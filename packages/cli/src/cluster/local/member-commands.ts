@@ -2,13 +2,13 @@
 
 import { hasMajority, quorumText } from "@quorate/health";
 import { membersAt } from "@quorate/local-cluster/member-probes";
-import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../confirmation-prompt.ts";
+import { CONFIRMATION_OPTIONS, CommandFailure, confirmPlan, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
-import { DIRECTORY_DEFAULT, directoryOf, shownDirectory } from "../suggested-commands.ts";
+import { DIRECTORY_DEFAULT, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import { type ClusterConfig, peerUrl } from "./cluster-config.ts";
 import type { Outcome } from "./control-api.ts";
-import { localAddChange, localRemoveChange, noMember } from "./member-arguments.ts";
+import { localAddChange, noMember } from "./member-arguments.ts";
 import {
   changeLocalMembership,
   requireClusterConfig,
@@ -27,15 +27,11 @@ export const START_OPTIONS: OptionTable = {
 
 export const STOP_OPTIONS: OptionTable = { ...CONFIRMATION_OPTIONS, ...START_OPTIONS };
 
-export const REMOVE_OPTIONS: OptionTable = {
+export const ADD_OPTIONS: OptionTable = {
+  wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
   ...STOP_OPTIONS,
   user: CONNECTION_OPTIONS.user!,
   password: CONNECTION_OPTIONS.password!,
-};
-
-export const ADD_OPTIONS: OptionTable = {
-  wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
-  ...REMOVE_OPTIONS,
 };
 
 /** All four resolve with the exit code, and reject with {@link UsageError} or Refusal. */
@@ -85,25 +81,31 @@ export async function addCommand(args: readonly string[]): Promise<number> {
   if (values.help === true) {
     const does =
       "Add a member to a cluster of quorate cluster up, which is still running. It comes as a learner, and gets its vote when\n" +
-      "    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.";
+      "    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.\n" +
+      "    For any other cluster, use quorate cluster resize or quorate cluster invite.";
     return help("add [NAME]", does, ADD_OPTIONS, "0 the member votes; 1 it does not, and it says what was done");
   }
   if (names.length > 1) throw new UsageError("name one member, or none");
+  await requireLocalCluster(directoryOf(values));
   await changeLocalMembership(values, (view) => localAddChange(view, names[0]));
   return 0;
 }
 
-export async function removeCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, REMOVE_OPTIONS);
-  if (values.help === true) {
-    const does =
-      "Remove a member from a cluster of quorate cluster up, which is still running. Its data is kept in aside/ of the\n" +
-      "    cluster's directory. After Ctrl-C, call it again.";
-    return help("remove NAME", does, REMOVE_OPTIONS, "0 it is no member any more; 1 it still is");
+/** Rejects with {@link CommandFailure}, which names the commands for other clusters, unless `cluster up` is running in `directory`. */
+async function requireLocalCluster(directory: string): Promise<void> {
+  try {
+    requireClusterConfig(directory);
+    await requireSupervisor(directory);
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    const lines = [
+      error.message,
+      '"cluster add" is only for a cluster of "cluster up". To add a member to any other cluster, on the machine of a voter:',
+      `  ${ownCommand()} cluster resize ADDRESS...  (name all current members and the new one)`,
+      `  ${ownCommand()} cluster invite  (creates a join token, if the cluster was started with --address)`,
+    ];
+    throw new CommandFailure(lines.join("\n"), { cause: error });
   }
-  if (names.length !== 1) throw new UsageError("name one member");
-  await changeLocalMembership(values, (view) => localRemoveChange(view, names[0]!));
-  return 0;
 }
 
 interface MemberLiveness {

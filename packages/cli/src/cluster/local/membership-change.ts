@@ -74,7 +74,7 @@ export function notRunning(directory: string): CommandFailure {
 /** The directory of the local cluster that a command for any cluster may mean: there is one, and no endpoints lead elsewhere. */
 export function localDirectoryOf(values: OptionValues): string | null {
   const directory = directoryOf(values);
-  if (!existsSync(join(directory, "cluster.json"))) return null;
+  if (!existsSync(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
   const given = textOf(values, "endpoints") ?? (process.env.ETCDCTL_ENDPOINTS || undefined);
   if (given === undefined) return directory;
   const ports = given
@@ -83,6 +83,25 @@ export function localDirectoryOf(values: OptionValues): string | null {
   return slotsOf(requireClusterConfig(directory)).some(({ clientPort }) => ports.includes(String(clientPort)))
     ? directory
     : null;
+}
+
+/**
+ * Resolves with true if `cluster remove` means the local cluster, whatever environment variables name: no flag names another cluster,
+ * and the local one is running, is named by --data-dir, or has a member called `word`. Member names such as m1 are common, so a stopped
+ * local cluster or a mistyped --data-dir must not redirect the removal to another cluster.
+ *
+ * Rejects with {@link CommandFailure} if --data-dir names neither a local cluster nor a member's data directory.
+ */
+export async function isLocalRemoval(values: OptionValues, word: string): Promise<boolean> {
+  if (["endpoints", "client-file"].some((flag) => textOf(values, flag) !== undefined)) return false;
+  const directory = directoryOf(values);
+  const isNamed = textOf(values, "data-dir") !== undefined;
+  if (!existsSync(join(directory, "cluster.json"))) {
+    if (!isNamed || existsSync(join(directory, "member"))) return false;
+    throw new CommandFailure(`there is no cluster in ${directory}, and no member's data that this user can read`);
+  }
+  if (isNamed || (await connectToSupervisor(directory)) !== null) return true;
+  return slotsOf(requireClusterConfig(directory)).some(({ name }) => name === word);
 }
 
 /** Shows the plan, asks, and carries it out. Rejects with {@link UsageError} or {@link CommandFailure}. */

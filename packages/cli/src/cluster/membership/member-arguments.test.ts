@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replaceChange, resizeChange } from "./member-arguments.ts";
+import { removeChange, replaceChange, resizeChange } from "./member-arguments.ts";
 
 const url = (n: number) => `https://10.0.0.${n}:2380`;
 const memberState = (n: number, more = {}) => {
-  const healthyPeerUrls = { isLearner: false, isLeader: n === 1, isReachable: true, isCaughtUp: true };
-  return { id: `${n}f`, name: "_abcd"[n]!, peerUrls: [url(n)], ...healthyPeerUrls, ...more };
+  const healthy = { isLearner: false, isLeader: n === 1, isReachable: true, isCaughtUp: true };
+  return { id: `${n}f`, name: "_abcd"[n]!, peerUrls: [url(n)], ...healthy, ...more };
 };
 const DOWN = { isReachable: false, isCaughtUp: false };
 const UNSTARTED = { ...DOWN, name: "", isLearner: true };
@@ -63,4 +63,13 @@ test("those that are not named go, however the list is written", () => {
   assert.throws(() => resizeChange(memberStates, ["a", "10.0.0.1"]), /10\.0\.0\.1 is named twice/);
   const local = [1, 2].map((n) => memberState(n, { peerUrls: [`http://127.0.0.1:${n}2380`] }));
   assert.throws(() => resizeChange(local, ["127.0.0.1"]), /fits several members/);
+});
+
+test("a removal names exactly one member, by its name, ID, address or peer URL", () => {
+  const members = [memberState(1), memberState(2), memberState(3, { peerUrls: ["https://10.0.0.1:2390"] })];
+  for (const word of ["b", "2f", "10.0.0.2", url(2)])
+    assert.deepEqual(removeChange(members, word), { toAdd: [], toRemove: ["2f"] }, word);
+  for (const word of ["x", "", "10.0.0.4"])
+    assert.throws(() => removeChange(members, word), /has no member ".*"; its members are a, b, c$/);
+  assert.throws(() => removeChange(members, "10.0.0.1"), /1f or 3f/);
 });

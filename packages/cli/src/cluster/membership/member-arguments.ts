@@ -37,7 +37,7 @@ export function replaceChange(
   }
   if (there !== undefined && there !== memberState && !there.isLearner) {
     throw new CommandFailure(
-      `${nameOf(there)} votes already; "cluster resize" with all members that stay removes ${nameOf(memberState)}`,
+      `${nameOf(there)} votes already; "cluster remove ${nameOf(memberState)}" removes ${nameOf(memberState)}`,
     );
   }
   if (peerUrl !== undefined && there !== memberState) return { toAdd: [peerUrl], toRemove: [memberState.id] };
@@ -61,6 +61,14 @@ export function resizeChange(memberStates: readonly MemberState[], words: readon
     .filter(({ peerUrls, isObserver }) => !isObserver && !comes.includes(peerUrls[0]!))
     .map(({ id }) => id);
   return { toAdd: comes, toRemove: goes };
+}
+
+/** Returns the change that removes the member named by `word`. Throws {@link CommandFailure} if there is none, or {@link UsageError}. */
+export function removeChange(memberStates: readonly MemberState[], word: string): Change {
+  const member = findMember(memberStates, word);
+  if (member !== undefined) return { toAdd: [], toRemove: [member.id] };
+  const all = memberStates.map(nameOf).join(", ");
+  throw new CommandFailure(`the cluster has no member ${JSON.stringify(word)}; its members are ${all}`);
 }
 
 /** Throws {@link UsageError} if the word fits several. */

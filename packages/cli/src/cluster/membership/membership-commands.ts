@@ -18,9 +18,10 @@ import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation
 import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
-import { localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
+import { localRemoveChange, localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
   changeLocalMembership,
+  isLocalRemoval,
   type LocalChange,
   type LocalView,
   localDirectoryOf,
@@ -35,10 +36,10 @@ import {
   UsageError,
 } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
-import { ownCommand, shellQuote } from "../suggested-commands.ts";
+import { DIRECTORY_DEFAULT, ownCommand, shellQuote } from "../suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn, requireMajority } from "./change-executor.ts";
 import { durationText, lifetimeOf } from "./join-token-command.ts";
-import { findMember, hostOf, replaceChange, resizeChange } from "./member-arguments.ts";
+import { findMember, hostOf, removeChange, replaceChange, resizeChange } from "./member-arguments.ts";
 
 export const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
@@ -55,6 +56,29 @@ export const REPLACE_OPTIONS: OptionTable = {
   with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
   ...RESIZE_OPTIONS,
 };
+
+export const REMOVE_OPTIONS: OptionTable = {
+  ...CONFIRMATION_OPTIONS,
+  "data-dir": {
+    type: "string",
+    value: `./${DIRECTORY_DEFAULT}`,
+    help: "The directory of cluster up, or the data directory of the member on this machine, which is otherwise found as for resize.",
+  },
+  ...CONNECTION_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const REMOVE_HELP = `Usage:
+
+  quorate cluster remove MEMBER [flags]
+    Remove a member from a running cluster. MEMBER is its name, address or ID. A leader first transfers its leadership. The
+    command rejects a removal that would cost the quorum or leave no voter. The removed member exits, and keeps its data.
+    In a cluster of quorate cluster up, that data is moved to aside/ in the cluster's directory. After Ctrl-C, run it again.
+
+Flags:
+${optionsText(REMOVE_OPTIONS)}
+Exit codes: 0 the member was removed; 1 it was not; 2 invalid arguments.
+`;
 
 const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
 quorate cluster up, members have names instead of addresses, and new ones are started by that command.
@@ -114,6 +138,18 @@ export async function resizeCommand(args: readonly string[]): Promise<number> {
   if (names.length === 0) throw new UsageError("name all members that the cluster should have");
   const locally = (view: LocalView): LocalChange => localResizeChange(view, names);
   return run(values, locally, (report) => resizeChange(memberStatesIn(report), names));
+}
+
+export async function removeCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REMOVE_OPTIONS);
+  if (values.help === true) return help(REMOVE_HELP);
+  const [name] = names;
+  if (name === undefined || names.length > 1) throw new UsageError("name one member");
+  const locally = (view: LocalView): LocalChange => localRemoveChange(view, name);
+  if (!(await isLocalRemoval(values, name)))
+    return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
+  await changeLocalMembership(values, locally);
+  return 0;
 }
 
 function help(text: string): number {
