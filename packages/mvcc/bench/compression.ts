@@ -1,7 +1,8 @@
 /**
  * Benchmarks compression ratio and decompression time for Kubernetes objects: per-record dictionary compression
- * compared with deflate in blocks. The results are in docs/decisions/0012-revision-files.md. Run: node
- * packages/mvcc/bench/compression.ts
+ * compared with deflate in blocks. The results are in docs/internals/decisions/0012-revision-files.md.
+ *
+ *     node packages/mvcc/bench/compression.ts
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { LEASES } from "../../../bench/load/lease-resource.ts";

@@ -1,17 +1,17 @@
 /**
- * The key index as a file, so that a member can start by reading that instead of every revision. KeyIndex.save,
- * startSave and load are the callers; the store decides where the bytes go.
+ * The checkpoint file format of the key index, which lets a member start without scanning every revision. Used by
+ * KeyIndex.save, startSave and load; the store decides where the file is written.
  *
  *     checkpoint | "qkindex1" | block … | footer |                                        integers little-endian
  *     block      | length: u32, at least 1 | crc: u32 | payload: length bytes |
  *     footer     | 0: u32 | crc: u32 | keys: f64 | revisions: f64 |
- *     payload    units, none of them across two blocks; for every key in ascending order
+ *     payload    units, which never span two blocks; for every key in ascending order
  *                  key   | key length: u32 | revision count: u32, at least 1 | key bytes |
  *                  node  | as RevisionNodes.save |, newest first, revision count times
  *
- * A crc is the CRC-32 of the length field and the payload (in the footer: of the zero and the counts). Each crc
- * continues from the one before, and the first from that of the magic, so that no block can be altered, left out,
- * repeated or moved unnoticed. Contents that pass the checksums but break the index's own invariants are refused too.
+ * A crc is the CRC-32 of the length field and the payload (in the footer, of the zero and the counts). The CRCs are
+ * chained, starting with that of the magic, so an altered, missing, repeated or reordered block is detected. Contents
+ * that pass the checksums but violate the index's invariants are rejected too.
  */
 import { crc32 } from "node:zlib";
 import type { KeySlab } from "./key-slab.ts";
@@ -26,7 +26,7 @@ const KEY_HEADER_BYTES = 8;
 const FOOTER_COUNTS_BYTES = 16;
 const BLOCK_BYTES_MAX = KEY_HEADER_BYTES + KEY_BYTES_MAX;
 
-/** The bytes given to KeyIndex.load are not what save wrote: they are cut short, altered, or no checkpoint at all. */
+/** Thrown by KeyIndex.load if the input is truncated, corrupt, or not a checkpoint. */
 export class KeyIndexCheckpointError extends Error {
   readonly kind = "KeyIndexCheckpoint";
   constructor(reason: string, offset: number) {
@@ -35,7 +35,9 @@ export class KeyIndexCheckpointError extends Error {
   }
 }
 
-/** A checkpoint being written in slices. Between slices revisions newer than the saved one may be added. */
+/**
+ * Writes a checkpoint incrementally. Between slices, revisions newer than the checkpoint's may be added to the index.
+ */
 export class CheckpointSave {
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
@@ -44,14 +46,14 @@ export class CheckpointSave {
   readonly #write: (chunk: Uint8Array) => void;
 
   #block: Buffer = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + BLOCK_BYTES);
-  /** The same bytes. Unlike Buffer's methods, those of a view are compiled into the loop. */
+  /** A view of #block. V8 inlines DataView methods into the loop, unlike Buffer's. */
   #view: DataView = viewOf(this.#block);
   #blockEnd = BLOCK_HEADER_BYTES;
   #crc = 0;
   #keyCount = 0;
   #revisionCount = 0;
   /**
-   * The last key saved; empty before the first. Each slice looks for the next key anew, because the tree's pages change
+   * The last key saved; empty before the first. Each slice seeks to this key again, because the tree's pages may change
    * between slices.
    */
   #lastKey: Buffer = Buffer.allocUnsafe(256);
@@ -72,7 +74,7 @@ export class CheckpointSave {
     this.#write = write;
   }
 
-  /** Saves about `budget` (at least 1) more keys and revisions. True when the checkpoint is complete. */
+  /** Saves about `budget` (at least 1) more keys and revisions. Returns true when the checkpoint is complete. */
   slice(budget: number): boolean {
     if (this.#isDone) return true;
     const tree = this.#tree;
@@ -108,7 +110,10 @@ export class CheckpointSave {
     this.#lastKeyLength = this.#slab.copyKey(slot, this.#lastKey, 0);
   }
 
-  /** Returns the number of revisions saved; a key all of whose revisions are too new is left out. */
+  /**
+   * Saves one key and returns the number of revisions saved. Skips the key if all its revisions are newer than the
+   * checkpoint.
+   */
   #saveKey(slot: number): number {
     const nodes = this.#nodes;
     let first = this.#slab.newest(slot);
@@ -131,7 +136,7 @@ export class CheckpointSave {
     return count;
   }
 
-  /** Makes room for one unit in the block, writing the block out first if it is full; returns the unit's position. */
+  /** Reserves space for one unit and returns its offset, flushing the current block first if it is full. */
   #reserve(sizeBytes: number): number {
     if (this.#blockEnd + sizeBytes > this.#block.length) {
       this.#flush();
@@ -167,7 +172,7 @@ export class CheckpointSave {
   }
 }
 
-/** Reads a checkpoint into an empty slab, tree and nodes. If `run` throws, these must not be used. */
+/** Loads a checkpoint into an empty slab, tree and node pool. If `run` throws, all three must be discarded. */
 export class CheckpointReader {
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
@@ -178,7 +183,7 @@ export class CheckpointReader {
   #view: DataView = viewOf(this.#block);
   #at = 0;
   #crc = 0;
-  /** Bytes read so far, for the message of a refusal. */
+  /** The number of bytes read so far, for error messages. */
   #offset = 0;
   #footer: Buffer | null = null;
   keyCount = 0;
@@ -232,7 +237,7 @@ export class CheckpointReader {
     return length;
   }
 
-  /** Loads `count` nodes, newest first; returns the newest. */
+  /** Loads a key's `count` revision nodes, newest first, and returns the newest. */
   #loadNodes(count: number): number {
     const nodes = this.#nodes;
     let newest = NONE;
@@ -256,7 +261,7 @@ export class CheckpointReader {
     return newest;
   }
 
-  /** Makes a unit begin at #block[#at], reading the next block if necessary; false at the footer. */
+  /** Ensures that a unit starts at #block[#at], reading the next block if necessary. Returns false at the footer. */
   #nextUnit(): boolean {
     if (this.#at < this.#block.length) return true;
     if (this.#footer !== null) return false;

@@ -1,25 +1,26 @@
 /**
- * The index of all keys and their revisions: etcd's tree index, in packed memory outside the JavaScript heap. The store
- * asks it at every read and updates it at every write; the backend holds the records themselves.
+ * The index of all keys and their revisions: the equivalent of etcd's treeIndex, in packed memory outside the
+ * JavaScript heap. The store consults it on every read and updates it on every write. The records themselves are in the
+ * backend.
  *
  *     KeyTree  key order → slot          KeySlab  slot → key bytes, newest node          RevisionNodes  node → revision
  *
  *     "a" ─▶ slot 7 ─▶ node (9,0) tombstone ─▶ node (4,1) version 2 ─▶ node (3,0) version 1, created 3
  *            newest ───────────────────────────────────────────────▶ oldest not compacted
  *
- * A *slot* is the number of a key for as long as the key is in the index, a *node* that of one revision of a key for as
- * long as it is not compacted. Both are below 2^32 and reused afterwards. etcd's generations need no structure here: a
- * generation begins with a put after a tombstone or with a key's first put, and every put's node has its own version
+ * A *slot* is the ID of a key while the key is in the index. A *node* is the ID of one revision of a key until that
+ * revision is compacted. Both are below 2^32 and are reused afterwards. etcd's generations need no separate structure:
+ * a generation starts at a key's first put or at a put after a tombstone, and every put's node stores its own version
  * and create revision.
  *
  * Invariants:
- *  - every key has at least one node; a key leaves the index only in a compaction;
- *  - along a key's chain, from newest to oldest, (main, sub) strictly descends;
- *  - a tombstone follows a put; only the oldest node of a chain may be a tombstone with nothing before it (see
- *    restoreTombstone and compactSlice).
+ * - Every key has at least one node. Only a compaction removes a key.
+ * - Along a key's chain, from newest to oldest, (main, sub) strictly decreases.
+ * - A tombstone follows a put. Only the oldest node of a chain may be a tombstone with no predecessor (see
+ *   restoreTombstone and compactSlice).
  *
- * All methods are synchronous; buffers passed in are borrowed until return, and keys are copied. Nodes and slots passed
- * in must be in the index.
+ * All methods are synchronous. Buffer arguments are borrowed until return, and keys are copied. Node and slot arguments
+ * must be in the index.
  */
 import { assert } from "@quorate/platform";
 import { CheckpointReader, CheckpointSave } from "./checkpoint.ts";
@@ -29,18 +30,19 @@ import { NONE } from "./limits.ts";
 import { type ChainWalk, CompactionFilter, OldRevisionCache, oldestKept } from "./old-revision-cache.ts";
 import { ChainSkipIndex, leaseFlag, RevisionNodes, TOMBSTONE } from "./revision-nodes.ts";
 
-/** Called with each key in order; returning false ends the walk. Must not modify the index. */
+/** Called for each key in order; returns false to stop the iteration. Must not modify the index. */
 export interface SlotVisitor {
   visit(slot: number): boolean;
 }
 
 /**
- * A cursor of compactSlice is chunk · CURSOR_STRIDE + block + 1, the place to go on from; a chunk has fewer blocks than
- * the stride. The 1 distinguishes going on at the very first block, perhaps in the middle of a chain, from a start.
+ * A compactSlice cursor encodes the resume position as chunk · CURSOR_STRIDE + block + 1. A chunk has fewer blocks than
+ * the stride. The + 1 distinguishes resuming at the first block, possibly in the middle of a chain, from a fresh start
+ * (0).
  */
 const CURSOR_STRIDE = 8192;
 
-/** Steps back along a chain after which LongChains takes over. */
+/** The maximum number of steps along a revision chain before a lookup switches to the ChainSkipIndex. */
 const WALK_MAX = 64;
 
 export class KeyIndex {
@@ -54,8 +56,8 @@ export class KeyIndex {
   #liveBytes = 0;
 
   /**
-   * The node from which a compaction goes on whose last slice ran out of budget inside a long chain; NONE: from the
-   * newest.
+   * The node at which a compaction resumes if its last slice ran out of budget inside a long chain. NONE means that it
+   * starts at the key's newest node.
    */
   #compactionNode: number = NONE;
 
@@ -67,32 +69,38 @@ export class KeyIndex {
     this.#oldRevisions = new OldRevisionCache(this.#slab, this.#nodes);
   }
 
-  /** Keys known, including those whose newest revision is a tombstone. */
+  /** The number of keys in the index, including keys whose newest revision is a tombstone. */
   get keyCount(): number {
     return this.#keyCount;
   }
 
-  /** Keys whose newest revision is a put. */
+  /** The number of keys whose newest revision is a put. */
   get liveKeyCount(): number {
     return this.#liveKeyCount;
   }
 
-  /** What the newest records of the live keys count. No compaction changes it. */
+  /**
+   * The size that the current records of all live keys count against the quota, in bytes. Compaction does not change
+   * it.
+   */
   get liveBytes(): number {
     return this.#liveBytes;
   }
 
-  /** What all other records count. A compaction at the newest revision brings it to 0. */
+  /**
+   * The counted size of all superseded records and tombstones, in bytes. A compaction at the newest revision reduces it
+   * to 0.
+   */
   get historyBytes(): number {
     return this.#nodes.totalBytes - this.#liveBytes;
   }
 
-  /** Revisions known. */
+  /** The number of key revisions in the index. */
   get revisionCount(): number {
     return this.#nodes.count;
   }
 
-  /** Bytes of memory held outside the JavaScript heap, free blocks included. */
+  /** Returns the memory allocated outside the JavaScript heap, including free blocks, in bytes. */
   memoryBytes(): number {
     const { memoryBytes } = this.#nodes;
     const derivedBytes = this.#skipIndex.memoryBytes + this.#oldRevisions.memoryBytes;
@@ -102,9 +110,9 @@ export class KeyIndex {
   // Writing.
 
   /**
-   * Adds a put as the newest revision of a key, and the key if it is new; returns its slot. If the newest revision was
-   * a put, version and create revision continue; otherwise the key begins anew: version 1, created at `main`. (main,
-   * sub) must be greater than any before. Throws KeyIndexLimitError for a key longer than KEY_BYTES_MAX.
+   * Adds a put as the newest revision of a key, inserting the key if it is new, and returns the key's slot. A live key
+   * keeps its create revision and increments its version; otherwise the key is created at `main` with version 1. (main,
+   * sub) must be greater than all previous revisions. Throws KeyIndexLimitError for a key longer than KEY_BYTES_MAX.
    */
   put(
     buffer: Uint8Array,
@@ -123,7 +131,7 @@ export class KeyIndex {
     return slot;
   }
 
-  /** {@link put} for a key that the caller has found already, which saves the search. Hot: bench/store.ts. */
+  /** Like {@link put}, for a key whose slot the caller has already looked up. Hot path: see bench/store.ts. */
   putAt(slot: number, main: number, sub: number, position: number, sizeBytes: number, hasLease: boolean): void {
     const nodes = this.#nodes;
     const newest = this.#slab.newest(slot);
@@ -144,8 +152,8 @@ export class KeyIndex {
   }
 
   /**
-   * {@link put} for a record read back from storage, which states its own create revision and version. Records come in
-   * ascending order.
+   * Like {@link put}, for a record read from storage, which carries its own create revision and version. Records must
+   * be restored in ascending order.
    */
   restorePut(
     buffer: Uint8Array,
@@ -170,8 +178,8 @@ export class KeyIndex {
   }
 
   /**
-   * {@link tombstone} for a record read back from storage. The key may be new: after a compaction at the very revision
-   * of a delete, the tombstone is all that is left of the key, and a watch from that revision must still see it.
+   * Like {@link tombstone}, for a record read from storage. The key may be new to the index: after a compaction at the
+   * exact revision of a delete, only the tombstone remains, and a watch from that revision must still see it.
    */
   restoreTombstone(
     buffer: Uint8Array,
@@ -201,7 +209,7 @@ export class KeyIndex {
     sizeBytes: number,
     flags: number,
   ): number {
-    // The slot is allocated first: the slab refuses a key that is too long, and then nothing has changed.
+    // Allocate the slot first, so that nothing has changed if the slab rejects the key as too long.
     const slot = this.#slab.allocate(buffer, start, end, 0);
     const node = this.#nodes.allocate(NONE, main, sub, createRevision, version, position, sizeBytes, flags);
     this.#slab.setNewest(slot, node);
@@ -233,7 +241,7 @@ export class KeyIndex {
 
   // Reading one key.
 
-  /** The key's slot, or NONE. A key whose newest revision is a tombstone is found too. */
+  /** Returns the key's slot, or NONE. Also finds a key whose newest revision is a tombstone. */
   find(buffer: Uint8Array, start: number, end: number): number {
     return this.#tree.find(buffer, start, end);
   }
@@ -242,36 +250,36 @@ export class KeyIndex {
     return !this.#nodes.isTombstone(this.#slab.newest(slot));
   }
 
-  /** Create revision of the key at its newest revision; 0 for a tombstone. */
+  /** Returns the key's current create revision, or 0 if the key is deleted. */
   createRevision(slot: number): number {
     return this.#nodes.createRevision(this.#slab.newest(slot));
   }
 
-  /** Version of the key at its newest revision; 0 for a tombstone. */
+  /** Returns the key's current version, or 0 if the key is deleted. */
   version(slot: number): number {
     return this.#nodes.version(this.#slab.newest(slot));
   }
 
-  /** Whether the key's newest revision has a lease; false for a tombstone. */
+  /** True if the key's newest revision has a lease; false for a tombstone. */
   hasLease(slot: number): boolean {
     return this.#nodes.hasLease(this.#slab.newest(slot));
   }
 
-  /** The newest node, a put's or a tombstone's. */
+  /** Returns the key's newest node, which may be a tombstone. */
   newest(slot: number): number {
     return this.#slab.newest(slot);
   }
 
   /**
-   * The node visible at `revision`: the newest with main <= revision; NONE if there is none or it is a tombstone. It is
-   * also the only node of the key up to that revision that HashKV counts as kept by a compaction there.
+   * Returns the node visible at `revision`: the newest with main <= revision, or NONE if there is none or it is a
+   * tombstone. HashKV treats this as the only node up to `revision` that a compaction there would keep.
    */
   nodeAt(slot: number, revision: number): number {
     const node = this.newestAtOrBefore(slot, revision);
     return node === NONE || this.#nodes.isTombstone(node) ? NONE : node;
   }
 
-  /** The newest node with main <= revision, a put's or a tombstone's, or NONE. */
+  /** Returns the key's newest node with main <= revision, even if it is a tombstone, or NONE. */
   newestAtOrBefore(slot: number, revision: number): number {
     const nodes = this.#nodes;
     const newest = this.#slab.newest(slot);
@@ -283,7 +291,7 @@ export class KeyIndex {
     return node;
   }
 
-  /** Revisions that {@link nodeAt} has gone back over since the last call, short ways not counted. */
+  /** Returns and resets the number of revisions that {@link nodeAt} has traversed. Short traversals are not counted. */
   takeStepsBack(): number {
     const steps = this.#skipIndex.stepCount;
     this.#skipIndex.stepCount = 0;
@@ -291,9 +299,9 @@ export class KeyIndex {
   }
 
   /**
-   * {@link nodeAt} for callers that look at many keys at one revision, which must be readable. Takes the cost of
-   * looking back from `walk`. If `walk.reached` is not NONE afterwards, the budget ran out and the result means
-   * nothing: the caller must ask for the same key again. Hot: bench/range-large.ts.
+   * Like {@link nodeAt}, for callers that read many keys at one revision, which must be readable. Charges the traversal
+   * to `walk`. If `walk.reached` is not NONE afterwards, the budget ran out and the result is meaningless: the caller
+   * must retry the same key. Hot path: see bench/range-large.ts.
    */
   visibleAt(slot: number, revision: number, walk: ChainWalk): number {
     const newest = this.#slab.newest(slot);
@@ -317,7 +325,7 @@ export class KeyIndex {
     return this.#nodes.sizeBytes(node);
   }
 
-  /** A node's share of {@link liveBytes} or {@link historyBytes}. */
+  /** Returns the node's contribution to {@link liveBytes} or {@link historyBytes}. */
   countedBytes(node: number): number {
     return this.#nodes.countedBytes(node);
   }
@@ -326,32 +334,32 @@ export class KeyIndex {
     return this.#nodes.position(node);
   }
 
-  /** The previous revision of the same key, or NONE if there is none or it has been compacted. */
+  /** Returns the previous revision of the same key, or NONE if there is none or it has been compacted. */
   older(node: number): number {
     return this.#nodes.older(node);
   }
 
-  /** Version of the key at a node; 0 for a tombstone. */
+  /** Returns the key's version at this node, or 0 for a tombstone. */
   versionAt(node: number): number {
     return this.#nodes.version(node);
   }
 
-  /** Create revision of the key at a node; 0 for a tombstone. */
+  /** Returns the key's create revision at this node, or 0 for a tombstone. */
   createRevisionAt(node: number): number {
     return this.#nodes.createRevision(node);
   }
 
-  /** Whether a node's put has a lease; false for a tombstone. */
+  /** True if the node is a put with a lease. */
   hasLeaseAt(node: number): boolean {
     return this.#nodes.hasLease(node);
   }
 
-  /** The id of a node's lease; 0n if it has none, or if {@link cacheLease} was not called for it. */
+  /** Returns the node's lease ID, or 0n if it has no lease or {@link cacheLease} has not been called for it. */
   cachedLease(node: number): bigint {
     return this.#nodes.cachedLease(node);
   }
 
-  /** Keeps the id of the lease of a node that has one, for as long as the node is in the index. */
+  /** Caches the lease ID of a node that has a lease, for as long as the node is in the index. */
   cacheLease(node: number, lease: bigint): void {
     this.#nodes.cacheLease(node, lease);
   }
@@ -367,7 +375,10 @@ export class KeyIndex {
 
   // Reading ranges.
 
-  /** Shows the visitor every key >= start and < end (null: no bound), in ascending order, until it returns false. */
+  /**
+   * Visits the keys in [start, end) in ascending order until the visitor returns false. A null `end` means no upper
+   * bound.
+   */
   walk(start: Uint8Array, end: Uint8Array | null, visitor: SlotVisitor): void {
     const tree = this.#tree;
     if (end !== null && Buffer.compare(start, end) >= 0) return;
@@ -389,8 +400,8 @@ export class KeyIndex {
   }
 
   /**
-   * Shows about `budget` keys to `visit`, in the order of their places in memory, which is several times faster than their own. The
-   * cursor is as that of {@link compactSlice}.
+   * Visits about `budget` keys in memory order, which is several times faster than key order. The cursor works as in
+   * {@link compactSlice}.
    */
   visitSlice(cursor: number, budget: number, visit: (slot: number) => void): number {
     const slab = this.#slab;
@@ -411,18 +422,18 @@ export class KeyIndex {
   // Compaction.
 
   /**
-   * Answers what a compaction at this revision keeps. It must be made before the first slice of that compaction, and is
-   * of no use after it.
+   * Returns a filter that reports which changes a compaction at `revision` keeps. The filter is valid only until the
+   * first {@link compactSlice} of that compaction.
    */
   compactionFilter(revision: number): CompactionFilter {
     return new CompactionFilter(this.#slab, this.#nodes, revision);
   }
 
   /**
-   * Runs one slice of the compaction at `revision`, which removes what it does not keep ({@link CompactionFilter}). The cursor is
-   * 0 for the first slice, and for each next one the number that the previous one returned, until that is −1. A slice
-   * handles about `budget` (at least 1) keys and nodes. Between slices keys may be written, at newer revisions only. A
-   * compaction at another revision starts at 0.
+   * Runs one slice of the compaction at `revision`, removing the nodes that it does not keep
+   * ({@link CompactionFilter}). Pass cursor 0 for the first slice and the returned cursor for each following slice,
+   * until −1 is returned. A slice processes about `budget` (at least 1) keys and nodes. Keys may be written between
+   * slices, at newer revisions only. A compaction at a different revision starts at cursor 0.
    */
   compactSlice(revision: number, cursor: number, budget: number): number {
     const slab = this.#slab;
@@ -435,7 +446,7 @@ export class KeyIndex {
     let block = resumeAt % CURSOR_STRIDE;
     let left = budget;
     while (chunk < slab.chunkCount) {
-      // The count is read every time, because the chunk is given back with its last key.
+      // Re-read the block count on each iteration, because removing a chunk's last key frees the chunk.
       while (block < slab.blockCountOf(chunk)) {
         if (left <= 0) return chunk * CURSOR_STRIDE + block + 1;
         left--;
@@ -446,18 +457,21 @@ export class KeyIndex {
         }
         block++;
       }
-      left--; // a chunk given back is a step too
+      left--; // a freed chunk costs one step too
       chunk++;
       block = 0;
     }
     return -1;
   }
 
-  /** Returns the rest of the budget; below zero if the key needs another slice, which goes on from #compactionNode. */
+  /**
+   * Compacts one key and returns the remaining budget. A negative result means that the next slice must resume this key
+   * at #compactionNode.
+   */
   #compactKey(slot: number, revision: number, budget: number): number {
     const nodes = this.#nodes;
     let left = budget;
-    let after = this.#compactionNode; // a node newer than the revision, or NONE: its older node is the one in question
+    let after = this.#compactionNode; // the predecessor of `node` in the chain (newer than `revision`), or NONE
     let node = after === NONE ? this.#slab.newest(slot) : nodes.older(after);
     this.#compactionNode = NONE;
     while (node !== NONE && nodes.main(node) > revision) {
@@ -473,7 +487,7 @@ export class KeyIndex {
     this.#skipIndex.invalidate(slot);
 
     const keep = oldestKept(nodes, node, revision);
-    // If the tombstone is removed too, it goes last: otherwise a slice that ends here would make the deleted put
+    // If the tombstone is removed too, remove it last. Otherwise a slice that ends here would make the deleted value
     // visible again.
     let toDelete = nodes.older(keep);
     while (toDelete !== NONE && left >= 0) {
@@ -507,23 +521,23 @@ export class KeyIndex {
   save(write: (chunk: Uint8Array) => void): void {
     const saving = this.startSave(Number.POSITIVE_INFINITY, write);
     while (!saving.slice(Number.POSITIVE_INFINITY)) {
-      // The first slice, which has no limit, writes everything.
+      // With an unlimited budget, the first slice writes everything.
     }
   }
 
   /**
-   * {@link save} in slices, so that a large index does not hold up the turn. It writes the index as of `revision`,
-   * which must not be below any revision so far, whatever is put meanwhile. If slices of a compaction run meanwhile,
-   * some keys are saved as before it and some as after it; compacting the loaded index at the same revision again makes
-   * them equal.
+   * Starts an incremental {@link save}, so that a large index does not block the event loop. The checkpoint contains
+   * the index as of `revision`, which must be at least the newest revision so far; later writes are excluded. If a
+   * compaction runs concurrently, some keys are saved compacted and others not. Compacting the loaded index again at
+   * the same revision fixes that.
    */
   startSave(revision: number, write: (chunk: Uint8Array) => void): CheckpointSave {
     return new CheckpointSave(this.#slab, this.#tree, this.#nodes, revision, write);
   }
 
   /**
-   * Reads exactly the bytes that {@link save} wrote: `read` returns the next `length` bytes (fewer only at the end),
-   * borrowed until the next read. Throws KeyIndexCheckpointError for anything else. All positions are −1.
+   * Loads an index from the bytes that {@link save} wrote. `read` returns the next `length` bytes (fewer only at the
+   * end), borrowed until the next read. Throws KeyIndexCheckpointError for invalid input. All record positions are −1.
    */
   static load(read: (length: number) => Uint8Array): KeyIndex {
     const index = new KeyIndex();

@@ -1,10 +1,10 @@
 /**
- * The bytes of all keys, outside the JavaScript heap. KeyIndex has one block here for each key, KeyTree one for each
- * separator. The number of a key's block is the key's *slot*: it stays the same for as long as the key is in the index.
+ * A slab allocator for key bytes, outside the JavaScript heap. KeyIndex allocates one block per key, and KeyTree one
+ * per separator. The address of a key's block is its *slot*, which is stable while the key is in the index.
  *
- * Memory comes in chunks of 64 KiB. All blocks of a chunk have the same size (a size class), so a freed block fits the
- * next key of its class. A chunk whose blocks are all free can become a chunk of any class. A key too long for the
- * classes gets a chunk of its own.
+ * Memory is allocated in chunks of 64 KiB. All blocks in a chunk have the same size class, so a freed block fits the
+ * next key of that class. A completely free chunk can be reused for any class. A key too long for any class gets a
+ * dedicated chunk.
  *
  *   slot = chunk number · 8192 + offset in the chunk / 8
  *
@@ -12,8 +12,8 @@
  *             newest      the node of the key's newest revision; NONE marks a separator of the tree
  *             length      of the key, at least 1; 0 marks a free block, whose `newest` is then the next free block
  *
- * Invariants: blocks never move, and block boundaries within a chunk never change while any of its blocks is in use. So
- * a walk over (chunk, block) pairs that is interrupted and resumed still meets every block that was in use throughout.
+ * Invariants: blocks never move, and block boundaries in a chunk never change while any of its blocks is in use. An
+ * iteration over (chunk, block) pairs can therefore pause and resume, and still visit every block that stayed in use.
  */
 import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
 import { KEY_BYTES_MAX, KeyIndexLimitError, NONE } from "./limits.ts";
@@ -24,7 +24,10 @@ const SLOT_SHIFT = 13; // a chunk is 2^13 units
 const UNIT_MASK = (1 << SLOT_SHIFT) - 1;
 const CHUNKS_MAX = 2 ** (32 - SLOT_SHIFT);
 const HEADER_BYTES = 8;
-/** Larger blocks get a chunk of their own: a chunk shared by fewer than four would waste too much. */
+/**
+ * The largest size class. Larger blocks get a dedicated chunk, because fewer than four per chunk would waste too much
+ * space.
+ */
 const CLASS_BYTES_MAX = 16 * 1024;
 const CLASS_COUNT = 105;
 /** From this many bytes on, Buffer's native compare is faster than a loop. */
@@ -37,21 +40,21 @@ export class KeySlab {
   readonly #bytes: Buffer[] = [];
   readonly #chunks: (Chunk | null)[] = [];
   readonly #freeChunkNumbers: number[] = [];
-  /** By size class: a chunk with room, the head of a doubly linked list of such chunks. */
+  /** For each size class, the head of a doubly linked list of the chunks that have a free block. */
   readonly #availableChunks: (Chunk | null)[] = new Array<Chunk | null>(CLASS_COUNT).fill(null);
   #memoryBytes = 0;
 
-  /** Bytes held by chunks, in use or not. */
+  /** The total size of all chunks, including free blocks, in bytes. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
 
-  /** Number of chunks that there have been; chunk numbers are below it. */
+  /** The upper bound of chunk numbers, including those of freed chunks. */
   get chunkCount(): number {
     return this.#chunks.length;
   }
 
-  /** Copies the key. Throws KeyIndexLimitError. */
+  /** Copies the key into a new block and returns its slot. Throws KeyIndexLimitError. */
   allocate(buffer: Uint8Array, start: number, end: number, newest: number): number {
     const length = end - start;
     assert(length > 0, "a key is not empty");
@@ -102,7 +105,10 @@ export class KeySlab {
     return this.#words[slot >>> SLOT_SHIFT]![(slot & UNIT_MASK) * 2 + 1]!;
   }
 
-  /** The bytes of the slot's chunk; the key is at [startOf, startOf + length). Borrowed until the next allocate or free. */
+  /**
+   * Returns the slot's chunk, in which the key is at [startOf, startOf + length). Borrowed until the next allocate or
+   * free.
+   */
   bytesOf(slot: number): Uint8Array {
     return this.#bytes[slot >>> SLOT_SHIFT]!;
   }
@@ -131,8 +137,8 @@ export class KeySlab {
   }
 
   /**
-   * The number of leading bytes, at most `limit`, that the key shares with buffer[start, end). The first `from` of them
-   * are known to be equal.
+   * Returns the length of the common prefix of the slot's key and buffer[start, end), at most `limit`. The first `from`
+   * bytes are known to be equal.
    */
   sharedPrefix(slot: number, buffer: Uint8Array, start: number, end: number, from: number, limit: number): number {
     const bytes = this.#bytes[slot >>> SLOT_SHIFT]!;
@@ -143,14 +149,14 @@ export class KeySlab {
     return shared;
   }
 
-  /** The number of leading bytes that two keys share. */
+  /** Returns the length of the common prefix of two keys. */
   sharedPrefixOf(slot: number, other: number): number {
     const start = this.startOf(other);
     const length = this.length(other);
     return this.sharedPrefix(slot, this.bytesOf(other), start, start + length, 0, length);
   }
 
-  /** The key's head after `skip` bytes (see headOf). */
+  /** Returns the six key bytes after the first `skip` as a sortable number (see headOf). */
   head(slot: number, skip: number): number {
     const at = this.startOf(slot);
     return headOf(this.#bytes[slot >>> SLOT_SHIFT]!, at + skip, at + this.length(slot));
@@ -164,27 +170,27 @@ export class KeySlab {
     return length;
   }
 
-  /** The number of the slot's chunk. */
+  /** Returns the number of the chunk that contains the slot. */
   chunkOf(slot: number): number {
     return slot >>> SLOT_SHIFT;
   }
 
-  /** The number of the slot's block in its chunk, below the chunk's capacity. */
+  /** Returns the index of the slot's block within its chunk. */
   blockOf(slot: number): number {
     return (slot & UNIT_MASK) / this.#chunks[slot >>> SLOT_SHIFT]!.blockUnits;
   }
 
-  /** How many blocks fit into the chunk, which must be in use. */
+  /** Returns the number of blocks that fit in the chunk. The chunk must be allocated. */
   capacityOf(chunkNumber: number): number {
     return this.#chunks[chunkNumber]!.blockCount;
   }
 
-  /** How many blocks the chunk has, used or not; 0 if it was given back. */
+  /** Returns the number of blocks ever allocated in the chunk, including freed ones; 0 if the chunk was freed. */
   blockCountOf(chunkNumber: number): number {
     return this.#chunks[chunkNumber]?.freshCount ?? 0;
   }
 
-  /** The slot of a chunk's block if a key is there; NONE if the block is free or a separator's. */
+  /** Returns the slot of the key in this block, or NONE if the block is free or holds a separator. */
   keyAt(chunkNumber: number, block: number): number {
     const chunk = this.#chunks[chunkNumber]!;
     const words = this.#words[chunkNumber]!;
@@ -238,9 +244,9 @@ export class KeySlab {
 }
 
 /**
- * The next six bytes of a key as one number that sorts as they do; bytes past the key's end count as zero. 48 bits are
- * exact in a double, so a binary search compares one number a step. Two keys with equal heads need a look at their
- * bytes: because of the padding, "a" and "a\0" have the same head.
+ * Returns a key's *head*: its next six bytes as a number that sorts like the bytes, zero-padded past the key's end. 48
+ * bits are exact in a double, so a binary search compares one number per step. Keys with equal heads must be compared
+ * bytewise: because of the padding, "a" and "a\0" have the same head.
  */
 export function headOf(buffer: Uint8Array, at: number, end: number): number {
   if (at + 6 <= end) {
@@ -252,14 +258,14 @@ export function headOf(buffer: Uint8Array, at: number, end: number): number {
   return head;
 }
 
-/** A chunk's allocation state; only allocate and free look at it. */
+/** The allocation state of one chunk. */
 class Chunk {
   readonly number: number;
   readonly sizeClass: number;
   readonly blockUnits: number;
   readonly blockCount: number;
   usedCount = 0;
-  /** Blocks below this have been used at least once. */
+  /** The high-water mark: blocks below this index have been allocated at least once. */
   freshCount = 0;
   firstFree: number = NONE;
   nextAvailable: Chunk | null = null;
@@ -274,8 +280,8 @@ class Chunk {
 }
 
 /**
- * Classes 1–64 are the multiples of 8 up to 512 bytes; above, each doubling has eight classes, so at most an eighth of
- * a block is padding. Class 0 means a chunk of its own.
+ * Returns the size class for a block. Classes 1–64 are the multiples of 8 up to 512 bytes. Above that, each doubling
+ * has eight classes, so padding is at most an eighth of a block. Class 0 means a dedicated chunk.
  */
 function sizeClassOf(needBytes: number): number {
   if (needBytes <= 512) return (needBytes + 7) >>> 3;

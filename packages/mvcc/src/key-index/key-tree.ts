@@ -1,27 +1,29 @@
 /**
- * The order of the keys: a B+tree of slots, whose pages are in typed arrays. KeyIndex is the only caller.
+ * A B+tree that orders the keys by their bytes. It stores slots, and its pages are in typed arrays. Used only by
+ * KeyIndex.
  *
  *     page    | count | skip | next | previous | heads[LEAF_MAX]: f64 | refs[LEAF_MAX]: u32 |
- *     leaf      refs[i] is the slot of the page's i-th key; next and previous are its neighbours in key order
+ *     leaf      refs[i] is the slot of the page's i-th key; next and previous are the adjacent leaves
  *     inner     the first half of refs are separators, the second children: child i holds keys in
  *               [separator i−1, separator i)
  *
- * heads[i] is the i-th key's next six bytes after the first `skip`, as one number (headOf). So a search reads one
- * number a step, and looks at the key's bytes only where heads are equal. A separator is the shortest prefix of the key
- * right of it that is greater than the key left of it. It has a block of its own in the slab, so that it can outlive
- * both.
+ * `skip` is the length of a prefix common to the page's keys, and heads[i] is the i-th key's next six bytes as one
+ * number (headOf). A search compares one number per step and reads key bytes only when heads are equal. A separator is
+ * the shortest prefix of the key on its right that is greater than the key on its left. It has its own block in the
+ * slab, so it can outlive both keys.
  *
  * Invariants:
- *  - all keys (leaf) or separators (inner) of a page share their first `skip` bytes; skip is not always the longest
- *    such prefix, because raising it costs a read of every key (#tighten);
- *  - no page is empty, except that an inner page may have a single child and so no separator;
- *  - a tree without keys has no page.
+ * - All keys (leaf) or separators (inner) of a page share their first `skip` bytes. This is not always the longest
+ *   common prefix, because extending it requires reading every key (#extendPrefix).
+ * - No page is empty, except that an inner page may have a single child and so no separator.
+ * - An empty tree has no pages.
  *
- * If a page is full and its last keys arrived in ascending order, it is split at the newest of them, so that ascending
- * keys leave full pages behind; otherwise in the middle. A page that is less than a quarter full is merged with a
- * neighbour if both together fill at most three quarters of a page.
+ * A full page whose latest keys were inserted in ascending order is split at the newest key, so that sequential inserts
+ * produce full pages. Other pages are split in the middle. A page less than a quarter full is merged with a neighbor if
+ * together they fill at most three quarters of a page.
  *
- * Benchmark: packages/mvcc/bench/key-index.ts. Test: key-tree.test.ts, key-index.test.ts (both against a sorted array).
+ * Benchmark: packages/mvcc/bench/key-index.ts. Tests: key-tree.test.ts and key-index.test.ts, both against a sorted
+ * array.
  */
 import { assert } from "@quorate/platform";
 import { headOf, type KeySlab } from "./key-slab.ts";
@@ -47,36 +49,37 @@ const PAGE_SHIFT = 5;
 const PAGES_PER_CHUNK = 1 << PAGE_SHIFT;
 const PAGE_MASK = PAGES_PER_CHUNK - 1;
 
-/** Far more than 2^32 keys need, even in pages a quarter full. */
+/** The maximum tree height: far more than 2^32 keys need, even with pages a quarter full. */
 const HEIGHT_MAX = 32;
 /**
- * A page's prefix is raised only if that frees at least this many of the head's six bytes: it costs a read of every
- * key.
+ * A page's common prefix is extended only if it grows by at least this many bytes, because extending it requires
+ * reading every key in the page.
  */
 const PREFIX_GAIN_BYTES_MIN = 3;
 
 export class KeyTree {
   readonly #slab: KeySlab;
-  /** Chunks of pages, in two views of the same memory. */
+  /** The chunks that hold the pages. #words and #heads are two views of the same memory. */
   readonly #words: Uint32Array[] = [];
   readonly #heads: Float64Array[] = [];
   #freshPages = 0;
   #firstFreePage: number = NONE;
 
   #root: number = NONE;
-  /** Levels, the leaves included; 0 in an empty tree. */
+  /** The number of levels, including the leaves; 0 for an empty tree. */
   #height = 0;
 
   /** The path of the last search: for each level from the root, the page and the index within it. */
   readonly #pathPages = new Uint32Array(HEIGHT_MAX);
   readonly #pathIndexes = new Uint32Array(HEIGHT_MAX);
-  /** Whether #search found the key itself. */
+  /** True if the last #search found an exact match. */
   #isMatch = false;
-  /** See #search. */
+  /** The length of the prefix that the search key is known to share with the current subtree. See #search. */
   #known = 0;
 
   /**
-   * The place of the last insertion. If the next one comes right after it, keys are taken to arrive in ascending order.
+   * The position of the last insertion. An insertion directly after it indicates that keys are arriving in ascending
+   * order.
    */
   #lastPage: number = NONE;
   #lastIndex = 0;
@@ -89,13 +92,13 @@ export class KeyTree {
     return this.#words.length * PAGES_PER_CHUNK * PAGE_WORDS * 4;
   }
 
-  /** The slot of the key, or NONE. Remembers the place for insertHere. */
+  /** Returns the key's slot, or NONE. Remembers the search position for insertHere. */
   find(buffer: Uint8Array, start: number, end: number): number {
     this.#descend(buffer, start, end);
     return this.#isMatch ? this.slotAt(this.seekPage, this.seekIndex) : NONE;
   }
 
-  /** Inserts a slot whose key the last `find` did not find; nothing may have changed since. */
+  /** Inserts a slot at the position where the last `find` missed its key. The tree must not have changed since. */
   insertHere(slot: number): void {
     if (this.#height === 0) {
       this.#root = this.#allocatePage();
@@ -136,8 +139,8 @@ export class KeyTree {
   }
 
   /**
-   * Looks for the first key >= buffer[start, end); seekPage and seekIndex are its place. seekIndex may be one past the
-   * page's last key. False if the tree has no page.
+   * Seeks to the first key >= buffer[start, end), whose position is then in seekPage and seekIndex. seekIndex may be
+   * one past the page's last key. Returns false if the tree is empty.
    */
   seek(buffer: Uint8Array, start: number, end: number): boolean {
     this.#descend(buffer, start, end);
@@ -156,22 +159,22 @@ export class KeyTree {
     return this.#words[leaf >>> PAGE_SHIFT]![(leaf & PAGE_MASK) * PAGE_WORDS + REFS + index]!;
   }
 
-  /** How many keys the leaf has. */
+  /** Returns the number of keys in the leaf. */
   countOf(leaf: number): number {
     return this.#read(leaf, COUNT);
   }
 
-  /** The leaf after this one in key order, or NONE. */
+  /** Returns the next leaf in key order, or NONE. */
   nextLeaf(leaf: number): number {
     return this.#read(leaf, NEXT);
   }
 
-  /** Levels, the leaves included; 0 without keys. */
+  /** The number of levels, including the leaves; 0 for an empty tree. */
   get height(): number {
     return this.#height;
   }
 
-  /** The share of the leaves' places that is in use: for tests. */
+  /** The average fill factor of the leaves, for tests. */
   get leafFill(): number {
     let keys = 0;
     let leaves = 0;
@@ -184,7 +187,7 @@ export class KeyTree {
     return leaves === 0 ? 1 : keys / (leaves * LEAF_MAX);
   }
 
-  /** Asserts every invariant of the opening comment; returns the number of keys. Linear: for tests and loading. */
+  /** Asserts the invariants listed at the top of this file and returns the number of keys. Takes linear time. */
   verify(): number {
     if (this.#height === 0) {
       assert(this.#root === NONE, "a tree without levels has no root");
@@ -237,7 +240,7 @@ export class KeyTree {
 
   // Searching.
 
-  /** Fills the path down to the leaf. Sets #isMatch. */
+  /** Searches from the root to a leaf, recording the path and setting #isMatch. */
   #descend(buffer: Uint8Array, start: number, end: number): void {
     this.#isMatch = false;
     this.#known = 0;
@@ -247,7 +250,7 @@ export class KeyTree {
       let index = this.#search(page, buffer, start, end);
       this.#pathPages[level] = page;
       if (level < leafLevel) {
-        if (this.#isMatch) index++; // a key equal to its separator is on the right
+        if (this.#isMatch) index++; // a key equal to a separator is in the right child
         page = this.#read(page, CHILDREN + index);
       }
       this.#pathIndexes[level] = index;
@@ -255,14 +258,14 @@ export class KeyTree {
   }
 
   /**
-   * Returns the index of the page's first entry >= the key; #isMatch tells whether it equals the key.
+   * Returns the index of the page's first entry >= the key, and sets #isMatch if that entry equals the key.
    *
-   * The heads are searched as if the key shared the page's prefix. If the entry found is the key itself, that was
-   * right, and a hit in a leaf has read the bytes of one key only; otherwise the prefix is checked.
+   * The binary search over the heads assumes that the key has the page's common prefix. An exact match confirms this,
+   * so a hit in a leaf reads the bytes of only one key. Otherwise the prefix is checked afterwards.
    *
-   * #known is the number of leading bytes that the key is known to share with everything in the page and below it, so
-   * that neither check begins at the key's beginning. If the key shares the prefix of an inner page, and goes to a
-   * child between two separators, it shares that prefix with all keys of the child.
+   * #known is the number of leading bytes that the key is known to share with everything in this subtree, which both
+   * comparisons skip. If the key has an inner page's prefix and descends into a child between two separators, it shares
+   * that prefix with all keys in the child.
    */
   #search(page: number, buffer: Uint8Array, start: number, end: number): number {
     const words = this.#words[page >>> PAGE_SHIFT]!;
@@ -300,8 +303,8 @@ export class KeyTree {
   }
 
   /**
-   * Finds the key's place among entries with equal heads, from `index` on, by their bytes. The key is known to share
-   * the page's prefix.
+   * Binary-searches the entries with equal heads, from `index` on, by their full bytes. The key is known to have the
+   * page's common prefix.
    */
   #searchTies(page: number, index: number, buffer: Uint8Array, start: number, end: number): number {
     const skip = this.#read(page, SKIP);
@@ -326,7 +329,7 @@ export class KeyTree {
 
   // Inserting.
 
-  /** Inserts a slot into the leaf at the place of the last search, splitting the leaf if it is full. */
+  /** Inserts a slot into the leaf at the position of the last search, splitting the leaf if it is full. */
   #insert(level: number, slot: number): void {
     const page = this.#pathPages[level]!;
     const index = this.#pathIndexes[level]!;
@@ -339,7 +342,7 @@ export class KeyTree {
     const isAfterLast = page === this.#lastPage && index === this.#lastIndex + 1;
     const isAtEnd = index === LEAF_MAX && this.#read(page, NEXT) === NONE;
     const right = this.#splitLeaf(page, isAfterLast || isAtEnd ? index : LEAF_MAX / 2);
-    // A key between the halves goes left, unless left is full because a run is leaving it behind.
+    // A key at the split point goes into the left page, unless an ascending-order split has left that page full.
     const leftCount = this.#read(page, COUNT);
     const goesLeft = index < leftCount || (index === leftCount && leftCount < LEAF_MAX);
     const target = goesLeft ? page : right;
@@ -356,7 +359,7 @@ export class KeyTree {
     this.#insertChild(level - 1, page, separator, right);
   }
 
-  /** Moves the entries from `index` on to a new page to the right; `index` may be the count. */
+  /** Moves the entries from `index` on into a new right sibling and returns it. `index` may equal the entry count. */
   #splitLeaf(page: number, index: number): number {
     const right = this.#allocatePage();
     this.#moveEntries(page, index, right);
@@ -368,7 +371,7 @@ export class KeyTree {
     return right;
   }
 
-  /** Adds `right` as a child next to `left`, which was split. `left` is the child on `level` of the path. */
+  /** Inserts `right` after `left`, the page that was just split, into their parent at `level` of the search path. */
   #insertChild(level: number, left: number, separator: number, right: number): void {
     if (level < 0) {
       const root = this.#allocatePage();
@@ -390,7 +393,7 @@ export class KeyTree {
     const sibling = this.#allocatePage();
     let raised = separator;
     if (index === count) {
-      // Ascending: the full page stays full, the new one starts with the new child alone.
+      // Ascending inserts: keep this page full, and start the new page with only the new child.
       this.#write(sibling, CHILDREN, right);
     } else {
       const middle = SEPARATOR_MAX >>> 1;
@@ -438,7 +441,7 @@ export class KeyTree {
     const headsAt = (page & PAGE_MASK) * PAGE_DOUBLES + HEADS_AT;
     const count = words[wordsAt + COUNT]!;
     const skip = words[wordsAt + SKIP]!;
-    // The prefix of a page with one key is that key; each further key shortens it to what they share.
+    // A page with one key has that whole key as its common prefix. Each further key can only shorten the prefix.
     const length = this.#slab.length(ref);
     const shared = count === 0 ? length : this.#sharedWithFirst(words[wordsAt + REFS]!, ref, skip);
     if (count === 0) words[wordsAt + SKIP] = length;
@@ -468,16 +471,16 @@ export class KeyTree {
     words[wordsAt + COUNT] = count - 1;
   }
 
-  /** The shortest key greater than left's and not greater than right's, in a block of its own. */
+  /** Allocates the separator for two adjacent keys: the shortest key that is > left and <= right. */
   #separatorBetween(left: number, right: number): number {
     const length = this.#slab.sharedPrefixOf(left, right) + 1;
     const start = this.#slab.startOf(right);
     return this.#slab.allocate(this.#slab.bytesOf(right), start, start + length, NONE);
   }
 
-  // The shared prefix.
+  // Common prefix of a page.
 
-  /** Raises the page's skip to what its first and last key share, if that is worth reading all its keys. */
+  /** Extends the page's common prefix to that of its first and last key, if the gain is worth reading all its keys. */
   #extendPrefix(page: number): void {
     const count = this.#read(page, COUNT);
     if (count < 2) return;
@@ -494,8 +497,8 @@ export class KeyTree {
   // Removing.
 
   /**
-   * Merges the leaf at the end of the path, which is nearly empty, with a neighbour under the same parent if both
-   * together leave room.
+   * Merges the underfull leaf at the end of the search path with a sibling, if together they fill at most three
+   * quarters of a page.
    */
   #mergeLeaf(level: number): void {
     if (level === 0) return;
@@ -522,7 +525,10 @@ export class KeyTree {
     }
   }
 
-  /** Moves all of `right` to the end of `left`; right stays in the tree, without keys and unlinked. */
+  /**
+   * Appends all keys of `right` to `left` and unlinks `right` from the leaf list. The caller removes it from its
+   * parent.
+   */
   #joinLeaves(left: number, right: number): void {
     const leftCount = this.#read(left, COUNT);
     const rightCount = this.#read(right, COUNT);
@@ -532,7 +538,7 @@ export class KeyTree {
     this.#unlinkLeaf(right);
   }
 
-  /** Sets skip and all heads anew from the page's first and last entry. */
+  /** Recomputes the page's common prefix from its first and last entry, and all its heads. */
   #shareSkip(page: number): void {
     const count = this.#read(page, COUNT);
     const last = this.#read(page, REFS + Math.max(0, count - 1));
@@ -546,7 +552,7 @@ export class KeyTree {
     if (previous !== NONE) this.#write(previous, NEXT, next);
   }
 
-  /** Frees the page at `level` that the parent's path index points at, and takes it out of the parent. */
+  /** Frees the page at `level` that the parent's path index selects, and removes it from the parent. */
   #removeChild(level: number): void {
     if (level === 0) {
       this.#freePage(this.#root);
@@ -559,12 +565,12 @@ export class KeyTree {
     this.#freePage(this.#read(parent, CHILDREN + index));
     const count = this.#read(parent, COUNT);
     if (count === 0) {
-      this.#removeChild(level - 1); // it was the only child
+      this.#removeChild(level - 1); // the freed page was the parent's only child
       return;
     }
     const at = (parent & PAGE_MASK) * PAGE_WORDS + CHILDREN;
     this.#words[parent >>> PAGE_SHIFT]!.copyWithin(at + index, at + index + 1, at + count + 1);
-    // A neighbour takes over the range: the left one up to the next separator, or for the first child the right one.
+    // The left sibling inherits the removed child's key range; for the first child, the right sibling does.
     const separatorIndex = Math.max(0, index - 1);
     this.#slab.free(this.#read(parent, REFS + separatorIndex));
     this.#removeEntry(parent, separatorIndex);
@@ -596,7 +602,7 @@ export class KeyTree {
     }
   }
 
-  /** Moves right's children to the end of left, a copy of the parent's separator between them. */
+  /** Appends the children of `right` to `left`, with a copy of the parent's separator between the two groups. */
   #joinInner(left: number, right: number, parent: number, separatorIndex: number): void {
     const separator = this.#read(parent, REFS + separatorIndex);
     const start = this.#slab.startOf(separator);

@@ -1,13 +1,13 @@
 /**
- * The most that the key index can hold, and the error for more. The limits follow from the packed layouts in
- * key-slab.ts and revision-nodes.ts. Nothing that can be in the log exceeds them: an entry that cannot be applied would
- * end every member, at each start.
+ * Capacity limits of the key index, and the error for exceeding them. The limits follow from the packed layouts in
+ * key-slab.ts and revision-nodes.ts. No Raft entry can exceed them, which matters because an entry that cannot be
+ * applied would crash every member on every start.
  */
 
-/** "No slot", "no node", "no page": the one 32-bit number that never names anything. */
+/** The null value for slots, nodes and pages: the one 32-bit number that is never a valid ID. */
 export const NONE = 0xffff_ffff;
 
-/** The longest key. The log takes entries of 512 MiB, and nearly all of one may be a key. */
+/** The maximum key length. A Raft entry may be 512 MiB, and a key may take up nearly all of it. */
 export const KEY_BYTES_MAX: number = 512 * 1024 * 1024;
 
 /** The largest revision that is exact in a double. */
@@ -17,9 +17,9 @@ export const REVISION_MAX: number = Number.MAX_SAFE_INTEGER;
 export const VERSION_MAX: number = 2 ** 43 - 1;
 
 /**
- * The key index cannot hold more. A key that is too long is refused before anything has changed. The other limits, 32
- * GiB of keys and 2^32 revisions, are as good as those of memory: the index may be half changed, and the caller treats
- * the error as it treats being out of memory.
+ * The key index has reached a limit. An oversized key is rejected before anything changes. The other limits (32 GiB of
+ * keys, 2^32 revisions) are equivalent to running out of memory: the index may be partly modified, and the caller
+ * handles the error like an out-of-memory error.
  */
 export class KeyIndexLimitError extends Error {
   readonly kind = "KeyIndexLimit";

@@ -1,32 +1,30 @@
 /**
- * Remembers which node of each key is visible at an old revision that is read again and again while the keys go on
- * changing. A client that lists a range in pages reads all pages at the revision of the first, and each page counts the
- * whole range. The way back along a key's chain is walked once, and costs the next pages nothing, however much is
- * written meanwhile.
+ * Caches which node of each key is visible at an old revision that is read repeatedly while the keys keep changing. A
+ * paginated list reads all pages at the revision of the first page, and each page counts the whole range. With this
+ * cache each key's revision chain is traversed once, so later pages cost the same however much is written meanwhile.
  *
- *     at 900     key a ─▶ node 17     key b ─▶ none     key c ─▶ (few changes since: not noted)
+ *     at 900     key a ─▶ node 17     key b ─▶ none     key c ─▶ (few changes since: not cached)
  *     at 1200    key a ─▶ node 21     …
  *
- * A read at a new revision starts from what is known of the next newer one.
+ * A read at an uncached revision starts from the cached node of the next newer revision.
  *
- * Invariant: what is noted stays true for as long as the revision can be read, whatever is written or compacted,
- * because no compaction removes what can be read. Only a tombstone from before the revision may be removed: it counts
- * as none.
+ * Invariant: a cached node stays correct while its revision is readable, because compaction never removes readable
+ * data. Compaction may remove a tombstone older than the revision, so such a tombstone is cached as NONE.
  */
 import type { KeySlab } from "./key-slab.ts";
 import { NONE } from "./limits.ts";
 import type { RevisionNodes } from "./revision-nodes.ts";
 
-/** Nothing was noted for the key. */
+/** Returned for a key that has no cached node. */
 export const UNKNOWN = -1;
 
 /**
- * Notes a node for some of the keys, in 4 bytes a key. Memory is taken for one chunk of the slab at a time, when the
- * first of its keys is noted.
+ * A sparse map from key slots to nodes, at 4 bytes per key. Memory is allocated per slab chunk, when the first key in
+ * that chunk is set.
  */
 export class SlotNodes {
   readonly #slab: KeySlab;
-  /** By chunk and block of the slab: the node plus 1, NONE for none, 0 for nothing noted. */
+  /** Indexed by slab chunk and block. Each value is node + 1, NONE for "no node", or 0 for "not set". */
   readonly #found: (Uint32Array | undefined)[] = [];
   #memoryBytes = 0;
 
@@ -38,7 +36,7 @@ export class SlotNodes {
     return this.#memoryBytes;
   }
 
-  /** What was noted for the key: a node, NONE, or UNKNOWN. */
+  /** Returns the value stored for the key: a node, NONE, or UNKNOWN if none was stored. */
   get(slot: number): number {
     const slab = this.#slab;
     const found = this.#found[slab.chunkOf(slot)]?.[slab.blockOf(slot)] ?? 0;
@@ -46,8 +44,8 @@ export class SlotNodes {
   }
 
   /**
-   * Notes a node, or NONE, for the key. If the slab has reused the chunk with smaller blocks since, some of its keys
-   * have no place here and stay unknown.
+   * Stores a node, or NONE, for the key. If the slab has reused the chunk with smaller blocks since the array was
+   * allocated, some keys fall outside the array and stay UNKNOWN.
    */
   set(slot: number, node: number): void {
     const slab = this.#slab;
@@ -62,27 +60,26 @@ export class SlotNodes {
   }
 }
 
-/** The budget of a caller that looks at many keys, and the place where it ran out. */
+/** The work budget for traversing revision chains, and the resume point if the budget runs out. */
 export interface ChainWalk {
   /**
-   * What is left, in keys looked at. Each revision gone back over costs {@link STEP_COST}; when nothing is left the
-   * search ends.
+   * The remaining budget, in key visits. Each revision traversed costs {@link STEP_COST}, and the search pauses at 0.
    */
   left: number;
   /**
-   * NONE unless the last search ran out of budget. Then the next one must be for the same key, and goes on from this
-   * node.
+   * The node at which the last search ran out of budget, or NONE. If set, the next search must be for the same key, and
+   * resumes at this node.
    */
   reached: number;
 }
 
-/** The cost of going back over one revision, in keys looked at: it may lie anywhere in memory. */
+/** The cost of traversing one revision, in key visits. It is above 1 because each node may be a CPU cache miss. */
 export const STEP_COST = 2;
 
-/** Keys that have changed fewer times since are not noted. */
+/** A key is cached only if the lookup had to traverse at least this many revisions. */
 const CACHED_STEPS_MIN = 4;
 
-/** Most revisions to remember: several lists may be read at the same time, each at its revision. */
+/** The maximum number of cached revisions. Several paginated lists may run concurrently, each at its own revision. */
 const REVISIONS_MAX = 16;
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -94,11 +91,11 @@ interface CachedRevision {
 export class OldRevisionCache {
   readonly #slab: KeySlab;
   readonly #nodes: RevisionNodes;
-  /** Sorted by use: the revision read last comes last. */
+  /** The cached revisions in LRU order, most recently used last. */
   #revisions: CachedRevision[] = [];
-  /** The nodes found for the revision that was read last. */
+  /** The cache of the most recently read revision. */
   #current: CachedRevision | null = null;
-  /** The nodes found for the next newer revision that was read. */
+  /** The cache of the closest revision newer than #current, if there is one. */
   #newer: CachedRevision | null = null;
 
   constructor(slab: KeySlab, nodes: RevisionNodes) {
@@ -111,8 +108,9 @@ export class OldRevisionCache {
   }
 
   /**
-   * Finds the newest node with main <= revision of the key whose chain begins with `newest`, which must be newer. NONE
-   * if there is none, if it is a tombstone from before the revision, or if the budget of `walk` ran out.
+   * Returns the key's newest node with main <= revision. `newest` is the head of the key's chain and must be newer than
+   * `revision`. Returns NONE if there is no such node, if it is a tombstone older than `revision`, or if `walk` ran out
+   * of budget.
    */
   find(slot: number, newest: number, revision: number, walk: ChainWalk): number {
     if (this.#current?.revision !== revision) this.#selectRevision(revision);
@@ -144,7 +142,7 @@ export class OldRevisionCache {
     return node;
   }
 
-  /** Forgets revisions below `revision`, which can no longer be read. */
+  /** Evicts the cached revisions below `revision`, which are compacted and cannot be read. */
   evictBefore(revision: number): void {
     this.#revisions = this.#revisions.filter((known) => known.revision >= revision);
     this.#current = null;
@@ -166,12 +164,12 @@ export class OldRevisionCache {
 
   #cacheNode(slot: number, node: number): void {
     const { nodes } = this.#current!;
-    // A revision is remembered, perhaps in place of another, only once there is something to note.
+    // Add a revision to the LRU list, possibly evicting another, only once it has a node to cache.
     if (nodes.memoryBytes === 0) this.#touch(this.#current!);
     nodes.set(slot, node);
   }
 
-  /** Remembers a revision as the one used last. */
+  /** Marks a revision as most recently used, evicting others to stay within the limits. */
   #touch(known: CachedRevision): void {
     const at = this.#revisions.indexOf(known);
     if (at >= 0) this.#revisions.splice(at, 1);
@@ -181,23 +179,23 @@ export class OldRevisionCache {
 }
 
 /**
- * Decides what a compaction keeps: of each key the newest change up to the compaction's revision, and all later ones,
- * except that
- *  - a tombstone older than the revision is not kept; if it is the key's newest change, the key goes with it;
- *  - a tombstone *at* the revision is kept, so that a watch from there still sees the deletion (and whatever the same
- *    transaction did to the key after it).
+ * Decides which changes a compaction keeps: for each key, the newest change up to the compaction revision and all later
+ * changes, with two special cases:
+ * - A tombstone older than the revision is dropped. If it is the key's newest change, the key is removed.
+ * - A tombstone *at* the revision is kept, along with the key's later changes in that transaction, so that a watch from
+ *   that revision still sees the deletion.
  *
- * Answers for one revision and for many changes of the same keys, in any order. The place where a key's chain reaches
- * the revision is looked for once, however much has been written since, and remembered in 4 bytes for each key.
- * Meanwhile keys may be written, at newer revisions only, but nothing may be removed from the index.
+ * A filter serves one compaction revision and may be queried in any order. Each key's chain is searched once and the
+ * result is cached, at 4 bytes per key. While the filter is in use, keys may be written at newer revisions, but nothing
+ * may be removed from the index.
  */
 export class CompactionFilter {
   readonly #slab: KeySlab;
   readonly #nodes: RevisionNodes;
   readonly #revision: number;
-  /** For each key the newest node with main <= revision. */
+  /** Caches each key's newest node with main <= revision. */
   readonly #found: SlotNodes;
-  /** Nodes passed so far, for callers with a budget. */
+  /** The number of nodes traversed so far, for callers with a work budget. */
   walked = 0;
 
   constructor(slab: KeySlab, nodes: RevisionNodes, revision: number) {
@@ -207,7 +205,7 @@ export class CompactionFilter {
     this.#found = new SlotNodes(slab);
   }
 
-  /** Whether the key's change (main, sub) is kept; main <= revision. */
+  /** True if the compaction keeps the key's change (main, sub). Requires main <= revision. */
   keeps(slot: number, main: number, sub: number): boolean {
     const nodes = this.#nodes;
     const newest = this.#newest(slot);
@@ -231,13 +229,13 @@ export class CompactionFilter {
 }
 
 /**
- * The oldest node that is kept together with `newest`, which is a key's newest node with main <= revision, if that is
- * kept at all.
+ * Returns the oldest node of a key that a compaction at `revision` keeps, assuming that it keeps `newest`, the key's
+ * newest node with main <= revision.
  */
 export function oldestKept(nodes: RevisionNodes, newest: number, revision: number): number {
   let keep = newest;
   if (nodes.main(newest) < revision) return keep;
-  // A transaction may delete a key and put it again: then the delete is the oldest change at this revision to keep.
+  // A transaction may delete a key and then put it again. In that case the delete is the oldest change to keep.
   for (let node = nodes.older(newest); node !== NONE && nodes.main(node) === revision; node = nodes.older(node)) {
     if (nodes.isTombstone(node)) keep = node;
   }

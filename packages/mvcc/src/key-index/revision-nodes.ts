@@ -1,6 +1,6 @@
 /**
- * The revisions of all keys, one node for each, outside the JavaScript heap. KeyIndex chains a key's nodes from newest
- * to oldest.
+ * The revisions of all keys, one node per revision, stored outside the JavaScript heap. KeyIndex links each key's nodes
+ * into a chain from newest to oldest.
  *
  *   node, ten 32-bit words
  *     0  main revision, low 32 bits
@@ -8,27 +8,25 @@
  *     2  create revision, low 32 bits
  *     3  create revision, high 21 bits | flags above them
  *     4  version, low 32 bits
- *     5  position, low 32 bits            position: where the record is held in memory, −1 = only on disk
+ *     5  position, low 32 bits            position: offset in the record buffer, −1 = only on disk
  *     6  position, high 32 bits
  *     7  sub revision
- *     8  the older node of the same key, or NONE; in a free node, the next free one
+ *     8  the older node of the same key, or NONE; in a free node, the next free node
  *     9  size of the record in bytes
  *
- * Every node has its own create revision and version (both 0 in a tombstone). That costs 16 bytes for each revision
- * after a key's first, but an old revision is answered from one node, whatever compaction has removed around it.
+ * Every node stores its own create revision and version (both 0 in a tombstone). That costs 16 bytes for each revision
+ * after a key's first, but a read at an old revision needs only one node, whatever compaction has removed around it.
  *
- * The ids of leases are cached beside the nodes, so that a range with keys_only reads no records. That costs 8 bytes for each
- * node of a chunk in which some node has a lease. Checkpoints do not have the ids.
+ * Lease IDs are cached in parallel arrays, so that a keys_only range reads no records. That costs 8 bytes per node in
+ * every chunk where some node has a lease. Checkpoints do not include lease IDs.
  */
 import { assert } from "@quorate/platform";
 import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
 import { KeyIndexLimitError, NONE, REVISION_MAX, VERSION_MAX } from "./limits.ts";
 
-/**
- * A growing list of nodes or slots in one array, so that a range's answer is collected without an object for each key.
- */
+/** A growable typed array of nodes or slots, which collects a range's result without allocating an object per key. */
 export class NodeList {
-  /** Entries at and beyond `length` mean nothing. Replaced when it grows. */
+  /** The backing array, replaced on growth. Entries from `length` on are unused. */
   nodes: Uint32Array;
   length = 0;
 
@@ -36,7 +34,7 @@ export class NodeList {
     this.nodes = new Uint32Array(Math.max(1, capacity));
   }
 
-  /** A list of the first `length` of `nodes`. The array belongs to the list from now on. */
+  /** Wraps the first `length` entries of `nodes`. The list takes ownership of the array. */
   static of(nodes: Uint32Array, length: number): NodeList {
     const list = new NodeList(1);
     list.nodes = nodes;
@@ -62,12 +60,12 @@ export class NodeList {
 }
 
 /**
- * Longer arrays grow sixteenfold, so that no growth copies more than a few MiB; the system provides memory only when it
- * is written.
+ * Arrays double up to this length and then grow sixteenfold, so that no growth copies more than a few MiB. The OS
+ * commits the memory only when it is written.
  */
 const DOUBLED_MAX = 1 << 16;
 
-/** The next capacity for an array that is full at `length`. */
+/** Returns the next capacity for an array that is full at `length`. */
 export function grownCapacity(length: number): number {
   return length < DOUBLED_MAX ? length * 2 : length * 16;
 }
@@ -85,12 +83,12 @@ export const TOMBSTONE = 1;
 const HAS_LEASE = 2;
 const FREE = 4;
 
-/** Size of a node in a checkpoint, which leaves out its position and its link. */
+/** The size of a node in a checkpoint, which omits its position and its link to the older node. */
 export const SAVED_NODE_BYTES = 28;
 
 export class RevisionNodes {
   readonly #chunks: Uint32Array[] = [];
-  /** For each chunk the ids of its nodes' leases, 0 where none is cached; null until the first is. */
+  /** The cached lease IDs for each chunk of nodes, 0 where none is cached. A chunk's array is null until first used. */
   readonly #leaseChunks: (BigInt64Array | null)[] = [];
   #leaseChunkCount = 0;
   #firstFree: number = NONE;
@@ -98,7 +96,7 @@ export class RevisionNodes {
   #count = 0;
   #totalBytes = 0;
 
-  /** Nodes in use. */
+  /** The number of allocated nodes. */
   get count(): number {
     return this.#count;
   }
@@ -112,7 +110,7 @@ export class RevisionNodes {
     return (this.#chunks.length * NODE_WORDS * 4 + this.#leaseChunkCount * 8) * NODES_PER_CHUNK;
   }
 
-  /** Throws KeyIndexLimitError. */
+  /** Allocates a node and returns its ID. Throws KeyIndexLimitError. */
   allocate(
     older: number,
     main: number,
@@ -200,14 +198,15 @@ export class RevisionNodes {
   }
 
   /**
-   * What a node's record counts against the limits of space. A tombstone with nothing before it counts nothing. A compaction at its
-   * revision has left it, and none can remove it before the next write: if it could fill the history, that write would never come.
+   * Returns the size that a node's record counts against the space limits. A tombstone with no older node counts as 0:
+   * it was left by a compaction at its own revision and cannot be removed until the next write, so counting it could
+   * fill the history limit and block that write forever.
    */
   countedBytes(node: number): number {
     return this.isTombstone(node) && this.older(node) === NONE ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
   }
 
-  /** {@link countedBytes} of a put; 0 for a tombstone. */
+  /** Returns {@link countedBytes} for a put, and 0 for a tombstone. */
   putBytes(node: number): number {
     return this.isTombstone(node) ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
   }
@@ -220,7 +219,7 @@ export class RevisionNodes {
     return (this.#flags(node) & HAS_LEASE) !== 0;
   }
 
-  /** 0n if the node has no lease, or if its id is not cached. */
+  /** Returns the node's lease ID, or 0n if it has no lease or the ID is not cached. */
   cachedLease(node: number): bigint {
     return this.#leaseChunks[node >>> NODE_SHIFT]?.[node & NODE_MASK] ?? 0n;
   }
@@ -245,7 +244,9 @@ export class RevisionNodes {
     into.setUint32(at + 24, words[from + 9]!, true);
   }
 
-  /** Makes a node from what {@link save} wrote; its position is −1. Returns NONE if the flags are impossible. */
+  /**
+   * Creates a node, with position −1, from the bytes that {@link save} wrote. Returns NONE if the flags are invalid.
+   */
   load(from: DataView, at: number, older: number): number {
     const flags = from.getUint32(at + 12, true) >>> HIGH_BITS;
     if (flags > HAS_LEASE) return NONE;
@@ -272,7 +273,7 @@ export class RevisionNodes {
       this.#firstFree = this.older(node);
     } else {
       node = this.#freshCount;
-      // The last number is not used, because SlotNodes stores numbers plus 1.
+      // The highest node ID is unusable, because SlotNodes stores ID + 1.
       if (node === NONE - 1) throw new KeyIndexLimitError(`put: key index holds ${node} revisions, its limit`);
       if ((node & NODE_MASK) === 0) {
         this.#chunks.push(new Uint32Array(NODES_PER_CHUNK * NODE_WORDS));
@@ -285,12 +286,12 @@ export class RevisionNodes {
   }
 }
 
-/** The flags of a put's node. */
+/** Returns the node flags for a put. */
 export function leaseFlag(hasLease: boolean): number {
   return hasLease ? HAS_LEASE : 0;
 }
 
-/** The bits above the low 32 of a non-negative exact number. */
+/** Returns the bits above the low 32 of a non-negative safe integer. */
 function high(value: number): number {
   return Math.floor(value / TWO_32);
 }
@@ -298,24 +299,25 @@ function high(value: number): number {
 const SKIP_INTERVAL = 16;
 
 /**
- * Shortcuts into the revisions of keys that change all the time. A key's chain is linked from newest to oldest, so
- * looking far back costs a step for every revision since. A caller that does so again and again, such as a watcher that
- * asks for the previous values of a counter from its beginning, would hold up the turn for seconds. KeyIndex uses these
- * when a walk gets long.
+ * A skip index for the revision chains of frequently updated keys. A chain is linked from newest to oldest, so reading
+ * an old revision costs one step per later revision. Doing that repeatedly, as a watcher with prev_kv does when it
+ * replays a counter's whole history, would block the event loop for seconds. KeyIndex uses this index once a traversal
+ * gets long.
  *
- *   slot 7 ─▶ every 16th node, oldest to newest: [ 4, 31, 58, … ]      made at the first long walk, extended at later
- * ones
+ *   slot 7 ─▶ every 16th node, oldest to newest: [ 4, 31, 58, … ]
  *
- * Invariant: nodes that are neighbours in an array are 16 steps apart in the chain, and its end is no farther from the
- * first. It holds because chains only grow at their newest end, except in a compaction, which calls `invalidate` before it
- * removes a node.
+ * A key's array is built on its first long traversal and extended on later ones.
  *
- * Memory needs no limit of its own: the chain itself takes several times as much as its array.
+ * Invariant: adjacent nodes in an array are 16 steps apart in the chain, and the chain's oldest node is at most 16
+ * steps from the array's first. This holds because chains change only at their newest end, except in a compaction,
+ * which calls `invalidate` before it removes a node.
+ *
+ * No memory limit is needed, because a chain is several times larger than its array.
  */
 export class ChainSkipIndex {
   readonly #nodes: RevisionNodes;
   readonly #chains: Map<number, NodeList> = new Map();
-  /** Nodes passed to make arrays. */
+  /** The number of nodes traversed to build the arrays. */
   stepCount = 0;
 
   constructor(nodes: RevisionNodes) {
@@ -328,7 +330,9 @@ export class ChainSkipIndex {
     return total;
   }
 
-  /** The newest node with main <= revision of the slot's chain, which begins with `newest`; NONE if there is none. */
+  /**
+   * Returns the newest node with main <= revision in the slot's chain, whose head is `newest`; NONE if there is none.
+   */
   newestAtOrBefore(slot: number, newest: number, revision: number): number {
     const chain = this.#chainOf(slot, newest);
     const nodes = this.#nodes;
@@ -339,13 +343,13 @@ export class ChainSkipIndex {
       if (nodes.main(chain.nodes[middle]!) <= revision) low = middle + 1;
       else high = middle;
     }
-    // From the oldest node in the array that is too new, it is not far.
+    // Start at the oldest indexed node that is too new. The result is at most 16 steps further.
     let node = low === chain.length ? newest : chain.nodes[low]!;
     while (node !== NONE && nodes.main(node) > revision) node = nodes.older(node);
     return node;
   }
 
-  /** Must be called before a node is removed from the slot's chain. */
+  /** Discards the key's skip array. Must be called before a node is removed from the key's chain. */
   invalidate(slot: number): void {
     this.#chains.delete(slot);
   }

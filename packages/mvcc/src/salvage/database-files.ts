@@ -1,14 +1,14 @@
 /**
- * Reads the directory of a database that may be corrupt (storage/database-directory.ts), and changes nothing in it.
+ * Reads a possibly corrupt database directory (storage/database-directory.ts) without modifying it.
  *
  *     manifest   commit │ commit │ commit │ unreadable │ commit │ commit
  *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── rows of the tables
- *     records    those that the catalog names, less its holes     │  found without a catalog: {@link DatabaseFiles.foundRecords}
+ *     records    those in the catalog, except for its holes       │  found without a catalog: {@link DatabaseFiles.foundRecords}
  *
  * Invariants:
- *  - each record that is given has passed a checksum, so it is a true part of the history;
- *  - each record that lives in the database and is not given lies in one of {@link DatabaseFiles.holes}. If the manifest has lost its
- *    end, nothing tells whether the newest records are there.
+ * - Every record returned has passed its checksum, so it is a genuine part of the history.
+ * - Every live record that is not returned is in one of {@link DatabaseFiles.holes}. If the end of the manifest is
+ *   lost, there is no way to know whether the newest records are present.
  */
 import { type Corruption, type Disk, NO_BYTES } from "@quorate/platform";
 import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
@@ -23,22 +23,22 @@ import { type Commit, readManifestCommits } from "./manifest-reader.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
 import { type Report, RevisionFileReader } from "./revision-file-reader.ts";
 
-/** A database as it was at one commit. */
+/** The state of a database at one commit. */
 export interface DatabaseState {
-  /** The last entry whose effects it has, and that entry's term; both 0 if there is none. */
+  /** The index and term of the last applied Raft entry; both 0 if there is none. */
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   readonly revision: number;
   readonly tables: Tables;
-  /** Those that can be read, ascending. Each call reads the files again. */
+  /** Returns the readable records in ascending order. Each call reads the files again. */
   records(): Iterable<StoredRecord>;
 }
 
-/** Records that cannot be read. */
+/** A range of unreadable records. */
 export interface Hole extends RecordRange {
-  /** How many live there; null if the manifest does not tell. */
+  /** The number of live records in the range; null if the manifest does not record it. */
   readonly recordCount: number | null;
-  /** Keys as the corrupt bytes give them: some may be wrong, and some may be missing. */
+  /** The keys parsed from the corrupt bytes. Some may be wrong, and some may be missing. */
   readonly likelyKeys: readonly Uint8Array[];
 }
 
@@ -50,24 +50,27 @@ interface FoundFile {
 export class DatabaseFiles {
   readonly directory: string;
   readonly corruptions: Corruption[] = [];
-  /** Those that can be read, oldest first. */
+  /** The readable manifest commits, oldest first. */
   readonly commits: readonly Commit[];
   readonly isManifestComplete: boolean;
-  /** As of the last commit before the first that is lost. */
+  /** The state at the last commit before the first lost commit. */
   readonly state: DatabaseState;
-  /** Ascending. */
+  /** The unreadable record ranges, in ascending order. */
   readonly holes: Hole[] = [];
-  /** The newest revision that the files are known to have had. */
+  /** The newest revision that the files are known to have contained. */
   readonly revision: number;
-  /** Records of {@link state} that can be read. */
+  /** The number of readable records in {@link state}. */
   recordCount = 0;
   readonly #disk: Disk;
   readonly #catalog: Catalog;
   readonly #found: FoundFile[] = [];
-  /** {@link recordCount} when the last hole was added. */
+  /** The value of {@link recordCount} when the last hole was added. */
   #countAtLastHole = -1;
 
-  /** Reads all files once. Throws StorageVersionError for another release's format, and the disk's error for what is no loss of bytes. */
+  /**
+   * Reads all files once. Throws StorageVersionError for another release's format, and rethrows disk errors that do not
+   * indicate data loss.
+   */
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
     this.directory = directory;
@@ -86,7 +89,10 @@ export class DatabaseFiles {
     this.revision = manifest.isComplete ? this.state.revision : this.#findRecords();
   }
 
-  /** The last state that has no revision from `revision` on, if the manifest has it and all its records can still be read; else null. */
+  /**
+   * Returns the last state older than `revision`, or null if the manifest lacks that state or any of its records is
+   * unreadable.
+   */
   completeStateBefore(revision: number): DatabaseState | null {
     const end = this.commits.findIndex(
       ({ isAfterGap, files }) => isAfterGap || files.some(({ lastMain }) => lastMain >= revision),
@@ -98,7 +104,10 @@ export class DatabaseFiles {
     return this.#stateOf(catalog);
   }
 
-  /** The tables of `state`, which may be another database's, with the rows of the later commits here that can be read. */
+  /**
+   * Returns the tables of `state`, which may be from another database, updated with this database's later readable
+   * commits.
+   */
   tablesAfter(state: DatabaseState): Tables {
     const tables = new Tables(state.tables.toSection());
     let appliedIndex = 0;
@@ -109,14 +118,14 @@ export class DatabaseFiles {
     return tables;
   }
 
-  /** The last entry whose effects the files are known to have had. */
+  /** The index of the last Raft entry that is known to have been applied to these files. */
   get appliedIndex(): number {
     return appliedOf(this.tablesAfter(this.state)).appliedIndex;
   }
 
   /**
-   * Records in blocks that the catalog does not name; none if the manifest is complete. Ascending. Some may be of those that a
-   * compaction has dropped.
+   * Returns, in ascending order, the records in blocks that the catalog does not list. There are none if the manifest
+   * is complete. The result may include records that a compaction had dropped.
    */
   foundRecords(): Iterable<StoredRecord> {
     return joined(this.#found.map((file) => readable(this.#readFound(file))));
@@ -150,7 +159,7 @@ export class DatabaseFiles {
     for (const file of catalog.files) {
       const path = this.#pathOf(file.id);
       const fileReader = this.#disk.exists(path) ? this.#open(file.id, report) : null;
-      // A commit that is lost may have removed the file.
+      // If the manifest is incomplete, a missing file is not reported: a lost commit may have deleted it.
       if (fileReader === null && this.isManifestComplete)
         report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
       if (fileReader !== null && fileReader.sizeBytes < file.endOffset) {
@@ -167,7 +176,10 @@ export class DatabaseFiles {
     }
   }
 
-  /** Bytes between blocks may have held records, so they are a hole. Those at the end of a file may also be torn by a crash. */
+  /**
+   * Reads a file's uncataloged blocks. Gaps between blocks may have held records, so they are reported as holes.
+   * Trailing bytes are too, although they may only be a torn write.
+   */
   *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
     const fileReader = this.#open(id, ignore);
     const holeOf = (from: RecordPosition, until: RecordPosition): Hole => ({ from, until, ...UNKNOWN });
@@ -191,7 +203,10 @@ export class DatabaseFiles {
     }
   }
 
-  /** Looks for the blocks that the catalog does not name, adds one hole over all that may be missing among them, and returns the revision. */
+  /**
+   * Scans for blocks that the catalog does not list, adds one hole covering all records that may be missing among them,
+   * and returns the newest revision.
+   */
   #findRecords(): number {
     const names = this.#disk.exists(this.directory) ? this.#disk.readDirectory(this.directory) : [];
     const ids = names.filter(isRevisionFileName).map((name) => Number.parseInt(name, 16));
@@ -222,7 +237,7 @@ export class DatabaseFiles {
     for (const { main, sub, bytes } of this.foundRecords()) {
       if (main < start.main) continue;
       const follows = main === last.main ? sub === last.sub + 1 : main === last.main + 1 && sub === 0;
-      // An empty record raises the revision, after a restore.
+      // A gap before an empty record is expected: a restore writes that record to bump the revision.
       if (!follows && bytes.length > 0) miss(last.main < start.main ? start : positionAfter(last), { main, sub });
       last = { main, sub };
     }
@@ -232,7 +247,8 @@ export class DatabaseFiles {
     );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
-    // A file that was rewritten lacks what a compaction has dropped, and the last change of a transaction leaves no gap when it goes.
+    // A rewritten file lacks compacted records, and dropping the last change of a transaction leaves no detectable gap.
+    // So if any file was removed, the whole range counts as a hole.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
     const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);
@@ -241,7 +257,7 @@ export class DatabaseFiles {
     return revision;
   }
 
-  /** Joins neighbours, so that a missing file is one hole. */
+  /** Adds a hole, merging it with an adjacent one, so that a missing file becomes a single hole. */
   #addHole(hole: Hole): void {
     const last = this.holes.at(-1);
     const follows = last !== undefined && this.#countAtLastHole === this.recordCount;
@@ -258,7 +274,7 @@ export class DatabaseFiles {
 
 const UNKNOWN: Omit<Hole, "from" | "until"> = { recordCount: null, likelyKeys: [] };
 
-/** `fileReader` is null if the file is missing. */
+/** Yields a block's live records, and holes for the unreadable ones. `fileReader` is null if the file is missing. */
 function* readBlock(
   fileReader: RevisionFileReader | null,
   file: RevisionFile,

@@ -1,6 +1,7 @@
 /**
- * What the corrupt database of another member, a donor, tells about a corrupt one of the same history. Both have the same records at the
- * same positions, except that each has its own holes, may have compacted farther, and may end earlier.
+ * Uses another member's corrupt database (the donor) to fill holes in a corrupt database with the same history. Both
+ * contain the same records at the same revisions, except that each has its own holes, may be compacted further, and may
+ * end earlier.
  */
 import { comparePositions, type RecordPosition, type RecordRange } from "../backend/storage.ts";
 import { storedCompactions } from "../store/compactor.ts";
@@ -8,31 +9,40 @@ import type { DatabaseFiles, Hole } from "./database-files.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
 
 export class Donor {
-  /** The donor may have dropped records up to this revision. */
+  /** The donor may have compacted records up to this revision. */
   readonly compactedRevision: number;
-  /** Each record up to this revision that the donor has was its key's value at this revision. */
+  /**
+   * The donor's last finished compaction. Every donor record up to this revision was its key's current value at this
+   * revision.
+   */
   readonly settledRevision: number;
-  /** Where the donor tells nothing: its holes, and everything behind its end. Ascending. */
+  /**
+   * The ranges for which the donor has no data, in ascending order: its holes, and everything after its last revision.
+   */
   readonly unknown: readonly RecordRange[];
   readonly #files: DatabaseFiles;
   readonly #lastRevision: number;
 
-  /** Records behind `lastRevision`, the end of the database that is salvaged, are not used: its WAL makes them. */
+  /**
+   * `lastRevision` is the last revision of the database being salvaged. Later donor records are ignored, because
+   * replaying that member's WAL recreates them.
+   */
   constructor(files: DatabaseFiles, lastRevision: number) {
     const { scheduled, finished } = storedCompactions(files.state.tables);
     this.#files = files;
     this.#lastRevision = lastRevision;
     this.compactedRevision = scheduled;
     this.settledRevision = finished;
-    // Without the manifest's end the last transaction may be torn.
+    // If the end of the manifest is lost, the last transaction may be incomplete.
     const end = files.isManifestComplete ? files.revision : Math.max(files.state.revision, files.revision - 1);
-    // After a compaction behind `lastRevision`, a missing record may be one that a change which is not used here has replaced.
+    // If the donor was compacted beyond `lastRevision`, any missing record may have been superseded by a change that is
+    // ignored here, so all revisions count as unknown.
     const from = { main: scheduled > lastRevision ? 0 : end + 1, sub: 0 };
     const holes = files.holes.filter((hole) => comparePositions(hole.from, from) < 0);
     this.unknown = [...holes, { from, until: { main: Number.POSITIVE_INFINITY, sub: 0 } }];
   }
 
-  /** Ascending. */
+  /** Yields the donor's readable records in ascending order. */
   *records(): Generator<StoredRecord> {
     const { state } = this.#files;
     for (const record of joined([state.records(), this.#recordsAfter(state.revision)])) {
@@ -41,12 +51,12 @@ export class Donor {
     }
   }
 
-  /** Whether the donor has every record from `from` to the end of `lastRevision` that its compaction has not dropped. */
+  /** True if the donor has every uncompacted record from `from` through `lastRevision`. */
   hasAllRecords(from: RecordPosition, lastRevision: number): boolean {
     return !this.unknown.some((range) => range.from.main <= lastRevision && comparePositions(from, range.until) < 0);
   }
 
-  /** The parts of `holes` that this donor cannot fill. Ascending. */
+  /** Returns the parts of `holes` that this donor cannot fill, in ascending order. */
   remainderOf(holes: readonly Hole[]): Hole[] {
     return holes.flatMap((hole) =>
       this.unknown.flatMap((range): Hole[] => {

@@ -1,4 +1,4 @@
-/** Reads what is left of a corrupt database, and joins it with other copies. Begin with database-files.ts. */
+/** Reads what remains of a corrupt database and merges it with other copies. Start with database-files.ts. */
 export { Tables } from "../storage/metadata-tables.ts";
 export { DatabaseFiles, type DatabaseState, type Hole } from "./database-files.ts";
 export type { Commit } from "./manifest-reader.ts";

@@ -1,7 +1,8 @@
 /**
- * Reads whatever can be read of a manifest (storage/manifest.ts), and changes nothing. A commit's checksum depends on its offset, so the
- * commits behind an unreadable one can be found. They cannot be applied to a catalog, because each edit builds on the one before; but
- * their rows of the tables and their checksums of dictionaries stand by themselves.
+ * Reads the readable commits of a possibly corrupt manifest (storage/manifest.ts) without modifying it. A commit's
+ * checksum includes its offset, so commits after an unreadable one can still be found. They cannot be applied to a
+ * catalog, because each edit builds on the previous one, but their table rows and dictionary checksums are usable
+ * independently.
  */
 
 import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";
@@ -10,15 +11,15 @@ import { CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts
 import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, withFile } from "../storage/manifest.ts";
 
 export interface Commit {
-  /** In the manifest. */
+  /** The commit's byte offset in the manifest. */
   readonly offset: number;
   readonly edit: Uint8Array;
-  /** An earlier commit cannot be read. */
+  /** True if an earlier commit is unreadable. */
   readonly isAfterGap: boolean;
   readonly removedFileIds: readonly number[];
-  /** The files that it adds or changes, as they are after it. */
+  /** The files that the commit adds or changes, in their state after the commit. */
   readonly files: readonly CommittedFile[];
-  /** The rows that it changes (storage/metadata-tables.ts). */
+  /** The encoded table rows that the commit changes (storage/metadata-tables.ts). */
   readonly section: Uint8Array;
 }
 
@@ -32,12 +33,12 @@ export interface CommittedFile {
 
 export interface ManifestReadResult {
   readonly commits: readonly Commit[];
-  /** No commit is lost. */
+  /** True if no commit is lost. */
   readonly isComplete: boolean;
   readonly corruptions: readonly Corruption[];
 }
 
-/** Throws the disk's error for what is not a loss of bytes. */
+/** Reads the manifest's commits and reports its corruption. Rethrows disk errors that do not indicate data loss. */
 export function readManifestCommits(disk: Disk, directory: string): ManifestReadResult {
   const path = `${directory}/${MANIFEST}`;
   const corruptions: Corruption[] = [];
@@ -57,7 +58,7 @@ export function readManifestCommits(disk: Disk, directory: string): ManifestRead
   let at = HEAD_BYTES;
   while (at < bytes.length) {
     let end = intactEnd(bytes, at);
-    // What lies beyond the confirmed end may be torn by a crash, and was never reported as committed.
+    // A bad commit after the confirmed end may be a torn write from a crash, and was never acknowledged.
     if (end < 0 && at >= confirmedEnd) break;
     if (end < 0) {
       end = correctedEnd(bytes, at);
@@ -80,7 +81,7 @@ export function readManifestCommits(disk: Disk, directory: string): ManifestRead
   return { commits, isComplete, corruptions };
 }
 
-/** Where the commit at `at` ends; -1 if there is none that passes its checksum. */
+/** Returns the end offset of the commit at `at`, or -1 if no commit there passes its checksum. */
 function intactEnd(bytes: Buffer, at: number): number {
   const end = statedEnd(bytes, at);
   return end >= 0 && isIntact(bytes.subarray(at, end), 0, at) ? end : -1;
@@ -92,7 +93,7 @@ function statedEnd(bytes: Buffer, at: number): number {
   return length > 0 && end <= bytes.length ? end : -1;
 }
 
-/** {@link intactEnd} after one flipped bit was corrected in `bytes`. */
+/** Like {@link intactEnd}, but first tries to correct a single flipped bit in `bytes`, in place. */
 function correctedEnd(bytes: Buffer, at: number): number {
   if (at + LENGTH_BYTES > bytes.length) return -1;
   const length = bytes.readUInt32LE(at);
@@ -105,7 +106,7 @@ function correctedEnd(bytes: Buffer, at: number): number {
   return end >= 0 && correctFlippedBit(bytes.subarray(at, end), 0, at) ? end : -1;
 }
 
-/** The format is that of storage/file-catalog.ts and storage/revision-file.ts. */
+/** Parses a catalog edit, in the format defined by storage/file-catalog.ts and storage/revision-file.ts. */
 function commitOf(edit: Uint8Array, offset: number, isAfterGap: boolean): Commit {
   const reader = new Reader();
   reader.reset(edit, 0, edit.length);

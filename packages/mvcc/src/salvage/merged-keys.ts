@@ -1,17 +1,18 @@
 /**
- * Decides what each key of a corrupt database is worth, from its readable records and from what else is known:
+ * Determines the best recoverable value for each key of a corrupt database, from its readable records and these other
+ * sources:
  *
- *     a complete state   a backup, or what the WAL has made of one: all keys with their values, as of its revision
- *     the checkpoint     of the key index: all keys without their values, as of its revision
- *     a donor            another member's corrupt database (donor-database.ts): the records outside its own holes
+ *     a complete state   a backup, possibly with the WAL replayed on it: all keys and values at its revision
+ *     the checkpoint     of the key index: all keys, without values, at its revision
+ *     a donor            another member's corrupt database (donor-database.ts): the records outside its holes
  *
- * Each key gets its newest change that any of them has. A rescue compacts the history, so older changes are left out. The newest of
- * the first two names everything in the holes up to its revision. What later holes have is unknown unless a donor has it, and is reported
- * as such.
+ * Each key gets the newest change found in any source. `cluster rescue` compacts the history, so older changes are
+ * omitted. The newest complete state or checkpoint identifies all keys in the holes up to its revision. The contents of
+ * later holes are unknown unless a donor has them, and are reported as unknown.
  *
  * Invariants:
- *  - each record of the result was once the key's value;
- *  - a key that differs from what it was in the database is in `losses`, or one of `unnamed` says that it may.
+ * - Every record in the result was its key's value at some revision.
+ * - Every key that differs from the original database is in `losses`, or is covered by an entry in `unnamed`.
  */
 import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/platform";
 import {
@@ -30,20 +31,23 @@ import type { DatabaseFiles, DatabaseState, Hole } from "./database-files.ts";
 import { Donor } from "./donor-database.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
 
-/** What is wrong with one key. Keys are latin1 text here, one character for each byte. */
+/** Describes the data loss for one key. Keys in this module are latin1 strings, one character per byte. */
 export type KeyLoss =
-  /** The value written at `revision` is lost. The key has that of `olderRevision`; 0: it is missing. */
+  /**
+   * The value written at `revision` is lost. The key has the value from `olderRevision` instead, or is missing if that
+   * is 0.
+   */
   | { readonly kind: "value"; readonly revision: number; readonly olderRevision: number }
-  /** The key has the value written at `revision`, and may have been deleted since. */
+  /** The key has the value written at `revision`, but a later deletion may have been lost. */
   | { readonly kind: "deletion"; readonly revision: number };
 
-/** Lost changes whose keys nothing names. */
+/** A range of lost changes whose keys are unknown. */
 export interface UnnamedLoss extends RevisionRange {
-  /** Null if it is not known, and may be 0. */
+  /** The number of lost records. Null if it is unknown, in which case it may be 0. */
   readonly recordCount: number | null;
-  /** Keys may have an older value than they should, or be back after their deletion. Otherwise keys can only be missing. */
+  /** True if keys may have stale values or reappear after their deletion. If false, keys can only be missing. */
   readonly mayHideChanges: boolean;
-  /** See {@link Hole.likelyKeys}; without those that were written again later. */
+  /** The keys from {@link Hole.likelyKeys}, excluding those that were written again later. */
   readonly likelyKeys: readonly string[];
 }
 
@@ -51,25 +55,27 @@ export interface MergedKeys {
   readonly revision: number;
   readonly losses: ReadonlyMap<string, KeyLoss>;
   readonly unnamed: readonly UnnamedLoss[];
-  /** Whether the key may be otherwise than {@link records} has it, or lacks it. */
+  /** True if the key's value, or its absence, in {@link records} may be wrong. */
   isDoubtful(key: string): boolean;
-  /** One for each key, ascending, and an empty one at {@link revision} if no key has that. */
+  /**
+   * Returns one record per key in revision order, plus an empty record at {@link revision} if no key has that revision.
+   */
   records(): Iterable<StoredRecord>;
 }
 
 interface KeyState {
-  /** Its newest change. */
+  /** The revision of the key's newest known change. */
   newest: RecordPosition;
   isTombstone: boolean;
-  /** Whether that change is one of those that the catalog has as living. */
+  /** True if the catalog lists that change as a live record. */
   isCataloged: boolean;
-  /** The newest put whose bytes can be read; null if there is none, or the key was deleted since. */
+  /** The revision of the newest readable put; null if there is none or the key was deleted since. */
   value: RecordPosition | null;
-  /** The newest complete state or checkpoint has the key. */
+  /** True if the key is in the newest complete state or checkpoint. */
   isListed: boolean;
 }
 
-/** Null if there is no checkpoint, or if it is corrupt, which `report` hears. */
+/** Reads a key index checkpoint. Returns null if it is missing or corrupt, and calls `report` if it is corrupt. */
 export function readIndexCheckpoint(
   disk: Disk,
   path: string,
@@ -90,14 +96,14 @@ export function readIndexCheckpoint(
   }
 }
 
-/** `states` and `donorFiles` must be of the same history as `files`. Holds all keys in memory. */
+/** Merges all sources, holding every key in memory. `states` and `donorFiles` must have the same history as `files`. */
 export function mergeKeys(
   files: DatabaseFiles,
   states: readonly DatabaseState[],
   index: Checkpoint | null,
   donorFiles: readonly DatabaseFiles[] = [],
 ): MergedKeys {
-  // A checkpoint that is ahead of a complete manifest is none of this database.
+  // A checkpoint that is newer than a complete manifest belongs to a different database.
   const checkpoint = index !== null && (!files.isManifestComplete || index.lastMain <= files.revision) ? index : null;
   const listedRevision = Math.max(0, checkpoint?.lastMain ?? 0, ...states.map(({ revision }) => revision));
   const revision = Math.max(files.revision, listedRevision);
@@ -120,7 +126,8 @@ export function mergeKeys(
     const isBeyondCatalog = newest.main > files.state.revision;
     const isCompacted = !state.isCataloged && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
-    // A donor's compaction has dropped this record, so a later change exists. Unless a hole hides it, that was a deletion.
+    // If a donor compacted this record away, the key has a later change. That change was a deletion, unless it is in a
+    // hole.
     const dropper = donorKeys.find(
       ({ donor, heldKeys }) =>
         newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.hasAllRecords(newest, newest.main),
@@ -133,7 +140,8 @@ export function mergeKeys(
     } else if (dropper !== undefined) {
       losses.set(key, { kind: "deletion", revision: newest.main });
     } else if (!state.isCataloged && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
-      // A compaction removes a deleted key without a trace, and the hole cannot show whether this record was dropped.
+      // Compaction removes a deleted key entirely, and this record is in a hole, so it may have been deleted and
+      // compacted.
       const isKnownToLive = donorKeys.some(({ donor, heldKeys }) => {
         const main = Math.max(newest.main, donor.settledRevision + 1);
         return heldKeys.has(key) && (main > scheduled || donor.hasAllRecords({ main, sub: 0 }, scheduled));
@@ -154,7 +162,7 @@ export function mergeKeys(
     };
     const likelyKeys = [...new Set(hole.likelyKeys.map(textOf))].filter(isLost);
     const recordCount = first > listedRevision ? hole.recordCount : null;
-    // Up to a finished compaction each key has one record, so none is left that a lost one would have replaced.
+    // Up to a finished compaction each key has only one record, so a lost record there cannot expose an older value.
     return [
       { first: Math.max(first, listedRevision + 1), last, recordCount, mayHideChanges: last > finished, likelyKeys },
     ];
@@ -201,7 +209,7 @@ class KeyStates {
     }
   }
 
-  /** The keys whose newest change is one of `records`, which have been added. */
+  /** Returns the keys whose newest change is in `records`. The records must have been added already. */
   newestAmong(records: Iterable<StoredRecord>): Set<string> {
     const keys = new Set<string>();
     for (const record of records) {
@@ -212,7 +220,7 @@ class KeyStates {
     return keys;
   }
 
-  /** Comes after all records. */
+  /** Adds the keys of an index checkpoint. Must be called after all records are added. */
   addCheckpoint({ index }: Checkpoint, isListed: boolean): void {
     index.walk(NO_BYTES, null, {
       visit: (slot) => {
@@ -221,7 +229,7 @@ class KeyStates {
         const node = index.newest(slot);
         const position = { main: index.main(node), sub: index.sub(node) };
         const state = this.#add(textOf(key), position, index.isTombstone(node), { isCataloged: false, isListed });
-        // A value from before the key was deleted and created again is no older value of it.
+        // Discard a value from an earlier generation, before the key was deleted and recreated.
         if (state.newest === position && (state.value?.main ?? 0) < index.createRevision(slot)) state.value = null;
         return true;
       },

@@ -1,4 +1,4 @@
-/** Records as a salvage handles them: in ascending streams that can be joined, compared, and written into a new database. */
+/** Streams of records in ascending revision order, which salvage merges, compares, and writes into a new database. */
 import type { Disk } from "@quorate/platform";
 import { readDatabase } from "../backend/snapshot-file.ts";
 import { comparePositions, type RecordPosition, TABLES } from "../backend/storage.ts";
@@ -9,18 +9,23 @@ import type { Tables } from "../storage/metadata-tables.ts";
 
 export interface StoredRecord extends RecordPosition {
   readonly isTombstone: boolean;
-  /** A KeyValue (store/key-value.ts), which the receiver may keep; empty for a record that only raises the revision. */
+  /**
+   * The encoded KeyValue (store/key-value.ts), which the receiver may keep. Empty for a record that only bumps the
+   * revision.
+   */
   readonly bytes: Uint8Array;
 }
 
-/** Joins ascending streams. Of records at one position it gives that of the earliest stream. */
+/** Merges ascending streams. If several have a record at the same revision, the earliest stream wins. */
 export function* joined(streams: readonly Iterable<StoredRecord>[]): Generator<StoredRecord> {
   if (streams.length <= 1) return yield* streams[0] ?? [];
   const half = streams.length >>> 1;
   for (const [one, other] of pairs(joined(streams.slice(0, half)), joined(streams.slice(half)))) yield (one ?? other)!;
 }
 
-/** The first position at which two ascending streams have different records; null if there is none. Then they are of one history. */
+/**
+ * Returns the first revision at which two ascending streams have different records, or null if their histories agree.
+ */
 export function differ(one: Iterable<StoredRecord>, other: Iterable<StoredRecord>): RecordPosition | null {
   for (const [a, b] of pairs(one, other)) {
     if (a !== undefined && b !== undefined && Buffer.compare(a.bytes, b.bytes) !== 0) return a;
@@ -28,7 +33,10 @@ export function differ(one: Iterable<StoredRecord>, other: Iterable<StoredRecord
   return null;
 }
 
-/** Whether two ascending streams have a change of a key at the same position, so that {@link differ} has something to compare. */
+/**
+ * True if two ascending streams have a key change at the same revision, so that {@link differ} has something to
+ * compare.
+ */
 export function overlap(one: Iterable<StoredRecord>, other: Iterable<StoredRecord>): boolean {
   for (const [a, b] of pairs(one, other)) if (a !== undefined && b !== undefined && a.bytes.length > 0) return true;
   return false;
@@ -54,7 +62,10 @@ function* pairs(
   }
 }
 
-/** Makes a database in a directory that must not exist, with the tables that a snapshot has. Throws the disk's error. */
+/**
+ * Creates a database from the records and the tables that snapshots include. `directory` must not exist. Throws disk
+ * errors.
+ */
 export function writeRecords(disk: Disk, directory: string, records: Iterable<StoredRecord>, tables: Tables): void {
   const fill = fillFrom(disk, directory, (target) => {
     for (const { main, sub, isTombstone, bytes } of records)
@@ -64,7 +75,9 @@ export function writeRecords(disk: Disk, directory: string, records: Iterable<St
   buildDirectory(disk, directory, fill);
 }
 
-/** Makes a database of a snapshot in bbolt's form, in a directory that must not exist. Throws SnapshotDamagedError or the disk's error. */
+/**
+ * Creates a database from a bbolt snapshot. `directory` must not exist. Throws SnapshotCorruptError or a disk error.
+ */
 export function copySnapshot(disk: Disk, path: string, directory: string): void {
   withFile(disk.open(path, "read"), (file) => {
     buildDirectory(

@@ -1,6 +1,7 @@
 /**
- * Reads whatever can be read of one revision file (storage/revision-file.ts), and changes nothing. A block counts if it passes its
- * checksum, if need be after one bit is corrected. A compressed record also needs the part of the dictionary that it refers to.
+ * Reads the readable parts of a possibly corrupt revision file (storage/revision-file.ts) without modifying it. A block
+ * is accepted if it passes its checksum, if necessary after correcting a single bit. A compressed record also needs the
+ * dictionary bytes that it references to be intact.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -23,11 +24,14 @@ export type Report = (corruption: Corruption) => void;
 /** A record of a block that has passed its checksum. `bytes` is null if it needs a corrupt part of the dictionary. */
 export interface BlockRecord extends Omit<StoredRecord, "bytes"> {
   readonly bytes: Uint8Array | null;
-  /** The key as the corrupt dictionary gives it, which may be wrong; null if `bytes` is not, or if there is no such key. */
+  /**
+   * The key as decompressed with the corrupt dictionary, possibly wrong. Null if `bytes` is set or no key can be
+   * parsed.
+   */
   readonly likelyKey: Uint8Array | null;
 }
 
-/** The first byte of every record that is not empty: the tag of its key. */
+/** The protobuf tag of the key field, which is the first byte of every non-empty record. */
 const KEY_TAG = 0x0a;
 
 export class RevisionFileReader {
@@ -38,14 +42,14 @@ export class RevisionFileReader {
   readonly #report: Report;
   readonly #asStored: Decompressor;
   /**
-   * Null if the dictionary is taken as it is stored. Otherwise two that have its verified start and differ in every byte behind
-   * that: a record that both expand alike needs only the start.
+   * Null if the stored dictionary is trusted. Otherwise two decompressors whose dictionaries share the verified prefix
+   * and differ in every later byte. A record that both decompress identically depends only on the verified prefix.
    */
   readonly #verified: readonly [Decompressor, Decompressor] | null = null;
 
   /**
-   * `states`: what commits have said of the file, oldest first. If the manifest has lost commits, the dictionary may have grown
-   * since, and that part is taken without a checksum. Call {@link close} after use.
+   * `states` are the file's entries in the manifest commits, oldest first. If commits were lost, the dictionary may
+   * have grown since, and the extra part is used unverified. Call {@link close} after use.
    */
   constructor(disk: Disk, path: string, id: number, states: readonly CommittedFile[], report: Report) {
     this.path = path;
@@ -63,7 +67,7 @@ export class RevisionFileReader {
     ];
   }
 
-  /** The records of the block `[offset, end)`; null if it cannot be read. */
+  /** Returns the records of the block `[offset, end)`, or null if it is unreadable. */
   blockAt(offset: number, end: number): BlockRecord[] | null {
     const bytes = readOrZeroes(this.#file, offset, end - offset);
     if (isIntact(bytes, this.#id, offset)) return this.#recordsIn(bytes);
@@ -72,7 +76,7 @@ export class RevisionFileReader {
     return this.#recordsIn(bytes);
   }
 
-  /** The keys that the bytes of an unreadable block seem to have. Any of them may be wrong, and some may be missing. */
+  /** Parses keys from an unreadable block on a best-effort basis. Any of them may be wrong, and some may be missing. */
   likelyKeysAt(offset: number, end: number): (Uint8Array | null)[] {
     const cursor = new BlockCursor();
     const bytes = readOrZeroes(this.#file, offset, end - offset);
@@ -83,8 +87,8 @@ export class RevisionFileReader {
   }
 
   /**
-   * Finds the blocks from `start` on without a catalog: a block ends where its records are followed by their checksum. Returns the
-   * offset and the end of each.
+   * Finds the blocks from `start` on without a catalog, by looking for records followed by their valid checksum.
+   * Returns the start and end offset of each block.
    */
   findBlocks(start: number): [offset: number, end: number][] {
     const bytes = readOrZeroes(this.#file, 0, this.sizeBytes);
@@ -110,7 +114,7 @@ export class RevisionFileReader {
     this.#file.close();
   }
 
-  /** Returns how many bytes at the start of the dictionary have their checksum. Corrects one flipped bit. */
+  /** Returns the length of the dictionary prefix that passes its checksum. Corrects a single flipped bit in place. */
   #verify(dictionary: Buffer, states: readonly CommittedFile[]): number {
     const differenceOf = (state: CommittedFile): number =>
       crc32(dictionary.subarray(0, state.dictionaryBytes)) ^ state.dictionaryChecksum;
@@ -162,7 +166,9 @@ export class RevisionFileReader {
     return cursor.isTombstone || view.modRevision === cursor.main ? view.copyKey() : null;
   }
 
-  /** Keeps {@link findBlocks} from computing a checksum over megabytes at each offset of a corrupt stretch. */
+  /**
+   * A cheap sanity check, so that {@link findBlocks} does not checksum megabytes at every offset of a corrupt region.
+   */
   #isPlausible(cursor: BlockCursor): boolean {
     if (cursor.main === 0 || !Number.isSafeInteger(cursor.main) || cursor.end < cursor.start) return false;
     if (cursor.isCompressed) return decompress(this.#asStored, cursor) !== null;
@@ -170,7 +176,7 @@ export class RevisionFileReader {
   }
 }
 
-/** The result is borrowed until the expander is used again. */
+/** Decompresses the cursor's record. The result is borrowed until the decompressor's next use. */
 function decompress(decompressor: Decompressor, { bytes, start, end, sizeBytes }: BlockCursor): Buffer | null {
   const { recordStart } = decompressor;
   return decompressor.decompress(bytes, start, end, sizeBytes)?.subarray(recordStart, recordStart + sizeBytes) ?? null;

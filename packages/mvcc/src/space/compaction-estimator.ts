@@ -1,12 +1,18 @@
-/** Finds out how much a compaction at which revision would free, so that one for short space takes no more history than it must. */
+/**
+ * Estimates the space that a compaction at each revision would free, so that a compaction under space pressure discards
+ * no more history than necessary.
+ */
 import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
-/** The revisions that are kept are cut into so many equal spans. A compaction may take one span more than it needs. */
+/**
+ * The number of equal spans that the retained revisions are divided into. A compaction may discard one span more than
+ * necessary.
+ */
 const SPAN_COUNT = 4096;
 
 export class CompactionEstimator extends RecordSizeScan {
   readonly #spanRevisions: number;
-  /** What a compaction at the end of each span frees beyond one at the end of the span before. */
+  /** For each span, the additional bytes freed by compacting at its end instead of at the end of the previous span. */
   readonly #freedBytes = new Float64Array(SPAN_COUNT);
 
   constructor(store: ScannedStore) {
@@ -14,7 +20,10 @@ export class CompactionEstimator extends RecordSizeScan {
     this.#spanRevisions = Math.max(1, Math.ceil((this.revision - this.compactRevision) / SPAN_COUNT));
   }
 
-  /** After the last step: a low revision at which a compaction frees at least `bytes`; the walk's own if none does. */
+  /**
+   * Returns a low revision at which a compaction frees at least `bytes`, or the scan's revision if there is none. Call
+   * after the last step.
+   */
   revisionThatFrees(bytes: number): number {
     let missingBytes = bytes;
     for (let span = 0; span < SPAN_COUNT; span++) {

@@ -1,4 +1,4 @@
-/** Which keys and revisions take the space of a store, found by walks over its index. See record-size-scan.ts. */
+/** Reports space usage by key prefix and by revision, from scans of the key index. Start with record-size-scan.ts. */
 export { CompactionEstimator } from "./compaction-estimator.ts";
 export type { PrefixUsage, Usage } from "./prefix-usage.ts";
 export { PrefixUsageScan } from "./prefix-usage-scan.ts";

@@ -1,26 +1,29 @@
-/** Weighs the keys that begin with a prefix, and finds the longer prefixes under which their weight lies. */
+/** Measures the space used by the keys under a prefix, and finds the sub-prefixes that use the most. */
 import { prefixEnd } from "@quorate/api";
 import { PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
 import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
-/** Copying and comparing so many bytes of a key takes as long as looking at one revision. */
+/** Copying and comparing this many key bytes costs as much as visiting one revision. */
 const KEY_BYTES_PER_STEP = 16;
 
 export class PrefixUsageScan extends RecordSizeScan {
   readonly #sinceRevision: number;
   readonly #aggregator: PrefixUsageAggregator;
-  /** The weight of the key that the walk is at. */
+  /** The usage of the key being scanned. */
   readonly #usage = new Usage();
   #key = new Uint8Array(256);
 
-  /** Growth is measured from the state at `sinceRevision`, which is not compacted. `prefix` is borrowed until the first step ends. */
+  /**
+   * Growth is measured since `sinceRevision`, which must not be compacted. `prefix` is borrowed until the first step
+   * returns.
+   */
   constructor(store: ScannedStore, prefix: Uint8Array, sinceRevision: number) {
     super(store, prefix, prefixEnd(prefix));
     this.#sinceRevision = sinceRevision;
     this.#aggregator = new PrefixUsageAggregator(prefix.length);
   }
 
-  /** Call once, after the last step. */
+  /** Returns the total usage and the largest prefixes. Call once, after the last step. */
   finish(): ReturnType<PrefixUsageAggregator["finish"]> {
     return this.#aggregator.finish();
   }

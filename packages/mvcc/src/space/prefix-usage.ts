@@ -1,23 +1,24 @@
 /**
- * Sums up keys by their prefixes, at every depth, in one pass and in bounded memory. Keys come in ascending order, so the prefixes that
- * may still gain a key are those of the last one. They lie on a stack, one for each place at which keys have branched:
+ * Aggregates space usage by key prefix, at every depth, in one pass and in bounded memory. Keys arrive in ascending
+ * order, so only prefixes of the last key can gain more keys. These open prefixes are on a stack, with one entry per
+ * branching point:
  *
- *     app/logs/1        ""  ◀─  "app/"  ◀─  "app/logs/"     the next key, app/users/7, ends "app/logs/" and adds it to "app/"
+ *     app/logs/1        ""  ◀─  "app/"  ◀─  "app/logs/"     the next key, app/users/7, closes "app/logs/" and adds it to "app/"
  *     app/logs/2
  *
- * A prefix or key that has ended is kept if it is among the heaviest so far, by live bytes, history or what was written. A sum is always
- * that of all keys which begin with the bytes that name it, so a delete of that prefix takes exactly what was shown.
+ * A closed prefix or key is kept if it is among the largest so far by live bytes, history bytes or written bytes. A
+ * prefix's total always covers all keys that start with it, so deleting that prefix removes exactly what was reported.
  */
 
-/** Bytes are those that count against the limits of space. */
+/** The space used by a key or prefix. Sizes are in bytes, as counted against the space limits. */
 export class Usage {
-  /** Keys that are live. */
+  /** The number of live keys. */
   keyCount = 0;
   liveBytes = 0;
   historyBytes = 0;
-  /** What was live at the revision from which growth is measured. */
+  /** The live bytes at the revision from which growth is measured. */
   earlierLiveBytes = 0;
-  /** What was written after that revision, live or not. */
+  /** The bytes written after that revision, whether still live or not. */
   writtenBytes = 0;
 
   add(other: Usage): void {
@@ -39,40 +40,43 @@ export class Usage {
 
 export interface PrefixUsage extends Omit<Usage, "add" | "clear"> {
   readonly prefix: Uint8Array;
-  /** The weight is that of one key alone, although others may begin with it. */
+  /** True if this is the usage of the single key `prefix`, excluding other keys that start with it. */
   readonly isKey: boolean;
 }
 
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
-/** So many are kept by each measure. */
+/** The number of largest prefixes kept for each measure. */
 export const LARGEST_COUNT = 40;
-/** Longer keys are summed up under their beginning. */
+/** Keys longer than this are aggregated under their first bytes. */
 const NAME_BYTES_MAX = 1024;
 
 const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from("/:"));
 const JOINERS: ReadonlySet<number> = new Set(Buffer.from("-_."));
-/** Keys that share so many bytes of a word do not do so by chance. */
+/** A common prefix of this many bytes within a word is treated as meaningful, not coincidental. */
 const STEM_BYTES = 3;
 
 export class PrefixUsageAggregator {
-  /** The open prefixes, shortest first, up to `#top`. Those above it are there to be used again. */
+  /** The stack of open prefixes, shortest first, up to index `#top`. Entries above it are kept for reuse. */
   readonly #open: { length: number; readonly usage: Usage }[];
   #top = 0;
   readonly #last = new Uint8Array(NAME_BYTES_MAX);
-  /** -1 before the first key. */
+  /** The length of the last key; -1 before the first key. */
   #lastLength = -1;
-  /** The weight of the last key, which is not in any open prefix yet. */
+  /** The usage of the last key, not yet added to any open prefix. */
   readonly #lastUsage = new Usage();
   #kept: PrefixUsage[] = [];
-  /** What does not exceed one of these is not among the heaviest. */
+  /** The thresholds for being among the largest: a prefix must exceed at least one of these values. */
   readonly #floor = new Usage();
 
-  /** All keys will share their first `rootLength` bytes. */
+  /** `rootLength` is the length of the prefix common to all keys that will be added. */
   constructor(rootLength: number) {
     this.#open = [{ length: Math.min(rootLength, NAME_BYTES_MAX), usage: new Usage() }];
   }
 
-  /** Adds `key[0, length)`, which is greater than all before. Both arguments are borrowed. Hot: once for each key of a store. */
+  /**
+   * Adds `key[0, length)`, which must be greater than all previous keys. Both arguments are borrowed. Hot path: called
+   * once per key in the store.
+   */
   add(key: Uint8Array, length: number, usage: Usage): void {
     const last = this.#last;
     const end = Math.min(length, NAME_BYTES_MAX);
@@ -85,7 +89,10 @@ export class PrefixUsageAggregator {
     this.#lastUsage.add(usage);
   }
 
-  /** The weight of all keys, and the heaviest parts in ascending order, each before what it contains. */
+  /**
+   * Returns the total usage, and the largest prefixes and keys in ascending order, with each prefix before its
+   * contents.
+   */
   finish(): { total: Usage; parts: PrefixUsage[] } {
     const root = this.#open[0]!;
     if (this.#lastLength >= 0) this.#closeBeyond(root.length);
@@ -94,7 +101,10 @@ export class PrefixUsageAggregator {
     return { total: root.usage, parts };
   }
 
-  /** Ends the last key and its prefixes of more than `shared` bytes. Afterwards the prefix of that length is open, and has them all. */
+  /**
+   * Closes the last key and its prefixes longer than `shared` bytes, and adds their usage to the open prefix of length
+   * `shared`.
+   */
   #closeBeyond(shared: number): void {
     const open = this.#open;
     const ended = this.#lastUsage;
@@ -116,8 +126,9 @@ export class PrefixUsageAggregator {
   }
 
   /**
-   * Any beginning of the last key that has more than `outerLength` bytes and at most `length` names the same keys. This picks the one
-   * that a person would. 0 if the keys only happen to begin alike, as "app/" and "auth/" or random ids do.
+   * Picks the most natural length for a reported prefix. Every prefix of the last key with a length in (outerLength,
+   * length] selects the same keys. Returns 0 if the common prefix is coincidental, as with "app/" and "auth/" or with
+   * random IDs.
    */
   #nameLength(outerLength: number, length: number): number {
     const last = this.#last;

@@ -1,8 +1,9 @@
 /**
- * A walk in slices over the sizes of all records of a range of keys. It reads the key index alone, and no record.
+ * An incremental scan over the sizes of all records in a key range. It reads only the key index, not the records.
  *
- * It sees the store as it was when the walk was made, and as if the compactions accepted until then were finished. The caller pins
- * `compactRevision` until the walk has ended: a slice may end within a key's revisions, and no later compaction may remove its place.
+ * The scan sees the store as of its creation, as if all compactions accepted by then had finished. The caller must pin
+ * `compactRevision` until the scan ends: a step may pause within a key's revisions, and a later compaction must not
+ * remove the resume point.
  */
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
@@ -20,29 +21,29 @@ export const LIVE: number = Number.POSITIVE_INFINITY;
 export abstract class RecordSizeScan extends RangeWalk {
   readonly revision: number;
   readonly compactRevision: number;
-  /** The revision of the record seen last, which replaced the next one of the same key. */
+  /** The revision of the last record visited, which superseded the next (older) record of the same key. */
   #untilRevision = LIVE;
 
-  /** `key` and `rangeEnd` as in a request. Default: all keys. */
+  /** `key` and `rangeEnd` have the same meaning as in a range request. Default: all keys. */
   constructor({ index, revision, compactRevision }: ScannedStore, key?: Uint8Array, rangeEnd?: Uint8Array) {
     super(index, key, rangeEnd);
     this.revision = revision;
     this.compactRevision = compactRevision;
   }
 
-  /** Looks at about `budget` keys and revisions; false when there are no more. */
+  /** Visits about `budget` keys and revisions. Returns false when the scan is complete. */
   step(budget: number): boolean {
     this.allow(budget);
     return this.walk();
   }
 
   /**
-   * Called for a key's records, newest first. Readers see the record from `revision` until just before `untilRevision`, and a
-   * compaction at `untilRevision` frees its bytes. The two are equal for a tombstone.
+   * Called for each of a key's records, newest first. The record is visible in [revision, untilRevision), and a
+   * compaction at `untilRevision` frees its bytes. The two revisions are equal for a tombstone.
    */
   protected abstract record(bytes: number, revision: number, untilRevision: number): void;
 
-  /** Called after a key's last record, also if it has none. */
+  /** Called after a key's last record, even if the key has no records to report. */
   protected keyEnded(_slot: number): void {}
 
   override visit(slot: number): boolean {

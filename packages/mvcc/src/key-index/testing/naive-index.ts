@@ -1,6 +1,6 @@
 /**
- * A naive twin of KeyIndex for its tests: all revisions that are not compacted are in plain arrays, in generations as
- * etcd's documentation describes them, and every search goes from one end to the other.
+ * A simple reference model of KeyIndex for tests. Uncompacted revisions are in plain arrays, grouped into generations
+ * as in etcd's documentation, and every search is linear.
  */
 
 export interface NaiveRevision {
@@ -17,7 +17,7 @@ export interface NaiveRevision {
 type Generation = NaiveRevision[];
 
 export class NaiveIndex {
-  /** Generations of each key, by its bytes in latin1, which sort as the bytes do. */
+  /** The generations of each key. Keys are latin1 strings, which sort like their bytes. */
   readonly keys: Map<string, Generation[]> = new Map();
 
   put(key: string, main: number, sub: number, sizeBytes: number, hasLease: boolean): void {
@@ -45,7 +45,7 @@ export class NaiveIndex {
     last.push({ main, sub, isTombstone: true, createRevision: 0, version: 0, sizeBytes, hasLease: false });
   }
 
-  /** Oldest first. */
+  /** Returns the key's revisions, oldest first. */
   revisions(key: string): NaiveRevision[] {
     return this.keys.get(key)?.flat() ?? [];
   }
@@ -59,7 +59,7 @@ export class NaiveIndex {
     return this.revisions(key).findLast((r) => r.main <= revision);
   }
 
-  /** Ascending. */
+  /** Returns the keys in [start, end) in ascending order. */
   sortedKeys(start: string, end: string | null): string[] {
     return [...this.keys.keys()].filter((key) => key >= start && (end === null || key < end)).sort(byCodeUnit);
   }
@@ -70,7 +70,7 @@ export class NaiveIndex {
       .filter((r) => r !== undefined && !r.isTombstone) as NaiveRevision[];
   }
 
-  /** etcd's rule as written: returns "main/sub" or "main/sub t" of everything removed. */
+  /** Compacts by etcd's documented rule. Returns the removed revisions as "main/sub" or "main/sub t". */
   compact(revision: number): string[] {
     const removed: string[] = [];
     for (const [key, generations] of this.keys) {
@@ -102,7 +102,7 @@ function byCodeUnit(left: string, right: string): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** A small seeded generator (mulberry32): uniform in [0, bound). */
+/** Returns a seeded PRNG (mulberry32) that yields uniform integers in [0, bound). */
 export function seededBelow(seed: number): (bound: number) => number {
   let state = seed >>> 0;
   return (bound) => {
