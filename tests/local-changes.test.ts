@@ -187,9 +187,9 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
 
 test("remove does not turn to another cluster if the local one is stopped or mistyped, and add names the commands for others", async (t) => {
   const cwd = dirname(freshDirectory(t));
-  const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${await freePort()}` };
+  const environment = { ETCDCTL_ENDPOINTS: `127.0.0.1:${await freePort()}` };
   const failure = async (...args: string[]): Promise<string> => {
-    const { code, stderr } = await runQuorate(["cluster", ...args, "--yes"], { cwd, env });
+    const { code, stderr } = await runQuorate(["cluster", ...args, "--yes"], { cwd, environment });
     assert.equal(code, 1, stderr);
     return stderr;
   };
