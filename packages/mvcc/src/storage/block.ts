@@ -1,46 +1,48 @@
 /**
- * A block: a few consecutive records under one checksum. It is the unit in which a revision file is read, and never changes.
+ * A block is a few consecutive records under one checksum. It is the unit of reading from a revision file, and is
+ * immutable.
  *
  *     block    record │ record │ … │ CRC-32 (u32, little-endian)
- *     record   main, less that of the record before │ sub × 2 + 1 if a tombstone │ size × 2 + 1 if compressed │
+ *     record   main, as a delta from the previous record │ sub × 2 + 1 if a tombstone │ size × 2 + 1 if compressed │
  *              stored size, if compressed │ bytes (compression.ts)
  *
- * Numbers are varints. The checksum begins with a value made of the file's id and the block's offset, so that a block which the
- * disk has put in the wrong place does not pass either.
+ * Numbers are varints. The checksum is seeded with the file ID and the block's offset, so a misdirected write is
+ * detected too.
  */
 import { crc32 } from "node:zlib";
 import { findFlippedBit, flipBit, NO_BYTES } from "@quorate/platform";
 import type { Writer } from "@quorate/protobuf";
 import type { Compressor } from "./compression.ts";
 
-/** Part of the format: a catalog with a larger block is refused. */
+/** The maximum number of records per block. Part of the file format: a catalog with a larger block is rejected. */
 export const BLOCK_RECORDS_MAX = 32;
 
 /**
- * Whether a block ends here. Small blocks make a single read cheap: one of 1 KiB costs two thirds of one of 4 KiB. But each has a row in
- * the index in memory, which four records share unless they are large, and a read walks over the records before its own.
+ * True if a block is large enough to close. Small blocks make point reads cheap: reading 1 KiB costs two thirds of
+ * reading 4 KiB, and a read must skip the preceding records in its block. But each block needs an entry in the
+ * in-memory index, so a block has at least four records unless they are large.
  */
 export function isFull(storedBytes: number, recordCount: number): boolean {
   return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;
 }
 
 export const CHECKSUM_BYTES = 4;
-/** The CRC-32 of any bytes that are followed by their own. */
+/** The constant that CRC-32 yields for any data followed by its own checksum. */
 const RESIDUE = 0x2144_df1c;
 
-/** Ends `writer[start, …)` with a checksum that belongs to this offset of this file. */
+/** Appends the checksum of `writer[start, …)`, seeded with the file ID and offset. */
 export function appendChecksum(writer: Writer, start: number, fileId: number, offset: number): void {
   const checksum = crc32(writer.buffer.subarray(start, writer.position), seedOf(fileId, offset));
   writer.ensure(CHECKSUM_BYTES);
   writer.position = writer.buffer.writeUInt32LE(checksum, writer.position);
 }
 
-/** Whether `bytes` end with the checksum that {@link appendChecksum} gave them at this place. */
+/** True if `bytes` end with the checksum that {@link appendChecksum} computes for this file and offset. */
 export function isIntact(bytes: Uint8Array, fileId: number, offset: number): boolean {
   return bytes.length >= CHECKSUM_BYTES && crc32(bytes, seedOf(fileId, offset)) === RESIDUE;
 }
 
-/** For bytes that are not intact: if one flipped bit explains that, flips it back and returns true. */
+/** If a single flipped bit explains a checksum failure, corrects it in place and returns true. */
 export function correctFlippedBit(bytes: Buffer, fileId: number, offset: number): boolean {
   const end = bytes.length - CHECKSUM_BYTES;
   if (end < 0) return false;
@@ -53,7 +55,7 @@ function seedOf(fileId: number, offset: number): number {
   return (Math.imul(fileId, 0x9e37_79b1) ^ offset) >>> 0;
 }
 
-/** Writes a record's size and bytes, which follow its revision. */
+/** Writes a record's size and bytes, compressed if worthwhile. The caller has already written its revision. */
 export function writeContents(
   writer: Writer,
   compressor: Compressor,
@@ -72,15 +74,15 @@ export function writeContents(
   }
 }
 
-/** Walks over the records of a block whose checksum was checked. Its fields describe the record at which it stands. */
+/** Iterates over the records of a block whose checksum has been verified. The fields describe the current record. */
 export class BlockCursor {
   bytes: Uint8Array = NO_BYTES;
   main = 0;
   sub = 0;
   isTombstone = false;
-  /** The record's number in its file. */
+  /** The record's zero-based index within its file. */
   ordinal = 0;
-  /** Size of the record, expanded. */
+  /** The uncompressed size of the record, in bytes. */
   sizeBytes = 0;
   isCompressed = false;
   /** The record is stored in `bytes[start, end)`. */
@@ -88,7 +90,10 @@ export class BlockCursor {
   end = 0;
   #recordsEnd = 0;
 
-  /** Stands before the first record of the block `bytes[start, end)`, which is borrowed for as long as the cursor is used. */
+  /**
+   * Positions the cursor before the first record of the block `bytes[start, end)`, which is borrowed while the cursor
+   * is in use.
+   */
   open(bytes: Uint8Array, start: number, end: number, firstOrdinal: number): void {
     this.bytes = bytes;
     this.main = 0;
@@ -98,7 +103,7 @@ export class BlockCursor {
     this.#recordsEnd = end - CHECKSUM_BYTES;
   }
 
-  /** Goes to the next record; false, and stays where it is, if there is none. */
+  /** Advances to the next record. Returns false at the end of the block. */
   next(): boolean {
     if (this.end >= this.#recordsEnd) return false;
     this.start = this.end;
@@ -115,7 +120,7 @@ export class BlockCursor {
     return this.end <= this.#recordsEnd;
   }
 
-  /** Whether the cursor has not come to this revision yet. */
+  /** True if the current record is older than revision (main, sub). */
   isBefore(main: number, sub: number): boolean {
     return this.main < main || (this.main === main && this.sub < sub);
   }

@@ -1,18 +1,20 @@
 /**
- * Compresses single records against a dictionary that their file shares, so that any record can be expanded without its
- * neighbours, in a few microseconds (docs/internals/decisions/0012-revision-files.md).
+ * Compresses records individually against a per-file dictionary, so that any record can be decompressed on its own in a
+ * few microseconds (docs/internals/decisions/0012-revision-files.md).
  *
- * It is LZ77 without entropy coding. A compressed record is a row of sequences, of which the last may end after its literals:
+ * The format is LZ77 without entropy coding. A compressed record is a series of sequences, and the last may end after
+ * its literals:
  *
  *     token │ more literals │ literals │ more match │ source
  *
- *     token    high half: the number of literals; low half: the length of the match less 4. 15 means that a varint adds more
- *     source   a varint. Odd: the match begins source / 2 bytes back in the record. Even: it lies in the dictionary, at a distance
- *              (source / 2, zigzag) from the expected place: the end of the last match there, plus all bytes since
+ *     token    high nibble: the number of literals; low nibble: the match length minus 4. 15 means that a varint adds more
+ *     source   a varint. Odd: the match starts source / 2 bytes back in the record. Even: it is in the dictionary, at a distance
+ *              (source / 2, zigzag) from the predicted offset: the end of the last dictionary match, plus all bytes since
  *
- * Objects of one kind differ in fields of equal length, such as ids and times, so most matches lie at the expected place.
+ * Objects of one type usually differ only in fixed-length fields, such as IDs and timestamps, so most matches are at
+ * the predicted offset.
  *
- * Hot: packages/mvcc/bench/compression.ts.
+ * Hot path: see packages/mvcc/bench/compression.ts.
  */
 
 import { copyBytes } from "@quorate/platform";
@@ -20,41 +22,52 @@ import { writeVarint } from "@quorate/protobuf";
 
 export const DICTIONARY_BYTES_MAX: number = 128 * 1024;
 
-/** Records of other sizes are stored as they are. The upper limit bounds the memory of compressor and expander. */
+/**
+ * Records outside this size range are stored uncompressed. The upper limit bounds the memory of compressor and
+ * decompressor.
+ */
 const RECORD_BYTES_MIN = 24;
 const RECORD_BYTES_MAX = 2 * 1024 * 1024;
 const KEPT_RECORD_BYTES_MAX = 64 * 1024;
 
-/** After this many records that did not compress, as encrypted ones do not, only one in as many is tried. */
+/**
+ * After this many consecutive incompressible records (encrypted values, for example), compression is tried only once
+ * per this many records.
+ */
 const PLAIN_RUN = 16;
 
 const MATCH_BYTES_MIN = 4;
-/** A match elsewhere than at the expected place pays for its source from this length on. */
+/**
+ * The minimum length of a match away from the predicted offset. A shorter match does not pay for encoding its source.
+ */
 const FOUND_BYTES_MIN = 6;
-/** A match at the expected place that is this long is taken without a look at others. */
+/** A match of this length at the predicted offset is accepted without trying other candidates. */
 const GOOD_BYTES = 32;
-/** Bytes that a hash covers. */
+/** The number of bytes hashed to find match candidates. */
 const HASHED_BYTES = 8;
 const DICTIONARY_HASH_BITS = 16;
-/** A dictionary of up to a quarter as many bytes has a table of this many bits: small files are many, and short-lived. */
+/**
+ * The initial hash table size in bits, used until the dictionary exceeds a quarter of the table size. It keeps the many
+ * small, short-lived files cheap.
+ */
 const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
-/** From this many bytes on, a call into the engine copies faster than a loop over words. */
+/** From this length on, a native copy is faster than a word-by-word loop. */
 const NATIVE_BYTES_MIN = 64;
-/** Loops over words may read and write this far beyond their end. */
+/** Buffer padding: word-by-word loops may read and write this many bytes past their end. */
 const SLACK_BYTES = 8;
 
 /**
- * The dictionary is a sample of the records that compress badly. It may take {@link FIRST_CREDIT_BYTES} at once and then a
- * sixteenth of what is stored, so each kind of record gets a share of it in proportion to what it costs.
+ * The dictionary is a sample of the records that compress badly. It may grow by {@link FIRST_CREDIT_BYTES} up front and
+ * then by a sixteenth of the bytes stored, so each type of record gets a share proportional to its stored size.
  */
 const FIRST_CREDIT_BYTES = 8 * 1024;
 const STORED_BYTES_PER_CREDIT = 16;
 const SAMPLE_BYTES_MAX = 32 * 1024;
-/** A record that shrinks this many times has nothing to teach. */
+/** A record that already compresses by this factor is not added to the dictionary. */
 const KNOWN_RATIO = 16;
 
-/** Bytes with a view that reads and writes them by words. */
+/** A padded buffer with a DataView for word-sized reads and writes. */
 class Words {
   readonly bytes: Buffer;
   readonly view: DataView;
@@ -67,22 +80,25 @@ class Words {
   }
 }
 
-/** Compresses the records of one file, and lets the file's dictionary grow by them. */
+/** Compresses the records of one file, and builds the file's dictionary from samples of them. */
 export class Compressor {
-  /** Holds the last result in [0, its length). */
+  /** The output of the last {@link compress} call, starting at offset 0. */
   output: Buffer = Buffer.allocUnsafeSlow(0);
-  /** The dictionary, and from DICTIONARY_BYTES_MAX on the record at hand. */
+  /** The dictionary, followed by the current record at offset DICTIONARY_BYTES_MAX. */
   #window: Words;
   #dictionaryBytes = 0;
   #creditBytes = 0;
-  /** Records in a row that were left as they are. */
+  /** The number of consecutive records stored uncompressed. */
   #plainCount = 0;
-  /** By hash, the last place in the window that had it. Entries may be stale: the bytes there are compared. */
+  /**
+   * Maps a hash to the last window offset with that hash. Entries may be stale, so candidates are verified by comparing
+   * bytes.
+   */
   #inDictionary = new Int32Array(1 << FIRST_DICTIONARY_HASH_BITS);
   #dictionaryShift = 32 - FIRST_DICTIONARY_HASH_BITS;
   readonly #inRecord = new Int32Array(1 << RECORD_HASH_BITS);
 
-  /** @param dictionary what the file has of it so far; copied. */
+  /** @param dictionary the file's existing dictionary; copied. */
   constructor(dictionary: Uint8Array) {
     this.#window = new Words(dictionary.length);
     this.#window.bytes.set(dictionary);
@@ -90,12 +106,15 @@ export class Compressor {
     this.#creditBytes = Math.max(0, FIRST_CREDIT_BYTES - dictionary.length);
   }
 
-  /** Borrowed until the next call of {@link compress}. It only ever grows at its end. */
+  /** The current dictionary, borrowed until the next {@link compress} call. It is append-only. */
   get dictionary(): Uint8Array {
     return this.#window.bytes.subarray(0, this.#dictionaryBytes);
   }
 
-  /** Compresses `bytes[start, end)` into {@link output} and returns the length there; -1 if that would not save an eighth. */
+  /**
+   * Compresses `bytes[start, end)` into {@link output} and returns the compressed length, or -1 if less than an eighth
+   * would be saved.
+   */
   compress(bytes: Uint8Array, start: number, end: number): number {
     const sizeBytes = end - start;
     if (sizeBytes < RECORD_BYTES_MIN || sizeBytes > RECORD_BYTES_MAX) return -1;
@@ -115,11 +134,15 @@ export class Compressor {
     const { dictionary } = this;
     this.#window = new Words(DICTIONARY_BYTES_MAX + capacityBytes);
     this.#window.bytes.set(dictionary);
-    // A match of 4 bytes takes 3 at most with its token, one of 6 takes 5; only the counts of long literals add to the size.
+    // Worst-case output size: a 4-byte match encodes in at most 3 bytes and a 6-byte match in 5, so only the length
+    // prefixes of long literals add overhead.
     this.output = Buffer.allocUnsafeSlow(capacityBytes + (capacityBytes >> 3) + 16);
   }
 
-  /** Adds the record at hand to the dictionary if it is its turn. It then compresses to one match, so it is not stored twice. */
+  /**
+   * Adds the current record to the dictionary if there is enough credit. The record then compresses to a single match,
+   * so it is not stored twice.
+   */
   #sample(sizeBytes: number, storedBytes: number): boolean {
     this.#creditBytes += storedBytes / STORED_BYTES_PER_CREDIT;
     if (this.#creditBytes <= 0 || storedBytes * KNOWN_RATIO <= sizeBytes) return false;
@@ -144,7 +167,10 @@ export class Compressor {
     }
   }
 
-  /** Takes at each place the longest of three candidates: the expected place, and the last ones with the same hash. */
+  /**
+   * Encodes the current record. At each offset it picks the longest of three matches: the predicted dictionary offset,
+   * and the latest hash hits in the dictionary and in the record.
+   */
   #encode(sizeBytes: number): number {
     const { bytes, view } = this.#window;
     const { output } = this;
@@ -155,7 +181,7 @@ export class Compressor {
     const end = DICTIONARY_BYTES_MAX + sizeBytes;
     let written = 0;
     let literalStart = DICTIONARY_BYTES_MAX;
-    /** The expected place of a byte in the dictionary lies this far before it in the window. */
+    /** The distance from the current window offset back to its predicted match in the dictionary. */
     let shift = DICTIONARY_BYTES_MAX;
     let misses = 0;
     for (let at = literalStart; at + HASHED_BYTES <= end; ) {
@@ -178,7 +204,7 @@ export class Compressor {
         }
       }
       if (length === 0) {
-        // Bytes that do not compress are passed in ever longer steps.
+        // Skip incompressible data in increasingly large steps.
         at += 1 + (misses++ >> 2);
         continue;
       }
@@ -206,12 +232,12 @@ function hashAt(view: DataView, at: number): number {
   return Math.imul(Math.imul(view.getInt32(at, true), 0x9e37_79b1) ^ view.getInt32(at + 4, true), 0x85eb_ca6b);
 }
 
-/** How many bytes are equal from both places on, `limit` at most; 0 if fewer than MATCH_BYTES_MIN. */
+/** Returns the length of the match between two offsets, at most `limit`; 0 if it is shorter than MATCH_BYTES_MIN. */
 function matchLength(view: DataView, source: number, at: number, limit: number): number {
   if (limit < MATCH_BYTES_MIN || view.getInt32(source, true) !== view.getInt32(at, true)) return 0;
   for (let length = 4; length < limit; length += 4) {
     const difference = view.getInt32(source + length, true) ^ view.getInt32(at + length, true);
-    // The lowest bit that is set lies in the first byte that differs.
+    // The lowest set bit identifies the first byte that differs.
     if (difference !== 0) return Math.min(limit, length + ((31 - Math.clz32(difference & -difference)) >> 3));
   }
   return limit;
@@ -224,13 +250,13 @@ function writeLiterals(from: Uint8Array, start: number, end: number, match: numb
   return copyBytes(from, start, end, into, count < 15 ? at + 1 : writeVarint(into, at + 1, count - 15));
 }
 
-/** Expands the records of one file, one at a time. */
+/** Decompresses the records of one file, one at a time. */
 export class Decompressor {
-  /** Length of the dictionary. An expanded record begins here. */
+  /** The offset of a decompressed record in the output buffer, equal to the dictionary's length. */
   readonly recordStart: number;
-  /** The dictionary, and behind it the last record: copying within one buffer is fastest. */
+  /** The dictionary followed by the last decompressed record, because copying within one buffer is fastest. */
   #window: Words;
-  /** Where {@link #varint} reads. */
+  /** The read offset in the compressed input. */
   #at = 0;
 
   /** @param dictionary copied. */
@@ -245,8 +271,9 @@ export class Decompressor {
   }
 
   /**
-   * Expands `bytes[start, end)` to a record of `sizeBytes`, which lies at {@link recordStart} of the result and is borrowed until the
-   * next call. Null if the bytes are no compressed record of that size.
+   * Decompresses `bytes[start, end)` into a record of `sizeBytes`. The record starts at {@link recordStart} in the
+   * returned buffer, which is borrowed until the next call. Returns null if the input is malformed or has a different
+   * size.
    */
   decompress(bytes: Uint8Array, start: number, end: number, sizeBytes: number): Buffer | null {
     if (sizeBytes > RECORD_BYTES_MAX) return null;
@@ -278,7 +305,7 @@ export class Decompressor {
     return at === recordEnd && this.#at === end ? window.bytes : null;
   }
 
-  /** Hundreds of files may be open, so the room for a large record is not kept. */
+  /** Allocates a larger window. One for a large record is not retained, because hundreds of files may be open. */
   #largerWindow(sizeBytes: number): Words {
     const isKept = sizeBytes <= KEPT_RECORD_BYTES_MAX;
     const window = new Words(this.recordStart + (isKept ? Math.min(2 * sizeBytes, KEPT_RECORD_BYTES_MAX) : sizeBytes));
@@ -287,7 +314,7 @@ export class Decompressor {
     return window;
   }
 
-  /** Reads four bytes at most, which hold every number that a compressor writes. */
+  /** Reads a varint of at most four bytes, which is enough for every number that the compressor writes. */
   #varint(bytes: Uint8Array): number {
     let value = 0;
     for (let bits = 0; bits < 28; bits += 7) {
@@ -299,13 +326,13 @@ export class Decompressor {
   }
 }
 
-/** Copies forwards, so that a match which overlaps its own beginning repeats it. */
+/** Copies a match front to back, so that a match that overlaps its own output repeats the pattern. */
 function copyMatch({ bytes, view }: Words, source: number, at: number, length: number): void {
   if (length < NATIVE_BYTES_MIN && at - source >= 4) {
     for (let i = 0; i < length; i += 4) view.setInt32(at + i, view.getInt32(source + i, true), true);
     return;
   }
-  // Each round doubles what can be repeated.
+  // Each iteration doubles the length of the repeated pattern.
   for (let to = at; to < at + length; to += to - source) {
     bytes.copyWithin(to, source, source + Math.min(to - source, at + length - to));
   }

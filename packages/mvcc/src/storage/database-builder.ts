@@ -1,4 +1,4 @@
-/** Fills a new database record by record: from a snapshot in bbolt's form, or from a database of an earlier format. */
+/** Builds a new database record by record, from a bbolt snapshot or from a database in an earlier format. */
 import type { Disk } from "@quorate/platform";
 import type { SnapshotTarget } from "../backend/snapshot-file.ts";
 import { TABLES } from "../backend/storage.ts";
@@ -9,7 +9,8 @@ import { SectionWriter, Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
 
 /**
- * For `buildDirectory` and `fillDirectory`: `read` gives the target all records, ascending, and the rows of the tables in any order.
+ * Returns a Fill for `buildDirectory` and `fillDirectory`. `read` must pass all records to the target in ascending
+ * order, and the table rows in any order.
  * @param fileBytes the size at which a file is sealed.
  */
 export function fillFrom(
@@ -38,8 +39,9 @@ export function fillFrom(
 }
 
 /**
- * Reads back a database that is not open, whatever format its directory states: all records, then the tables in the order of `TABLES`.
- * @throws StorageDamagedError
+ * Reads a closed database into the target, ignoring its `version` file: all records, then the tables in the order of
+ * `TABLES`.
+ * @throws StorageCorruptError
  */
 export function readDirectoryInto(disk: Disk, directory: string, target: SnapshotTarget): void {
   const { catalog } = recoverManifest(disk, directory);

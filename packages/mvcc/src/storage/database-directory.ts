@@ -1,11 +1,12 @@
 /**
- * Opens, builds and removes the directory of a database, so that a crash at any moment leaves a whole database or an empty one.
+ * Opens, builds and removes a database directory crash-safely: a crash leaves either a complete database or an empty
+ * one.
  *
- *     version        "quorate-storage 2": the format of the rest
- *     manifest       what the database holds (manifest.ts)
- *     <id>.rev       records of consecutive revisions (revision-file.ts); those that the manifest does not name are left over
- *     manifest.new   a manifest that is being written. Without a manifest beside it, it marks a database that is being built or
- *                    removed. Revision files with neither are a database that has lost its manifest
+ *     version        "quorate-storage 2": the format of the other files
+ *     manifest       the contents of the database (manifest.ts)
+ *     <id>.rev       records of consecutive revisions (revision-file.ts); a file not in the manifest is a leftover
+ *     manifest.new   a manifest being written. If `manifest` is absent, it marks a database that is being built or
+ *                    removed. If both are absent but revision files exist, the database has lost its manifest
  */
 import type { Disk } from "@quorate/platform";
 import { StorageCorruptError, StorageVersionError } from "../backend/storage.ts";
@@ -22,19 +23,19 @@ import { isRevisionFileName, type RevisionFile } from "./revision-file.ts";
 
 export const FORMAT = "quorate-storage 2";
 
-/** What every release, earlier or later, writes into `version`. Any other text is corrupt. */
+/** Matches the `version` file of every past and future release. Any other content means that the file is corrupt. */
 export const ANY_FORMAT: RegExp = /^quorate-storage [1-9]\d*$/;
 
 const VERSION = "version";
 const NEW_VERSION = "version.new";
-/** The database of format 1. */
+/** The name of the database file in storage format 1. */
 const OLDER_DATABASE = "db";
-/** No more than this is read of a version, or shown in an error. */
+/** The maximum number of bytes read from the `version` file or shown in an error. */
 const VERSION_BYTES_MAX = 100;
 
 /**
- * Makes the directory ready for use: creates what is missing, and removes what crashes left behind. Its parent must exist.
- * @throws StorageVersionError or StorageDamagedError, having removed nothing.
+ * Opens a database directory, creating it if necessary and cleaning up after crashes. The parent directory must exist.
+ * @throws StorageVersionError or StorageCorruptError, before removing anything.
  */
 export function openDirectory(disk: Disk, directory: string): ManifestContents {
   if (!disk.exists(directory)) disk.makeDirectory(directory);
@@ -50,7 +51,8 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
     if (format === null) writeFormat(disk, directory);
     fillDirectory(disk, directory, () => new Uint8Array(0));
   } else {
-    // A process may have ended between renaming a manifest and syncing its name. The one before needs files that this one does not.
+    // A crash may have occurred between renaming a manifest and fsyncing the directory. Make the rename durable before
+    // deleting files that the previous manifest needs.
     disk.syncDirectory(directory);
   }
   const contents = recoverManifest(disk, directory);
@@ -59,7 +61,10 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
   return contents;
 }
 
-/** Gives back the space of everything that was written for a commit or a rewrite which the manifest, read as `catalog`, does not have. */
+/**
+ * Deletes or truncates all data written by a commit or rewrite that did not reach the manifest, given the manifest's
+ * catalog.
+ */
 export function removeUncommitted(disk: Disk, directory: string, { files }: Catalog): void {
   const used = new Set(files.map((file) => file.name));
   removeFiles(disk, directory, (name) => name === NEW_MANIFEST || (isRevisionFileName(name) && !used.has(name)));
@@ -71,7 +76,7 @@ export function removeUncommitted(disk: Disk, directory: string, { files }: Cata
   withFile(disk.open(path, "write"), (file) => file.truncate(last.endOffset));
 }
 
-/** The format that a directory states; null if it states none. */
+/** Returns the contents of the directory's `version` file, or null if there is none. */
 export function formatOf(disk: Disk, directory: string): string | null {
   if (!disk.exists(`${directory}/${VERSION}`)) return null;
   return withFile(disk.open(`${directory}/${VERSION}`, "read"), (file) => {
@@ -80,7 +85,7 @@ export function formatOf(disk: Disk, directory: string): string | null {
   });
 }
 
-/** States {@link FORMAT} for the directory, durably and in one step. */
+/** Writes {@link FORMAT} to the directory's `version` file, atomically and durably. */
 export function writeFormat(disk: Disk, directory: string): void {
   removeFiles(disk, directory, (name) => name === NEW_VERSION);
   withFile(disk.open(`${directory}/${NEW_VERSION}`, "create"), (file) => {
@@ -92,10 +97,13 @@ export function writeFormat(disk: Disk, directory: string): void {
   disk.syncDirectory(directory);
 }
 
-/** Writes and syncs revision files, puts them into the catalog, and returns the tables as a first section (metadata-tables.ts). */
+/**
+ * Writes and fsyncs revision files, adds them to the catalog, and returns the complete tables as a section
+ * (metadata-tables.ts).
+ */
 export type Fill = (catalog: Catalog) => Uint8Array;
 
-/** Builds a database in a directory that must not exist. After an error it is removed again. */
+/** Builds a database in a directory that must not exist yet. Removes the directory on error. */
 export function buildDirectory(disk: Disk, directory: string, fill: Fill): void {
   disk.makeDirectory(directory);
   try {
@@ -108,7 +116,7 @@ export function buildDirectory(disk: Disk, directory: string, fill: Fill): void 
   }
 }
 
-/** Makes a database in place of whatever manifest and revision files the directory has. Other files stay. */
+/** Builds a database in an existing directory, replacing its manifest and revision files. Other files are kept. */
 export function fillDirectory(disk: Disk, directory: string, fill: Fill): void {
   emptyDirectory(disk, directory);
   if (!disk.exists(`${directory}/${NEW_MANIFEST}`)) {
@@ -121,7 +129,7 @@ export function fillDirectory(disk: Disk, directory: string, fill: Fill): void {
   replaceManifest(disk, directory, catalog.toEdit(section));
 }
 
-/** Removes the revision files and leaves the database marked as unfinished. That needs no room on the disk. */
+/** Marks the database as incomplete and deletes its revision files. Needs no free disk space. */
 function emptyDirectory(disk: Disk, directory: string): void {
   if (disk.exists(`${directory}/${MANIFEST}`)) {
     disk.rename(`${directory}/${MANIFEST}`, `${directory}/${NEW_MANIFEST}`);
@@ -132,7 +140,7 @@ function emptyDirectory(disk: Disk, directory: string): void {
   disk.syncDirectory(directory);
 }
 
-/** Removes a database that is not open, durably; does nothing if there is none. */
+/** Durably deletes a database that is not open. Does nothing if the directory does not exist. */
 export function removeDirectory(disk: Disk, directory: string): void {
   if (!disk.exists(directory)) return;
   emptyDirectory(disk, directory);
@@ -143,7 +151,7 @@ export function removeDirectory(disk: Disk, directory: string): void {
   disk.syncDirectory(parentOf(directory));
 }
 
-/** Whether the file is one that {@link fillDirectory} makes. */
+/** True if the name is that of a file that {@link fillDirectory} creates. */
 export function isDatabaseFile(name: string): boolean {
   return name === MANIFEST || name === NEW_MANIFEST || isRevisionFileName(name);
 }

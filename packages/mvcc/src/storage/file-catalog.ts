@@ -1,10 +1,11 @@
 /**
- * The state of a database apart from its records' bytes: its files in the order of their revisions, and the small tables.
+ * The metadata of a database: its revision files in revision order, and the metadata tables.
  *
- * It changes by edits. The writer makes one for each commit and appends it to the manifest; the reader applies the same bytes
- * to its own catalog; and a start applies all edits of the manifest. So the three cannot come to differ.
+ * The catalog changes through edits. The writer creates one edit per commit and appends it to the manifest, the reader
+ * applies the same bytes to its own catalog, and startup replays all edits in the manifest. The three copies therefore
+ * cannot diverge.
  *
- *     edit   next file id │ number of removed files │ their ids │ number of changed files │ for each: id, change (revision-file.ts) │
+ *     edit   next file ID │ number of removed files │ their IDs │ number of changed files │ for each: ID, change (revision-file.ts) │
  *            section of the tables (metadata-tables.ts), with its length
  */
 
@@ -14,31 +15,34 @@ import { Tables, writeWithLength } from "./metadata-tables.ts";
 import { RevisionFile } from "./revision-file.ts";
 
 export class Catalog {
-  /** Ascending by revisions, which do not overlap. No file is empty. */
+  /** The revision files, sorted by their non-overlapping revision ranges. No file is empty. */
   readonly files: RevisionFile[] = [];
   tables: Tables = new Tables();
   #nextFileId = 1;
 
-  /** Applies a manifest's edits, which are borrowed until return. Throws protobuf's errors if one is none. */
+  /**
+   * Builds a catalog from a manifest's edits, which are borrowed until return. Throws a protobuf error for a malformed
+   * edit.
+   */
   static of(edits: readonly Uint8Array[]): Catalog {
     const catalog = new Catalog();
     for (const [i, edit] of edits.entries()) catalog.#apply(edit, i === 0);
     return catalog;
   }
 
-  /** All files made so far have lower ids. */
+  /** The ID of the next new file. All existing files have lower IDs. */
   get nextFileId(): number {
     return this.#nextFileId;
   }
 
-  /** Adds up a figure of all files. */
+  /** Returns the sum of one size field over all files. */
   total(figure: "sizeBytes" | "droppedBytes" | "diskBytes"): number {
     let total = 0;
     for (const file of this.files) total += file[figure];
     return total;
   }
 
-  /** The position in {@link files} of the first one that does not end before this revision; their number if all do. */
+  /** Returns the index of the first file that ends at or after this revision, or `files.length` if there is none. */
   find(main: number, sub: number): number {
     const { files } = this;
     let low = 0;
@@ -51,24 +55,24 @@ export class Catalog {
     return low;
   }
 
-  /** Applies an edit that another catalog has made, borrowed until return. Returns the files that it removes. */
+  /** Applies an edit produced by another catalog, borrowed until return. Returns the files that the edit removes. */
   apply(edit: Uint8Array): RevisionFile[] {
     return this.#apply(edit, false);
   }
 
-  /** Fills an empty catalog with what {@link toEdit} made. Throws protobuf's errors if that is no edit. */
+  /** Initializes an empty catalog from the output of {@link toEdit}. Throws a protobuf error for a malformed edit. */
   applyFirst(edit: Uint8Array): void {
     this.#apply(edit, true);
   }
 
-  /** An empty file, which belongs to the catalog once it is put into {@link files}. */
+  /** Creates an empty file entry with a new ID. The caller adds it to {@link files}. */
   newFile(): RevisionFile {
     return new RevisionFile(this.#nextFileId++);
   }
 
   /**
-   * Makes the edit for everything that the caller has done to the files since the last one, and applies `section` to the tables.
-   * @param removed the files that the caller has taken out of {@link files}.
+   * Returns an edit with all file changes since the previous edit, and applies `section` to the tables.
+   * @param removed the files that the caller has removed from {@link files}.
    */
   takeEdit(removed: readonly RevisionFile[], section: Uint8Array = NO_BYTES): Uint8Array {
     this.tables.apply(section);
@@ -76,7 +80,7 @@ export class Catalog {
     return this.#edit(removed, changed, (file, writer) => file.writeChange(writer), section);
   }
 
-  /** The edit that makes this catalog of an empty one. `section` has the tables whole. */
+  /** Returns one edit that recreates this catalog from an empty one. `section` must contain the complete tables. */
   toEdit(section: Uint8Array): Uint8Array {
     return this.#edit([], this.files, (file, writer) => file.writeFull(writer), section);
   }
@@ -97,7 +101,7 @@ export class Catalog {
       write(file, writer);
     }
     writeWithLength(writer, section);
-    // Memory of its own: a message to another thread copies all that a view lies in.
+    // Copy to an exact-size buffer, because posting a view to another thread clones its whole ArrayBuffer.
     return new Uint8Array(writer.bytes());
   }
 

@@ -1,8 +1,9 @@
 /**
- * Gives back the space of dropped records: decides which files are worth it, and copies what lives in them into one new file.
+ * Reclaims the space of dropped records: selects the files worth rewriting, and copies their live records into one new
+ * file.
  *
- * Files are rewritten while more than a seventh of the database is dropped, the emptiest first. Where keys are updated again and
- * again, as in Kubernetes, a compaction leaves old files all but empty, so little is copied.
+ * Files are rewritten, emptiest first, while more than a seventh of the database is dropped. When keys are updated
+ * repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
  */
 import type { Disk } from "@quorate/platform";
 import type { RecordVisitor } from "../backend/storage.ts";
@@ -12,18 +13,18 @@ import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const DROPPED_SHARE_MAX = 1 / 7;
-/** Less than this share of a full file is not worth the work. */
+/** Dropped space below this fraction of a full file is not worth reclaiming. */
 const WORTHWHILE_SHARE = 1 / 32;
 
-/** Whether so much of the database is dropped that files should be rewritten. */
+/** True if enough of the database is dropped that files should be rewritten. */
 export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
   const toleratedBytes = Math.max(catalog.total("sizeBytes") * DROPPED_SHARE_MAX, fileBytes * WORTHWHILE_SHARE);
   return catalog.total("droppedBytes") > toleratedBytes;
 }
 
 /**
- * The files that are worth rewriting, the emptiest first. For a defragmentation that is each with a dropped record: people run one to get
- * a secret off the disk.
+ * Returns the files worth rewriting, emptiest first. A defragmentation rewrites every file with a dropped record,
+ * because operators use it to erase secrets from the disk.
  */
 export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: boolean): RevisionFile[] {
   const shareOf = (file: RevisionFile): number => file.droppedBytes / file.sizeBytes;
@@ -31,14 +32,15 @@ export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: bool
   return worthwhile.sort((one, other) => shareOf(other) - shareOf(one));
 }
 
-/** The most that rewriting these files writes. */
+/** Returns an upper bound on the bytes written by rewriting these files. */
 export function neededBytesOf(files: readonly RevisionFile[]): number {
   return files.reduce((sum, file) => sum + Math.min(file.diskBytes, file.liveBytes), 0);
 }
 
 /**
- * The file with those of its neighbours that are joined to it, so that files do not become ever smaller and more. A neighbour may
- * bring twice as much as there is already: a record is then copied for this reason only a few times in its life.
+ * Returns `file` plus the adjacent files to merge with it, so that rewrites do not produce ever more, ever smaller
+ * files. A neighbor may add at most twice the live bytes selected so far, so merging copies each record only a few
+ * times in total.
  */
 export function withNeighbors(
   files: readonly RevisionFile[],
@@ -62,17 +64,20 @@ export function withNeighbors(
   }
 }
 
-/** Copies the live records of neighbouring files, in steps. Commits go on between the steps, and may drop some that are copied. */
+/**
+ * Incrementally copies the live records of adjacent files into a new file. Commits run between steps and may drop
+ * records that were already copied.
+ */
 export class Rewrite implements RecordVisitor {
   readonly sources: readonly RevisionFile[];
-  /** Records that were dropped from the sources meanwhile, as pairs like those of a batch. */
+  /** The records dropped from the source files during the rewrite, in the format of StorageBatch.drops. */
   readonly drops: number[] = [];
   readonly #reader: RecordReader;
   readonly #writer: FileWriter;
   #nextSource = 0;
   #nextMain = 0;
   #nextSub = 0;
-  /** The step ends when the new file has this size. */
+  /** The size of the new file at which the current step stops. */
   #untilBytes = 0;
 
   constructor(disk: Disk, directory: string, reader: RecordReader, sources: readonly RevisionFile[], to: RevisionFile) {
@@ -81,17 +86,20 @@ export class Rewrite implements RecordVisitor {
     this.#writer = new FileWriter(disk, directory, to);
   }
 
-  /** The new file. It has no blocks if everything was dropped before its turn came. */
+  /** The new file. It has no blocks if all records were dropped before they were copied. */
   get file(): RevisionFile {
     return this.#writer.file;
   }
 
-  /** The source that is being read. */
+  /** The source file currently being read. */
   get source(): RevisionFile | undefined {
     return this.sources[this.#nextSource];
   }
 
-  /** Copies about `budgetBytes`; false when all is copied and durable, apart from the new file's name. */
+  /**
+   * Copies about `budgetBytes`. Returns false once everything is copied and fsynced, except for the new file's
+   * directory entry.
+   */
   step(budgetBytes: number): boolean {
     this.#untilBytes = this.file.sizeBytes + budgetBytes;
     for (; this.source !== undefined; this.#nextSource++) {
@@ -101,7 +109,7 @@ export class Rewrite implements RecordVisitor {
     return false;
   }
 
-  /** Called by the scan. */
+  /** Copies one record. Called by the file scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     this.#writer.add(main, sub, isTombstone, bytes, start, end);
     this.#nextMain = main;

@@ -1,4 +1,4 @@
-/** Appends records to revision files. Nothing of it counts before the manifest says so. */
+/** Appends records to revision files. The data is not committed until the manifest references it. */
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
@@ -8,27 +8,27 @@ import type { Catalog } from "./file-catalog.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 /**
- * Bytes are written and synced in portions of this size. The log's writes wait behind ours in the disk's queue, and a client waits
- * for the log.
+ * Data is written and fsynced in portions of this size, because WAL writes queue behind these on the disk, and clients
+ * wait for the WAL.
  */
 const SYNC_INTERVAL_BYTES = 512 * 1024;
 
-/** Appends to one file, and keeps its {@link RevisionFile} up to date. After an error both are of no more use. */
+/** Appends to one file and keeps its {@link RevisionFile} up to date. After an error, both must be discarded. */
 export class FileWriter {
   readonly file: RevisionFile;
   readonly #handle: DiskFile;
   readonly #compressor: Compressor;
-  /** Blocks that are not written yet; the last may be open. */
+  /** The blocks not yet written to the file. The last may be incomplete. */
   #pending = new Writer();
   #pendingOffset: number;
-  /** The open block: where it begins in `#pending`, its first revision, and its records so far. */
+  /** The incomplete block: its offset in `#pending`, its first revision, and its record count. */
   #blockStart = 0;
   #firstMain = 0;
   #firstSub = 0;
   #recordCount = 0;
   #isSynced = true;
 
-  /** Creates the file if it has no blocks yet; otherwise goes on behind them, with the dictionary that it has. */
+  /** Creates the file if it has no blocks yet. Otherwise appends to it, using its existing `dictionary`. */
   constructor(disk: Disk, directory: string, file: RevisionFile, dictionary: Uint8Array = NO_BYTES) {
     this.file = file;
     this.#handle = disk.open(`${directory}/${file.name}`, file.blockCount === 0 ? "create" : "write");
@@ -36,7 +36,7 @@ export class FileWriter {
     this.#pendingOffset = file.endOffset;
   }
 
-  /** Adds a record greater than all before; its bytes are borrowed until return. Hot: bench/put.ts. */
+  /** Appends a record newer than all previous ones. Its bytes are borrowed until return. Hot path: see bench/put.ts. */
   add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
     const pending = this.#pending;
     if (this.#recordCount === 0) {
@@ -53,7 +53,7 @@ export class FileWriter {
     if (pending.position >= SYNC_INTERVAL_BYTES) this.sync();
   }
 
-  /** Makes everything that was added durable, apart from a new file's name. The next record begins another block. */
+  /** Writes and fsyncs all added records, but not a new file's directory entry. The next record starts a new block. */
   sync(): void {
     if (this.#isSynced) return;
     const { file } = this;
@@ -69,7 +69,7 @@ export class FileWriter {
     this.#isSynced = true;
     this.#pendingOffset = file.endOffset;
     this.#blockStart = 0;
-    // A large record does not leave its memory behind.
+    // Release the buffer if a large record has inflated it.
     if (this.#pending.buffer.length > 4 * SYNC_INTERVAL_BYTES) this.#pending = new Writer();
     else this.#pending.reset();
   }
@@ -87,19 +87,19 @@ export class FileWriter {
   }
 }
 
-/** The size of a full file in a large database: 128 MiB of records, expanded. */
+/** The size of a full revision file in a large database: 128 MiB of uncompressed records. */
 export const FILE_BYTES: number = 128 * 1024 * 1024;
 
 /**
- * The size at which a file of this database is sealed: a quarter of what lives in it, between a sixteenth of `fileBytes` and all of
- * that. Rewriting a file needs room for it, which a small database on a small disk must have too.
+ * Returns the size at which a file is sealed: a quarter of the database's live bytes, clamped to [fileBytes / 16,
+ * fileBytes]. Rewriting a file needs that much free space, so a small database on a small disk uses small files.
  */
 export function sealedBytesOf(catalog: Catalog, fileBytes: number): number {
   const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
   return Math.min(Math.max(liveBytes / 4, fileBytes / 16), fileBytes);
 }
 
-/** Appends to the end of a catalog, and begins another file when one is full. */
+/** Appends records to the catalog's last file, and starts a new file when that one is full. */
 export class Appender {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -116,18 +116,18 @@ export class Appender {
     this.#fileBytes = fileBytes;
   }
 
-  /** The file that the next record goes into; null if it begins one. */
+  /** The file that receives the next record, or null if the next record starts a new file. */
   get file(): RevisionFile | null {
     return this.#writer?.file ?? null;
   }
 
-  /** Goes on in the catalog's last file, which has this dictionary. */
+  /** Reopens the catalog's last file for appending. `dictionary` is that file's dictionary. */
   resume(dictionary: Uint8Array): void {
     this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.files.at(-1)!, dictionary);
     this.#sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
   }
 
-  /** As {@link FileWriter.add}. Throws an Error if the record is not greater than all before. */
+  /** Like {@link FileWriter.add}. Throws if the record is not newer than all stored records. */
   add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
     const { files } = this.#catalog;
     if (files.length > 0 && !files[files.length - 1]!.endsBefore(main, sub)) {
@@ -145,14 +145,14 @@ export class Appender {
     this.close();
   }
 
-  /** Makes everything that was added durable. */
+  /** Fsyncs all added records, and the directory if a file was created. */
   sync(): void {
     this.#writer?.sync();
     if (this.#hasNewName) this.#disk.syncDirectory(this.#directory);
     this.#hasNewName = false;
   }
 
-  /** Seals the file at hand as it was last synced. */
+  /** Closes the current file, discarding any records added since the last sync. */
   close(): void {
     this.#writer?.close();
     this.#writer = null;

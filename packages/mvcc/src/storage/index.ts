@@ -1,4 +1,7 @@
-/** The storage on disk: files of consecutive revisions, in compressed and checked blocks. Begin with revision-storage.ts. */
+/**
+ * The on-disk storage engine: files of consecutive revisions, in compressed, checksummed blocks. Start with
+ * revision-storage.ts.
+ */
 export { fillFrom } from "./database-builder.ts";
 export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./database-directory.ts";
 export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";

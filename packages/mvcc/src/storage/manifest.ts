@@ -1,17 +1,18 @@
 /**
- * The file that says what a database holds: the edits of its catalog (file-catalog.ts). A commit has happened when its edit is durable
- * here. The first edit is a whole catalog; when many have been appended, a new file with only that one takes the name.
+ * The manifest is the log of catalog edits (file-catalog.ts) that defines a database's contents. A commit takes effect
+ * when its edit is durable here. The first edit is a complete catalog. When the manifest grows long, it is replaced by
+ * a new file with a single edit.
  *
  *     0                                       4096
  *     │ confirmed end (f64) │ CRC-32 │ zeros  │ length (u32) │ edit │ CRC-32 │ length │ edit │ CRC-32 │ …
  *
- * Numbers are little-endian, and checksums are those of blocks (block.ts) in a file with the id 0.
+ * Numbers are little-endian. Checksums are computed as for blocks (block.ts), with file ID 0.
  *
- * The confirmed end tells rot from a crash. It is written after each sync, and becomes durable with the next one. An edit before
- * it was once durable, so if it does not pass, the file is damaged. One after it may have been torn by a crash, and was never
- * reported as committed. The end has a page of its own, so that writing it cannot tear an edit. A crash leaves that sector
- * old or new, so an end that does not pass has rotted. Every edit counts as confirmed then: taking one for torn would drop the commits
- * behind it, and remove their files.
+ * The confirmed end distinguishes corruption from a torn write. It is written after each fsync and becomes durable with
+ * the next. An edit before it was once durable, so a bad checksum there means corruption. An edit after it may have
+ * been torn by a crash, and was never acknowledged. The confirmed end has its own page, so writing it cannot tear an
+ * edit. Sector writes are atomic, so a bad checksum on the confirmed end itself means corruption. In that case every
+ * edit counts as confirmed, because treating one as torn would discard all later commits and delete their files.
  */
 
 import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
@@ -22,7 +23,7 @@ import { Catalog } from "./file-catalog.ts";
 import { unlessFull } from "./thread-protocol.ts";
 
 export const MANIFEST = "manifest";
-/** A manifest that is being written. Where there is no other, the whole database is unfinished. */
+/** The name of a manifest that is being written. If it is the only manifest, the database is incomplete. */
 export const NEW_MANIFEST = "manifest.new";
 
 export const HEAD_BYTES = 4096;
@@ -30,17 +31,17 @@ export const END_BYTES: number = 8 + 4;
 export const LENGTH_BYTES = 4;
 const CHECKSUM_BYTES = 4;
 
-/** A catalog, and the part of the manifest that it was read from. */
+/** A catalog, and the length of the manifest prefix that it was read from. */
 export interface ManifestContents {
   readonly catalog: Catalog;
   readonly sizeBytes: number;
-  /** Where the first edit ends. */
+  /** The offset at which the first edit ends. */
   readonly firstEnd: number;
 }
 
 /**
- * Reads the manifest at a start: cuts off a torn edit, and makes the others durable.
- * @throws StorageDamagedError, having changed nothing.
+ * Reads the manifest at startup, truncates a torn edit, and makes the remaining edits durable.
+ * @throws StorageCorruptError, before changing anything.
  */
 export function recoverManifest(disk: Disk, directory: string): ManifestContents {
   return withFile(disk.open(`${directory}/${MANIFEST}`, "write"), (file) => {
@@ -50,7 +51,7 @@ export function recoverManifest(disk: Disk, directory: string): ManifestContents
     const contents = parse(file.path, bytes, hasEnd ? confirmedEnd : bytes.length);
     const { sizeBytes } = contents;
     if (confirmedEnd === sizeBytes && bytes.length === sizeBytes) return contents;
-    // After a failed sync the system shows bytes that it will never write, unless they are written again.
+    // After a failed fsync, the page cache may hold bytes that will never reach the disk unless they are written again.
     file.write(bytes, confirmedEnd, sizeBytes, confirmedEnd);
     file.truncate(sizeBytes);
     file.sync();
@@ -60,8 +61,8 @@ export function recoverManifest(disk: Disk, directory: string): ManifestContents
 }
 
 /**
- * Reads the state that the manifest had when it was this long. Edits may be appended meanwhile.
- * @throws StorageDamagedError
+ * Reads the catalog from the first `sizeBytes` of the manifest. Edits may be appended concurrently.
+ * @throws StorageCorruptError
  */
 export function readManifest(disk: Disk, directory: string, sizeBytes: number): ManifestContents {
   return withFile(disk.open(`${directory}/${MANIFEST}`, "read"), (file) => {
@@ -69,7 +70,10 @@ export function readManifest(disk: Disk, directory: string, sizeBytes: number): 
   });
 }
 
-/** Appends an edit to the manifest that ends at `end`, durably; returns the new end. After OutOfSpace a torn edit may lie behind `end`. */
+/**
+ * Durably appends an edit at offset `end` and returns the new end. After OutOfSpace, a torn edit may remain after
+ * `end`.
+ */
 export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): number {
   const newEnd = unlessFull(() => writeEdit(file, end, edit));
   file.sync();
@@ -77,14 +81,17 @@ export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): numbe
   return newEnd;
 }
 
-/** Makes a manifest with this one edit, in place of the one that is there, durably and in one step. Returns its size. */
+/** Atomically and durably replaces the manifest with one that has only this edit. Returns its size. */
 export function replaceManifest(disk: Disk, directory: string, edit: Uint8Array): number {
   const sizeBytes = writeNewManifest(disk, directory, edit);
   putNewManifestInPlace(disk, directory);
   return sizeBytes;
 }
 
-/** The first half of {@link replaceManifest}, which changes nothing that counts. It writes the whole file, whatever was there. */
+/**
+ * The first step of {@link replaceManifest}: writes `manifest.new`, overwriting any leftover. The database is not
+ * changed yet.
+ */
 export function writeNewManifest(disk: Disk, directory: string, edit: Uint8Array): number {
   const path = `${directory}/${NEW_MANIFEST}`;
   return withFile(disk.open(path, disk.exists(path) ? "write" : "create"), (file) => {
@@ -96,13 +103,15 @@ export function writeNewManifest(disk: Disk, directory: string, edit: Uint8Array
   });
 }
 
-/** After OutOfSpace the old manifest is still in place. */
+/**
+ * Renames `manifest.new` to `manifest` and fsyncs the directory. After OutOfSpace, the old manifest is still in place.
+ */
 export function putNewManifestInPlace(disk: Disk, directory: string): void {
   unlessFull(() => disk.rename(`${directory}/${NEW_MANIFEST}`, `${directory}/${MANIFEST}`));
   disk.syncDirectory(directory);
 }
 
-/** Closes the file when `use` has ended, however it has. */
+/** Calls `use` and then closes the file, even if `use` throws. */
 export function withFile<Result>(file: DiskFile, use: (file: DiskFile) => Result): Result {
   try {
     return use(file);
@@ -128,8 +137,9 @@ function confirm(file: DiskFile, end: number): void {
 }
 
 /**
- * On a file system that copies on write, overwriting needs space too. The edits up to `end` are durable already, and an older confirmed
- * end is what a crash leaves as well, so a full volume fails nothing here. The next commit or start confirms them.
+ * Writes the confirmed end, ignoring a full volume: on a copy-on-write file system, even an overwrite needs space. This
+ * is safe because the edits up to `end` are already durable, and a crash can leave a stale confirmed end too. The next
+ * commit or startup updates it.
  */
 function confirmUnlessFull(file: DiskFile, end: number): void {
   try {

@@ -1,12 +1,12 @@
 /**
- * The small tables, in memory as the bytes that the manifest has of them. They are read at a start and seldom afterwards, so a
- * commit only adds its bytes, and these are parsed when somebody asks.
+ * The metadata tables, kept in memory in their manifest encoding. They are read at startup and rarely afterwards, so a
+ * commit only appends its encoded rows, which are parsed on demand.
  *
- *     section   for each table that it changes: name │ rows       (both with their length before them)
- *     row       key, with its length │ 0 if the key is removed, else the value's length + 1 │ value
+ *     section   for each changed table: name │ rows       (both length-prefixed)
+ *     row       key, length-prefixed │ 0 if the key is deleted, else the value's length + 1 │ value
  *
- * A manifest's first section has each table whole and in the order of its keys. Tables go by name, and one that this release
- * does not know is kept as it is: a later release can add some without another format.
+ * A manifest's first section contains every table in full, sorted by key. Tables are identified by name and unknown
+ * tables are preserved, so a later release can add tables without a format change.
  */
 
 import { compareBytes, NO_BYTES } from "@quorate/platform";
@@ -18,14 +18,14 @@ type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
 export class Tables {
   readonly #tables = new Map<string, Table>();
 
-  /** @param section the first one; kept. Default: no rows. */
+  /** @param section a manifest's first section, retained without copying. Default: no rows. */
   constructor(section: Uint8Array = NO_BYTES) {
     eachTable(section, (name, rows) => this.#tables.set(name, new Table(rows)));
   }
 
   /**
-   * About what the rows take: a row that was replaced or removed counts until the manifest is written anew. The table "meta" is
-   * left out, because every commit replaces some of its few rows, and so is "stamps", which no backup has.
+   * The approximate size of the rows. A replaced or deleted row counts until the manifest is rewritten. Excludes
+   * "meta", because every commit replaces some of its few rows, and "stamps", which is not in backups.
    */
   get sizeBytes(): number {
     let total = 0;
@@ -33,7 +33,7 @@ export class Tables {
     return total;
   }
 
-  /** Takes over a later section, which is kept. */
+  /** Applies a later section, which is retained without copying. */
   apply(section: Uint8Array): void {
     eachTable(section, (name, rows) => {
       if (!this.#tables.has(name)) this.#tables.set(name, new Table(NO_BYTES));
@@ -41,22 +41,22 @@ export class Tables {
     });
   }
 
-  /** The value is borrowed. */
+  /** Returns the row's value without copying it, or undefined if the row is absent. */
   get(name: string, key: Uint8Array): Uint8Array | undefined {
     return this.#tables.get(name)?.get(key);
   }
 
-  /** In ascending order of keys; both are borrowed. */
+  /** Visits a table's rows in ascending key order. Key and value are borrowed. */
   scan(name: string, visit: RowVisitor): void {
     this.#tables.get(name)?.scan(visit);
   }
 
-  /** The tables that have or had rows. */
+  /** Returns the names of all tables that have or had rows. */
   names(): string[] {
     return [...this.#tables.keys()];
   }
 
-  /** All rows, as a first section. */
+  /** Encodes all rows as a manifest's first section. */
   toSection(): Uint8Array {
     const section = new SectionWriter();
     for (const [name, table] of this.#tables) table.scan((key, value) => section.add(name, key, value));
@@ -73,7 +73,7 @@ export function sectionOf(changes: readonly TableChange[]): Uint8Array {
 export class SectionWriter {
   readonly #tables = new Map<string, Writer>();
 
-  /** Key and value are copied; null removes the key. */
+  /** Adds a row, copying key and value. A null value deletes the key. */
   add(name: string, key: Uint8Array, value: Uint8Array | null): void {
     if (!this.#tables.has(name)) this.#tables.set(name, new Writer());
     const rows = this.#tables.get(name)!;
@@ -100,9 +100,9 @@ export function writeWithLength(writer: Writer, bytes: Uint8Array): void {
 class Table {
   sizeBytes: number;
   readonly #sorted: Uint8Array;
-  /** Later rows that nobody has asked for yet, oldest first. */
+  /** Encoded row changes that have not been parsed yet, oldest first. */
   readonly #unparsed: Uint8Array[] = [];
-  /** The other later rows, by their keys as latin1, which sorts as the bytes do. */
+  /** The parsed row changes, keyed by latin1 strings, which sort like their bytes. */
   readonly #changes = new Map<string, Uint8Array | null>();
 
   constructor(sorted: Uint8Array) {

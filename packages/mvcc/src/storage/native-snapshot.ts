@@ -1,10 +1,11 @@
 /**
- * A database as one file, for members that have announced this format. Nothing is expanded or compressed again on the way.
+ * The native snapshot format: a database's files concatenated into one, without recompression. Sent only to members
+ * that advertise support for it.
  *
  *     "QUORATE2" │ length of the edit (u32, little-endian) │ edit (file-catalog.ts) │ CRC-32 │ for each file: dictionary │ blocks
  *
- * Both sides check each block and dictionary, so rot neither leaves a member nor enters one. Blocks in which nothing lives travel as
- * zeros.
+ * Sender and receiver both verify every block and dictionary, so corruption does not spread between members. Blocks
+ * with no live records are sent as zeros.
  */
 
 import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";
@@ -24,14 +25,16 @@ const HEAD_BYTES = MAGIC.length + 4;
 const CHECKSUM_BYTES = 4;
 const PIECE_BYTES = 1024 * 1024;
 
-/** Whether a snapshot has this form. A bbolt file begins with zeros. */
+/** True if the snapshot is in the native format. A bbolt file starts with zeros instead of the magic. */
 export function isPacked(snapshot: DiskFile): boolean {
   const start = Buffer.alloc(MAGIC.length);
   snapshot.read(start, start.length, 0);
   return start.equals(MAGIC);
 }
 
-/** Returns the size of what it wrote. Throws StorageDamagedError, and what the disk and `check` throw. */
+/**
+ * Writes a native snapshot and returns its size. Throws StorageCorruptError, and errors from the disk and from `check`.
+ */
 export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile, check: ProgressCheck): number {
   const edit = catalog.toEdit(catalog.tables.toSection());
   const piece = new Writer(2 * PIECE_BYTES);
@@ -58,7 +61,10 @@ export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile
   return writtenBytes;
 }
 
-/** For `buildDirectory`. Throws SnapshotDamagedError, and what the disk and `check` throw. */
+/**
+ * Returns a Fill for `buildDirectory` that unpacks a native snapshot. The Fill throws SnapshotCorruptError, and errors
+ * from the disk and from `check`.
+ */
 export function unpackFiles(disk: Disk, directory: string, snapshot: DiskFile, check: ProgressCheck): Fill {
   return (catalog) => {
     const head = readHead(snapshot);
@@ -113,7 +119,7 @@ function checkFile(reader: RecordReader, file: RevisionFile, snapshotPath: strin
     reader.dictionaryOf(file);
     for (let block = 0; block < file.blockCount; block++) if (!file.isDead(block)) reader.scannedBlock(file, block);
   } catch (error) {
-    // It is not this member's database that is damaged.
+    // Report the corruption as the snapshot's, not as corruption of this member's database.
     if (!(error instanceof StorageCorruptError)) throw error;
     throw new SnapshotCorruptError(snapshotPath, `${file.name}, offset ${error.offset}`, error.detail);
   } finally {

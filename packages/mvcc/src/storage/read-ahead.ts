@@ -1,15 +1,18 @@
-/** Reads blocks for one who goes through a file in order: the longer that goes on, the more at once. Nothing is checked here. */
+/**
+ * Read-ahead for sequential block reads: the longer the sequential run, the larger each read. Does not verify
+ * checksums.
+ */
 import { NO_BYTES } from "@quorate/platform";
 import type { RevisionFile } from "./revision-file.ts";
 
 const AHEAD_BYTES_MAX = 256 * 1024;
 
-/** Fills `into` from the beginning of a block on, or throws. */
+/** Fills `into` with the file's bytes starting at `block`, or throws. */
 type Fill = (file: RevisionFile, into: Uint8Array, block: number) => void;
 
 export class ReadAhead {
   readonly #fill: Fill;
-  /** Holds the blocks [#start, #end) of `#file`. They stay for the next slice of a scan. */
+  /** Holds the blocks [#start, #end) of `#file`. They stay buffered between the steps of a scan. */
   #buffer: Buffer = NO_BYTES;
   #file: RevisionFile | null = null;
   #start = 0;
@@ -19,7 +22,7 @@ export class ReadAhead {
     this.#fill = fill;
   }
 
-  /** Borrowed until the next call. */
+  /** Returns the bytes of a block, borrowed until the next call. */
   bytesOf(file: RevisionFile, block: number): Uint8Array {
     if (file !== this.#file || block < this.#start || block >= this.#end) this.#read(file, block);
     const origin = file.offsetOf(this.#start);
@@ -29,13 +32,13 @@ export class ReadAhead {
   #read(file: RevisionFile, block: number): void {
     const start = file.offsetOf(block);
     const lastBytes = file === this.#file ? file.offsetOf(this.#end) - file.offsetOf(this.#start) : 0;
-    // Blocks in which nothing lives are passed over, so a reader may go on a little further on.
+    // Readers skip blocks with no live records, so a short forward jump still counts as sequential.
     const hasMore = lastBytes > 0 && block >= this.#end && start - file.offsetOf(this.#end) <= lastBytes;
     const limit = start + (hasMore ? Math.min(2 * lastBytes, AHEAD_BYTES_MAX) : 0);
     let end = block + 1;
     while (end < file.blockCount && file.offsetOf(end + 1) <= limit) end++;
     const sizeBytes = file.offsetOf(end) - start;
-    // A large block does not leave its memory behind.
+    // Reallocate if the buffer is too small, or is still oversized from a large block.
     if (this.#buffer.length < sizeBytes || this.#buffer.length > Math.max(AHEAD_BYTES_MAX, 2 * sizeBytes)) {
       this.#buffer = Buffer.allocUnsafeSlow(Math.max(sizeBytes, Math.min(2 * sizeBytes, AHEAD_BYTES_MAX)));
     }

@@ -1,11 +1,11 @@
 /**
- * Reads the records of a catalog's files. No byte leaves here before its block has passed its checksum; whatever does not pass, or
- * cannot be read, is a StorageDamagedError that names the revisions.
+ * Reads records from a catalog's files. Every block is verified against its checksum before use. A corrupt or
+ * unreadable block causes a StorageCorruptError that names the affected revisions.
  *
- * A single record costs a read of one block, unless the cache has it. The cache is a ring of checked blocks as the file has them:
- * new ones overwrite the oldest. Scans go past it (read-ahead.ts), so that a compaction does not empty it.
+ * A point read costs one block read, unless the block is cached. The cache is a ring buffer of verified,
+ * still-compressed blocks with FIFO eviction. Scans bypass it (read-ahead.ts), so that a compaction does not flush it.
  *
- * Hot: bench/cold-reads.ts.
+ * Hot path: see bench/cold-reads.ts.
  */
 import { crc32 } from "node:zlib";
 import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
@@ -21,25 +21,27 @@ export interface RecordReaderOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly catalog: Catalog;
-  /** Memory for blocks. Default: none. */
+  /** The size of the block cache, in bytes. Default: no cache. */
   readonly cacheBytes?: number;
-  /** Files that stay open, each with its dictionary. Default 2. */
+  /** The maximum number of open files, each with its dictionary in memory. Default 2. */
   readonly openFilesMax?: number;
-  /** Times the reads of single blocks, for {@link RecordReader.slowReads}. Default: they take no time. */
+  /** The clock that times block reads for {@link RecordReader.slowReads}. Default: reads take no time. */
   readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
-/** Single reads that have gone through this many blocks in a row are taken for a scan. */
+/** After this many consecutive blocks, point reads are treated as a sequential scan. */
 const RUN_BLOCKS = 4;
-/** A block that would take more than this share of the cache is not put there. */
+/** A block larger than this fraction of the cache is not cached. */
 const CACHED_SHARE_MAX = 1 / 16;
-/** Errors by which a disk or a file system says that it has lost bytes. */
+/** The error codes with which a disk or file system reports data loss. */
 const DATA_LOSS_CODES: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
 interface OpenFile {
   readonly handle: DiskFile;
   decompressor: Decompressor | null;
-  /** For each block, where it ends in the endless sequence of bytes that have gone through the cache; 0 if it never did. */
+  /**
+   * For each block, its end offset in the total stream of bytes written to the ring cache; 0 if it was never cached.
+   */
   cachedUntil: Float64Array;
 }
 
@@ -51,23 +53,23 @@ export class RecordReader {
   readonly #catalog: Catalog;
   readonly #cacheBytes: number;
   readonly #openFilesMax: number;
-  /** In the order in which they were opened. */
+  /** The open files, in the order in which they were opened. */
   readonly #open = new Map<RevisionFile, OpenFile>();
-  /** Where the record that was expanded last begins. */
+  /** The offset of the last decompressed record in its buffer. */
   #decompressedStart = 0;
 
   #cache: Buffer = NO_BYTES;
   #cacheEnd = 0;
-  /** The block of the last single record, with the cursor at that record: the next one often follows it. */
+  /** The block and cursor position of the last point read, kept because the next read often follows it. */
   #foundFile: RevisionFile | null = null;
   #foundBlock = 0;
   readonly #found = new BlockCursor();
 
-  /** How many blocks in a row each followed the one before. */
+  /** The number of consecutive blocks that point reads have loaded in order. */
   #followedBlocks = 0;
   readonly #run = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
 
-  /** Scans have their own, because their visitors may read. */
+  /** Scans have a separate read-ahead buffer, because a scan's visitor may do point reads. */
   readonly #ahead = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
   readonly #scanned = new BlockCursor();
 
@@ -80,7 +82,7 @@ export class RecordReader {
     this.#openFilesMax = options.openFilesMax ?? 2;
   }
 
-  /** As Storage.readRecord. */
+  /** Implements Storage.readRecord. */
   read(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
     const file = this.#find(main, sub, isTombstone);
     if (file === null) return false;
@@ -92,14 +94,14 @@ export class RecordReader {
     return true;
   }
 
-  /** Marks a record as dropped in its file, and returns that; null if there is no such record. */
+  /** Marks a record as dropped and returns its file, or null if the record does not exist. */
   drop(main: number, sub: number, isTombstone: boolean): RevisionFile | null {
     const file = this.#find(main, sub, isTombstone);
     file?.drop(this.#found.ordinal, this.#found.sizeBytes);
     return file;
   }
 
-  /** As Storage.scanRecords. */
+  /** Implements Storage.scanRecords. */
   scan(main: number, sub: number, visitor: RecordVisitor): void {
     const { files } = this.#catalog;
     for (let i = this.#catalog.find(main, sub); i < files.length; i++) {
@@ -107,7 +109,7 @@ export class RecordReader {
     }
   }
 
-  /** {@link scan} within one file; false if the visitor ended it. */
+  /** Like {@link scan}, within one file. Returns false if the visitor stopped the scan. */
   scanFile(file: RevisionFile, main: number, sub: number, visitor: RecordVisitor): boolean {
     const cursor = this.#scanned;
     for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
@@ -126,12 +128,12 @@ export class RecordReader {
     return true;
   }
 
-  /** A block, checked, for one who will ask for the next. Borrowed until then. */
+  /** Returns a verified block, with read-ahead for sequential access. The bytes are borrowed until the next call. */
   scannedBlock(file: RevisionFile, block: number): Uint8Array {
     return this.#checked(file, block, this.#ahead.bytesOf(file, block));
   }
 
-  /** The file's dictionary, checked. */
+  /** Reads and verifies the file's compression dictionary. */
   dictionaryOf(file: RevisionFile): Uint8Array {
     const dictionary = Buffer.allocUnsafe(file.dictionaryBytes);
     this.#fill(file, dictionary, 0);
@@ -155,7 +157,7 @@ export class RecordReader {
     for (const file of this.#open.keys()) this.release(file);
   }
 
-  /** Puts `#found` at a record that is not dropped, and returns its file; null if there is none. */
+  /** Positions the cursor `#found` at a live record and returns its file, or null if there is no such record. */
   #find(main: number, sub: number, isTombstone: boolean): RevisionFile | null {
     const file = this.#catalog.files[this.#catalog.find(main, sub)];
     if (file === undefined) return null;
@@ -191,7 +193,7 @@ export class RecordReader {
     this.#foundBlock = block;
   }
 
-  /** Where the block begins in the cache, into which it is read if it is not there. */
+  /** Returns the block's offset in the cache, reading the block from disk on a miss. */
   #cached(file: RevisionFile, block: number, sizeBytes: number): number {
     const cacheBytes = this.#cacheBytes;
     const open = this.#opened(file);
@@ -201,7 +203,7 @@ export class RecordReader {
       open.cachedUntil.set(known);
     }
     if (this.isCached(file, block)) return (open.cachedUntil[block]! - sizeBytes) % cacheBytes;
-    // The system provides this memory only as it is written.
+    // The OS commits this memory only as it is written.
     if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
     const capacityBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
     if (sizeBytes > capacityBytes) this.#cacheEnd += capacityBytes;
@@ -233,7 +235,7 @@ export class RecordReader {
 
   #decompress(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
     const open = this.#opened(file);
-    // The dictionary of the last file may have grown.
+    // Reload the dictionary if it has grown, which happens while the last file is being appended to.
     if (open.decompressor?.recordStart !== file.dictionaryBytes)
       open.decompressor = new Decompressor(this.dictionaryOf(file));
     this.#decompressedStart = open.decompressor.recordStart;

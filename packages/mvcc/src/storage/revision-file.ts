@@ -1,11 +1,11 @@
 /**
- * Describes one file of consecutive revisions without reading it: where its blocks lie, and which of its records are
- * dropped. The manifest keeps this; the file itself has only bytes, and grows at two places:
+ * The in-memory metadata of one revision file: the offsets of its blocks, and which records are dropped. The manifest
+ * persists this metadata. The file itself holds only data, and grows at two offsets:
  *
  *     0                          DICTIONARY_BYTES_MAX
  *     │ dictionary ──▶   (hole)  │ block │ block │ block ──▶
  *
- * Bytes beyond the ends that the manifest states belong to a commit that did not complete, and mean nothing.
+ * Bytes beyond the ends recorded in the manifest are from an incomplete commit and are ignored.
  */
 import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
 import {
@@ -27,25 +27,30 @@ export function isRevisionFileName(name: string): boolean {
 }
 
 export class RevisionFile {
-  /** Unique among the files of a database, and no hint of their order: a rewritten file gets a new one. */
+  /** Unique within a database. IDs do not reflect revision order, because a rewritten file gets a new ID. */
   readonly id: number;
   dictionaryBytes = 0;
   dictionaryChecksum = 0;
   blockCount = 0;
   lastMain = 0;
   lastSub = 0;
-  /** Size of all records, expanded and with their overhead, and of the dropped ones among them. */
+  /** The uncompressed size of all records, including per-record overhead, and the part of that size that is dropped. */
   sizeBytes = 0;
   droppedBytes = 0;
   /** The revision of each block's first record. */
   #mains = new Float64Array(FIRST_CAPACITY);
   #subs = new Uint32Array(FIRST_CAPACITY);
-  /** Each block's offset in the file, and the number of records before it. One more entry stands for the next block. */
+  /**
+   * For each block, its file offset and the number of records before it. One extra entry describes the next block to be
+   * written.
+   */
   #offsets = new Uint32Array(FIRST_CAPACITY + 1).fill(DICTIONARY_BYTES_MAX, 0, 1);
   #ordinals = new Uint32Array(FIRST_CAPACITY + 1);
-  /** A bit for each record, by its ordinal; set if it is dropped. Missing bytes are zero. */
+  /** A bitmap of dropped records, indexed by ordinal. Bytes beyond its length count as zero. */
   #dropped = new Uint8Array(0);
-  /** The manifest has this many blocks, and all of `#dropped` outside these bytes. */
+  /**
+   * Tracks unpersisted changes: the number of blocks already in the manifest, and the dirty byte range of `#dropped`.
+   */
   #persistedBlocks = 0;
   #dirtyStart: number = Number.POSITIVE_INFINITY;
   #dirtyEnd = 0;
@@ -66,17 +71,17 @@ export class RevisionFile {
     return this.#offsets[this.blockCount]!;
   }
 
-  /** Bytes that the file takes on a disk which leaves its hole empty. */
+  /** The file's size on disk, assuming that the hole after the dictionary is sparse. */
   get diskBytes(): number {
     return this.dictionaryBytes + this.endOffset - DICTIONARY_BYTES_MAX;
   }
 
-  /** Whether the manifest lacks a change. */
+  /** True if the file has changes that are not in the manifest yet. */
   get isChanged(): boolean {
     return this.#persistedBlocks < this.blockCount || this.#dirtyEnd > 0;
   }
 
-  /** Where a block begins; `blockCount` gives the end of the last one. */
+  /** Returns a block's file offset. Passing `blockCount` returns the end of the last block. */
   offsetOf(block: number): number {
     return this.#offsets[block]!;
   }
@@ -85,7 +90,7 @@ export class RevisionFile {
     return this.#ordinals[block]!;
   }
 
-  /** Whether the block's first record comes after this revision. */
+  /** True if the block's first record is newer than revision (main, sub). */
   beginsAfter(block: number, main: number, sub: number): boolean {
     const first = this.#mains[block]!;
     return first > main || (first === main && this.#subs[block]! > sub);
@@ -95,12 +100,12 @@ export class RevisionFile {
     return this.lastMain < main || (this.lastMain === main && this.lastSub < sub);
   }
 
-  /** Whether all records of this file come after those of the other. Neither is empty. */
+  /** True if all records of this file are newer than those of `other`. Neither file may be empty. */
   follows(other: RevisionFile): boolean {
     return this.beginsAfter(0, other.lastMain, other.lastSub);
   }
 
-  /** The last block that does not begin after this revision; the first if all do. */
+  /** Returns the last block that starts at or before this revision, or the first block if there is none. */
   blockOf(main: number, sub: number): number {
     let low = 0;
     let high = this.blockCount - 1;
@@ -116,7 +121,7 @@ export class RevisionFile {
     return ordinal >>> 3 < this.#dropped.length && (this.#dropped[ordinal >>> 3]! & (1 << (ordinal & 7))) !== 0;
   }
 
-  /** Whether all records of a block are dropped. Such a block is never read, so it may rot without harm. */
+  /** True if all records in the block are dropped. Such a block is never read, so corruption in it is harmless. */
   isDead(block: number): boolean {
     for (let ordinal = this.#ordinals[block]!; ordinal < this.#ordinals[block + 1]!; ordinal++) {
       if (!this.isDropped(ordinal)) return false;
@@ -124,7 +129,7 @@ export class RevisionFile {
     return true;
   }
 
-  /** The error for a block that cannot be read; without `block` for the whole file. */
+  /** Returns the error for an unreadable block, or for the whole file if `block` is omitted. */
   corruptionError(directory: string, detail: string, block?: number): StorageCorruptError {
     const records = this.rangeOf(block);
     const offset = block === undefined ? 0 : this.offsetOf(block);
@@ -133,7 +138,7 @@ export class RevisionFile {
     return error;
   }
 
-  /** The records of a block; without `block` those of the whole file. */
+  /** Returns the record range of a block, or of the whole file if `block` is omitted. */
   rangeOf(block?: number): RecordRange {
     const next = block === undefined ? this.blockCount : block + 1;
     const startOf = (each: number): RecordPosition => ({ main: this.#mains[each]!, sub: this.#subs[each]! });
@@ -141,7 +146,7 @@ export class RevisionFile {
     return { from: startOf(block ?? 0), until };
   }
 
-  /** Counts a record of the block that {@link addBlock} will add. */
+  /** Accounts for a record of the block that {@link addBlock} will add next. */
   addRecord(main: number, sub: number, sizeBytes: number): void {
     this.lastMain = main;
     this.lastSub = sub;
@@ -157,7 +162,7 @@ export class RevisionFile {
     this.#ordinals[block + 1] = this.#ordinals[block]! + recordCount;
   }
 
-  /** Drops a record that is not dropped yet. */
+  /** Marks a live record as dropped. */
   drop(ordinal: number, sizeBytes: number): void {
     const at = ordinal >>> 3;
     this.#reserveDropped(at + 1);
@@ -168,8 +173,8 @@ export class RevisionFile {
   }
 
   /**
-   * Drops all records of the blocks that begin in the range. Their sizes cannot be read, so only their overhead counts as dropped
-   * until the file is rewritten.
+   * Drops all records in the blocks that start in the range. Their sizes are unreadable, so only their per-record
+   * overhead counts as dropped until the file is rewritten.
    */
   dropBlocksIn(records: RecordRange): void {
     let isAnyLeft = false;
@@ -185,7 +190,7 @@ export class RevisionFile {
     if (!isAnyLeft) this.droppedBytes = this.sizeBytes;
   }
 
-  /** Writes what the manifest lacks, and takes it as noted. */
+  /** Encodes the changes that are not in the manifest yet, and marks them as persisted. */
   writeChange(writer: Writer): void {
     this.#write(writer, this.#persistedBlocks, Math.min(this.#dirtyStart, this.#dirtyEnd), this.#dirtyEnd);
     this.#persistedBlocks = this.blockCount;
@@ -193,7 +198,7 @@ export class RevisionFile {
     this.#dirtyEnd = 0;
   }
 
-  /** Writes everything, as a change of an empty file. */
+  /** Encodes the file's full metadata, as a change to an empty file. */
   writeFull(writer: Writer): void {
     this.#write(writer, 0, 0, this.#dropped.length);
   }
@@ -217,7 +222,7 @@ export class RevisionFile {
     writer.raw(this.#dropped, droppedStart, droppedEnd);
   }
 
-  /** Takes over what {@link writeChange} or {@link writeFull} wrote. Throws the reader's errors. */
+  /** Applies a change encoded by {@link writeChange} or {@link writeFull}. Throws if the input is malformed. */
   readChange(reader: Reader): void {
     this.dictionaryBytes = reader.uint64();
     this.dictionaryChecksum = reader.uint64();
@@ -230,7 +235,7 @@ export class RevisionFile {
       const sub = reader.uint64();
       const storedBytes = reader.uint64();
       const recordCount = reader.uint64();
-      // The bits for dropped records are allocated by this count.
+      // Validate the count, because it determines the size of the dropped-record bitmap.
       if (recordCount > BLOCK_RECORDS_MAX) throw new MalformedMessage("a block of too many records", reader.position);
       this.addBlock(main, sub, storedBytes, recordCount);
     }
@@ -251,7 +256,7 @@ export class RevisionFile {
     this.#ordinals = withStart(new Uint32Array(count + 1), this.#ordinals);
   }
 
-  /** The size of a bit for each record. */
+  /** The size of a bitmap with one bit per record, in bytes. */
   get #allDroppedBytes(): number {
     return (this.#ordinals[this.blockCount]! + 7) >>> 3;
   }

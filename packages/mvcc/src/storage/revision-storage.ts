@@ -1,20 +1,23 @@
 /**
- * Storage in files of consecutive revisions (database-directory.ts). The caller's thread reads them; a writer in another makes all changes
- * (storage-writer.ts), and answers each with the edit that it has made durable.
+ * The on-disk Storage, in files of consecutive revisions (database-directory.ts). Reads run on the caller's thread. A
+ * writer thread (storage-writer.ts) makes all changes, and responds to each request with the catalog edit that it has
+ * made durable.
  *
  *     this thread                               writer
- *     commit ── batch, in shared memory ──────▶ records, edit, synced
- *     applies the edit to its catalog ◀──────── edit; whether there is space to give back
+ *     commit ── batch, in shared memory ──────▶ records, edit, fsynced
+ *     applies the edit to its catalog ◀──────── edit; whether there is space to reclaim
  *     done(null)
- *     tidy ───────────────────────────────────▶ one short step, between commits, until nothing is left
+ *     reclaim space ("tidy") ─────────────────▶ one short step at a time, between commits, until done
  *
- *     writeSnapshot ──────────────────────────▶ a thread of its own (snapshot-tasks.ts); commits go on, tidying waits
+ *     writeSnapshot ──────────────────────────▶ a separate thread (snapshot-tasks.ts); commits continue, reclamation waits
  *
  * Invariants:
- *  - the catalog here names only bytes that are durable and never change, so reads need no lock;
- *  - the writer has one request at a time. It is started by the first, so that neither a start nor an idle member pays for a thread;
- *  - snapshots and defragmentations run one after the other, in the order in which they were asked for;
- *  - when a request fails, every later commit fails. Reads and snapshots go on. A commit without space is rejected, and fails nothing.
+ * - This thread's catalog references only durable, immutable bytes, so reads need no lock.
+ * - The writer handles one request at a time. It is started lazily, so neither startup nor an idle member pays for a
+ *   thread.
+ * - Snapshots and defragmentations run one at a time, in request order.
+ * - After a request fails, every later commit fails, but reads and snapshots continue. A commit that runs out of space
+ *   is rejected without failing the storage.
  */
 import { assert, type Log, silentLog } from "@quorate/platform";
 import {
@@ -52,24 +55,32 @@ import {
 
 export interface RevisionStorageOptions {
   readonly platform: StoragePlatform;
-  /** Created if missing; its parent must exist. */
+  /** The database directory, created if missing. Its parent must exist. */
   readonly directory: string;
-  /** Memory for blocks that were read, taken as it is used. Default 16 MiB. The system's own cache lies behind it. */
+  /** The size of the block cache, allocated on demand. Default 16 MiB. Misses fall back to the OS page cache. */
   readonly cacheBytes?: number;
-  /** The size of its records, expanded, at which a file of a large database is sealed. Default 128 MiB. */
+  /** The uncompressed size at which a file of a large database is sealed. Default 128 MiB. */
   readonly fileBytes?: number;
-  /** Disk that snapshots leave free for commits and the log. Default 256 MiB, and an eighth of a volume below 2 GiB. */
+  /**
+   * The disk space that snapshots leave free for commits and the WAL. Default 256 MiB, or an eighth of a volume below 2
+   * GiB.
+   */
   readonly reserveBytes?: number;
-  /** Hears why space does not come back, and that the manifest was made anew. Default: silent. */
+  /** Receives warnings about failed space reclamation and about manifest repairs. Default: silent. */
   readonly log?: Log;
-  /** Told of damage that is found after opening, by whoever, before the read throws or the work fails. It must not call the storage. */
+  /**
+   * Called when any thread detects corruption after opening, before the read throws or the operation fails. Must not
+   * call the storage.
+   */
   readonly onCorruption?: (error: StorageCorruptError) => void;
 }
 
 const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
-/** The size of an empty database of etcd's. */
+/** The size of an empty etcd database. */
 const EMPTY_BYTES = 20_480;
-/** A disk on which the manifest rots again and again is not trusted any longer. */
+/**
+ * The maximum number of times that a corrupt manifest is rewritten. A disk that keeps corrupting it cannot be trusted.
+ */
 const MANIFEST_REWRITES_MAX = 3;
 const CANCELLED: SerializedError = { detail: "the storage is being closed", code: "ECANCELED" };
 
@@ -101,26 +112,29 @@ export class RevisionStorage implements Storage {
   #tableBytes = 0;
 
   #writer: WriterThread | null = null;
-  /** The writer has a request, or is being ended. */
+  /** True while the writer is handling a request or shutting down. */
   #isBusy = false;
   #needsReclaim = false;
-  /** A step of tidying goes before the next commit, or commits without a pause would never let one in. */
+  /** True if a reclamation step runs before the next commit, so that back-to-back commits cannot starve reclamation. */
   #isReclaimNext = false;
   #commit: { readonly batch: StorageBatch; readonly done: Done } | null = null;
-  /** In order of arrival; the first is under way or about to be. */
+  /** Pending snapshots and defragmentations in FIFO order. The first is running or about to start. */
   readonly #maintenanceQueue: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
-  /** A thread could not read the manifest. Its work waits until the catalog here has been written in its place. */
+  /**
+   * True if a worker thread found the manifest corrupt. Its work waits until the manifest is rewritten from the
+   * in-memory catalog.
+   */
   #isManifestCorrupt = false;
   #manifestRewritesLeft = MANIFEST_REWRITES_MAX;
-  /** The log has been told that tidying lacks something, and no file has gone since. */
+  /** True if a reclamation failure has been logged and no file has been removed since. Suppresses repeated warnings. */
   #isShortageLogged = false;
   #isClosing = false;
   #closed: Done | null = null;
 
   /**
-   * Opens the directory, synchronously: that reads the manifest, and no record.
-   * @throws StorageVersionError if another format wrote it, StorageDamagedError, or the disk's error.
+   * Opens the directory synchronously. Reads the manifest, but no records.
+   * @throws StorageVersionError for a different storage format, StorageCorruptError, or a disk error.
    */
   constructor(options: RevisionStorageOptions) {
     const { platform, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
@@ -135,9 +149,10 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Builds a database from a snapshot of either form, in a directory that must not exist yet, and opens it. The file is not changed.
-   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotCorruptError} or a SnapshotError, and then
-   * nothing unfinished is left. A crash on the way leaves a directory that opens as an empty database: applied index 0.
+   * Builds a database from a bbolt or native snapshot and opens it. The directory must not exist yet, and the snapshot
+   * is not modified. `done` is called asynchronously with the storage, or with a {@link SnapshotCorruptError} or
+   * SnapshotError after removing the incomplete database. A crash leaves a directory that opens as an empty database,
+   * with applied index 0.
    */
   static readSnapshot(
     options: RevisionStorageOptions & { readonly path: string },
@@ -243,7 +258,7 @@ export class RevisionStorage implements Storage {
     return { cancel: () => cancel(snapshot) };
   }
 
-  /** Ends the writer's thread, unless it has work. */
+  /** Stops the writer thread if it has no work. */
   releaseIdleResources(): void {
     const hasWork = this.#isBusy || this.#needsReclaim || this.#maintenanceQueue.length > 0;
     if (!hasWork && !this.#isClosing) this.#endWriter();
@@ -257,7 +272,7 @@ export class RevisionStorage implements Storage {
     this.#advance();
   }
 
-  /** Begins whatever is next. Every change of state ends with this. */
+  /** Starts the next pending operation, if any. Called after every state change. */
   #advance(): void {
     if (this.#isBusy) return;
     if (this.#isManifestCorrupt) {
@@ -334,7 +349,10 @@ export class RevisionStorage implements Storage {
     this.#options.platform.later(() => closed(null));
   }
 
-  /** `onResponse` gets null if the request has failed, and the storage with it. */
+  /**
+   * Sends a request to the writer, starting it if necessary. `onResponse` receives null if the request failed, which
+   * fails the storage.
+   */
   #send(request: WriterRequest, onResponse: (report: WriterReport | null) => void): void {
     const { platform, directory, fileBytes = FILE_BYTES } = this.#options;
     this.#writer ??= platform.startWriter({
@@ -356,7 +374,7 @@ export class RevisionStorage implements Storage {
     });
   }
 
-  /** Takes a turn like a request, without the writer. */
+  /** Runs `then` asynchronously in the queue position of a request, without involving the writer. */
   #runWithoutWriter(then: () => void): void {
     this.#isBusy = true;
     this.#options.platform.later(() => this.#resume(then));
@@ -392,7 +410,10 @@ export class RevisionStorage implements Storage {
     this.#log.warn("cannot reclaim the disk space of compacted revisions", { error: obstacle.detail });
   }
 
-  /** True if the problem is one that {@link #rewriteManifest} ends. A thread reads the manifest before it changes anything. */
+  /**
+   * Returns true, and schedules {@link #rewriteManifest}, if the error is repairable manifest corruption. Retrying is
+   * safe, because a worker reads the manifest before it changes anything.
+   */
   #detectCorruptManifest({ damage, detail }: SerializedError): boolean {
     if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
     if (!this.#isManifestCorrupt && this.#manifestRewritesLeft-- <= 0) return false;
@@ -401,11 +422,14 @@ export class RevisionStorage implements Storage {
     return true;
   }
 
-  /** Returns the problem if the volume is full. That must not fail the storage: only the catalog here can replace the manifest. */
+  /**
+   * Rewrites the manifest from the in-memory catalog. If the volume is full, returns the error without failing the
+   * storage, because this catalog is the only intact copy.
+   */
   #rewriteManifest(): SerializedError | null {
     const { platform, directory } = this.#options;
     const catalog = this.#catalog;
-    // The next writer knows nothing of a defragmentation that the last one had begun.
+    // A new writer will be started, so any defragmentation in progress must be requested again.
     for (const each of this.#maintenanceQueue) if (each.kind === "defragmentation") each.isBegun = false;
     try {
       const edit = catalog.toEdit(catalog.tables.toSection());
@@ -421,7 +445,10 @@ export class RevisionStorage implements Storage {
     return null;
   }
 
-  /** Rejects the commit, or else the first snapshot or defragmentation, while the volume has no space for a new manifest. */
+  /**
+   * Rejects the pending commit, or else the first snapshot or defragmentation, while there is no space for a new
+   * manifest.
+   */
   #rejectNext(shortage: SerializedError): void {
     const commit = this.#commit;
     const maintenance = this.#maintenanceQueue[0];

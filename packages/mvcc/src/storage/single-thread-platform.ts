@@ -1,4 +1,7 @@
-/** The machine of a storage whose writer and tasks run in the caller's thread, when the caller says: for the simulator and for tests. */
+/**
+ * A StoragePlatform that runs the writer and the snapshot tasks on the caller's thread and schedule, for the simulator
+ * and tests.
+ */
 import type { Disk } from "@quorate/platform";
 import { runTask } from "./snapshot-tasks.ts";
 import { StorageWriter } from "./storage-writer.ts";
@@ -6,15 +9,18 @@ import type { StoragePlatform } from "./thread-protocol.ts";
 
 export interface SingleThreadOptions {
   readonly disk: Disk;
-  /** Calls `run` later, or never if the simulated process ends first. */
+  /** Calls `run` later, or never if the simulated process exits first. */
   readonly schedule: (run: () => void) => void;
-  /** Default: there is always room. */
+  /** Returns the free disk space. Default: unlimited. */
   readonly freeBytes?: () => number;
-  /** Default: reads take no time. */
+  /** The clock for timing reads. Default: reads take no time. */
   readonly clock?: StoragePlatform["clock"];
 }
 
-/** Work and its answer are scheduled apart, so that a crash can come between them. */
+/**
+ * Creates the platform. Each operation and its callback are scheduled separately, so that a crash can occur between
+ * them.
+ */
 export function singleThreadPlatform({ disk, schedule, freeBytes, clock }: SingleThreadOptions): StoragePlatform {
   const platform: StoragePlatform = {
     disk,

@@ -1,9 +1,9 @@
 /**
- * Writes a snapshot of a database, or builds a database from one. It is synchronous, and meant for a thread of its own, so that neither
- * the event loop nor commits wait for gigabytes.
+ * Writes a snapshot of a database, or builds a database from a snapshot. The code is synchronous and meant to run on
+ * its own thread, so that gigabytes of I/O block neither the event loop nor commits.
  *
- * A snapshot has the state of the manifest at a given length. Commits only append, and the storage does not tidy meanwhile, so that
- * state stays as it is. Both tasks give up while there is still room on the disk, and leave nothing behind when they fail.
+ * A snapshot captures the manifest at a given length. That state is stable, because commits only append and space
+ * reclamation is paused meanwhile. Both tasks abort before the disk is full, and clean up on failure.
  */
 import type { DiskFile } from "@quorate/platform";
 import {
@@ -24,14 +24,22 @@ import { checkSpace, type StorageDisk, serializeError, type Task, type TaskOutco
 
 type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
 
-/** Bytes between two looks at the free space, and between two syncs of a durable snapshot, which keep the disk's queue short. */
+/**
+ * The number of bytes between free-space checks, and between the fsyncs of a durable snapshot, which keep the disk
+ * queue short.
+ */
 const CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
-/** Bytes to leave free while a snapshot is written, and while a database is built. Volumes below 2 GiB leave less, in proportion. */
+/**
+ * The space to leave free while writing a snapshot and while building a database. Scaled down for volumes below 2 GiB.
+ */
 const SNAPSHOT_RESERVE_BYTES = 256 * 1024 * 1024;
 const BUILDING_RESERVE_BYTES = 32 * 1024 * 1024;
 const LARGE_VOLUME_BYTES = 2 * 1024 ** 3;
 
-/** Asks `isCancelled` about each millisecond. Throws only broken invariants. */
+/**
+ * Runs a snapshot task, polling `isCancelled` about every millisecond. Errors are returned; only failed assertions
+ * throw.
+ */
 export function runTask(platform: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
   const checkCancelled = (): void => {
     if (isCancelled()) throw new SnapshotCancelled();
@@ -127,12 +135,12 @@ function readSnapshot(platform: StorageDisk, task: TaskOf<"read">, checkCancelle
   });
 }
 
-/** The share of a reserve that the volume of this directory keeps. */
+/** Returns the factor, at most 1, by which space reserves are scaled for this directory's volume. */
 function shareOf({ disk }: StorageDisk, directory: string): number {
   return Math.min(1, disk.spaceOf(directory).totalBytes / LARGE_VOLUME_BYTES);
 }
 
-/** A check that calls `always` each time, and `sometimes` after each stretch. */
+/** Returns a progress check that calls `always` every time, and `sometimes` once per CHECK_INTERVAL_BYTES. */
 function periodicCheck(always: () => void, sometimes: () => void): ProgressCheck {
   let lastBytes = 0;
   return (doneBytes) => {

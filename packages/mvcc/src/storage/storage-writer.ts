@@ -1,21 +1,23 @@
 /**
- * Makes all changes to an open database. It is synchronous, and meant for a thread of its own.
+ * Performs all writes to an open database. It is synchronous and meant to run on its own thread.
  *
- *     commit   append the records, sync ──▶ mark the dropped ones ──▶ append the edit to the manifest, sync
- *     tidy     delete files that the manifest has given up, and then
- *              the first that applies:  copy some more of the files being rewritten; at the end exchange them in the manifest
- *                                       give up files in which nothing lives
- *                                       begin to rewrite files in which little lives (file-rewrite.ts)
+ *     commit   append the records, fsync ──▶ mark the dropped records ──▶ append the edit to the manifest, fsync
+ *     tidy     reclaim space: delete files that were removed from the manifest, and then
+ *              the first that applies:  continue the current rewrite; when done, swap the files in the manifest
+ *                                       remove files with no live records from the manifest
+ *                                       start rewriting files with few live records (file-rewrite.ts)
  *                                       replace a manifest that has grown long
  *
  * Invariants:
- *  - what an edit refers to is durable, with its name, before the edit is written;
- *  - a file is deleted only in a later request than the one that gave it up, so the reader has closed it by then. It is the last close
- *    that frees a file's space, and that takes too long for the event loop;
- *  - after an error the catalog here may be ahead of the manifest, so the writer is not asked again. Only a step of tidying may give
- *    up and go on, for want of room or because what it reads is damaged, while it has changed nothing;
- *  - a full volume is no such error if it shows in a write, and not in a sync. The writer then removes what the request has written and
- *    reads its catalog from the manifest again, as after a crash, so a later commit writes every byte of its batch.
+ * - Files that an edit references are durable, including their directory entries, before the edit is written.
+ * - A file is deleted in a later request than the one that removed it from the manifest, so the reader has closed it by
+ *   then. The last close frees a file's space, which is too slow for the event loop.
+ * - After an error the catalog may be ahead of the manifest, so the writer gets no more requests. Only a reclamation
+ *   step may abort without failing the writer, on a resource shortage or corrupt input, and only before it has changed
+ *   anything.
+ * - A full volume is recoverable if a write reports it, but not if an fsync does. The writer then removes what the
+ *   request wrote and reloads its catalog from the manifest, as after a crash, so a retried commit writes its whole
+ *   batch again.
  */
 import type { DiskFile } from "@quorate/platform";
 import { CompactedRevisionList } from "../backend/compacted-revision-list.ts";
@@ -49,24 +51,36 @@ import {
   type WriterSetup,
 } from "./thread-protocol.ts";
 
-/** These three are shares of a full file: 2 MiB, 256 KiB and 4 MiB unless that is made smaller. */
+/**
+ * The reclamation step size, the tolerated manifest growth and the space reserve, as fractions of a full file: by
+ * default 2 MiB, 256 KiB and 4 MiB.
+ */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
-/** Left free for commits and the log meanwhile. It is small, because on a disk that is filling up nothing else gives space back. */
+/**
+ * The space that reclamation leaves free for commits and the WAL. It is small, because only reclamation can free a disk
+ * that is filling up.
+ */
 const RESERVE_SHARE = 1 / 32;
-/** A commit of more than this, 1 MiB, leaves as much free for the log, and looks at the free space each time it has written half of it. */
+/**
+ * A commit larger than this (1 MiB by default) leaves the same amount free for the WAL, and rechecks the free space
+ * each time it has used half of the spare space.
+ */
 const SMALL_COMMIT_SHARE = 1 / 128;
-/** A commit that did not fit is tried again when it has shrunk or space was freed, and at every so-manyth request: quotas do not show. */
+/**
+ * A commit that did not fit is retried when it has shrunk or space was freed, and also after this many requests,
+ * because disk quotas do not show in the free space.
+ */
 const BLIND_RETRY_REQUESTS = 30;
-/** Errors after which the same may succeed later. */
+/** The error codes for resource exhaustion, after which a retry may succeed. */
 const RESOURCE_ERROR_CODES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
 
-/** Answers the requests of one storage. It opens the database at the first. */
+/** Handles the write requests of one storage. Opens the database on the first request. */
 export class StorageWriter {
   readonly #platform: StorageDisk;
   readonly #setup: WriterSetup;
   #database: WritableDatabase | null = null;
-  /** The last commit, if it did not fit. */
+  /** The last commit, if it was rejected for lack of space. */
   #rejected: Rejection | null = null;
 
   constructor(platform: StorageDisk, setup: WriterSetup) {
@@ -74,7 +88,7 @@ export class StorageWriter {
     this.#setup = setup;
   }
 
-  /** Throws only broken invariants. */
+  /** Handles one request. Errors are returned in the response; only failed assertions throw. */
   handle(request: WriterRequest): WriterResponse {
     try {
       this.#database ??= new WritableDatabase(this.#platform, this.#setup);
@@ -104,7 +118,10 @@ export class StorageWriter {
     }
   }
 
-  /** Trying a large batch writes until the volume is nearly full, which is not worth doing every second. */
+  /**
+   * True if retrying a rejected commit is pointless for now. Retrying a large batch nearly fills the volume, which
+   * should not happen every second.
+   */
   #shouldSkipRetry(batch: StorageBatch, rejected: Rejection): boolean {
     const smallBytes = this.#setup.fileBytes * SMALL_COMMIT_SHARE;
     if (rejected.sizeBytes <= smallBytes || ++rejected.count >= BLIND_RETRY_REQUESTS) return false;
@@ -115,7 +132,10 @@ export class StorageWriter {
     return this.#platform.disk.spaceOf(this.#setup.directory).writableBytes;
   }
 
-  /** Never throws: everything committed is durable already, and the next start removes what is left over. */
+  /**
+   * Closes the database and ignores I/O errors: all commits are already durable, and the next startup removes
+   * leftovers.
+   */
   close(): void {
     try {
       this.#database?.close();
@@ -127,10 +147,10 @@ export class StorageWriter {
 
 interface Rejection {
   readonly problem: SerializedError;
-  /** The size of the batch's records, and what the volume had free. */
+  /** The size of the rejected batch's records, and the volume's free space at the time. */
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** Commits that were rejected since without being tried. */
+  /** The number of commits rejected since then without being attempted. */
   count: number;
 }
 
@@ -150,18 +170,24 @@ class WritableDatabase {
   readonly #appender: Appender;
   #manifest: DiskFile;
   #manifestBytes: number;
-  /** The manifest's size when it had one edit. */
+  /** The size of the manifest when it had only its first edit. */
   #baseManifestBytes: number;
   #rewrite: Rewrite | null = null;
-  /** Files that the manifest has given up. */
+  /** Files that were removed from the manifest and are waiting to be deleted. */
   readonly #obsolete: RevisionFile[] = [];
-  /** Files that could not be read. They stay as they are. */
+  /** Files that could not be read. Reclamation leaves them untouched. */
   readonly #corruptFiles = new Set<RevisionFile>();
-  /** A defragmentation rewrites the files with lower ids, so that it ends whatever is dropped meanwhile. 0 if there is none. */
+  /**
+   * A defragmentation rewrites only files with IDs below this, so it terminates even while more records are dropped. 0
+   * if none is running.
+   */
   #defragmentedId = 0;
-  /** Tidying has met a shortage, and waits for the next commit. */
+  /** True if reclamation ran out of disk space or another resource, and is paused until the next commit. */
   #isOutOfResources = false;
-  /** Size of the records of the last commit. The step after it copies as much: tidying keeps pace with any load. */
+  /**
+   * The size of the last commit's records. The next reclamation step copies at least as much, so reclamation keeps up
+   * with any write load.
+   */
   #committedBytes = 0;
 
   constructor(platform: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
@@ -185,9 +211,12 @@ class WritableDatabase {
     return this.report(change);
   }
 
-  /** Closes this after {@link OutOfSpace}, and opens the database as its manifest has it. Tidying goes on unless it was what failed. */
+  /**
+   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database from its manifest. Reclamation
+   * continues unless it caused the error.
+   */
   rollBack(isCommit: boolean): WritableDatabase {
-    // The torn edit goes first, and durably: it names files that are removed below.
+    // Durably truncate the torn edit first, because it references files that are deleted below.
     this.#manifest.truncate(this.#manifestBytes);
     this.close();
     const setup = { directory: this.#directory, manifestBytes: this.#manifestBytes, fileBytes: this.#fileBytes };
@@ -218,7 +247,7 @@ class WritableDatabase {
     this.#appender.close();
     this.#reader.close();
     try {
-      // For the confirmed end of the last commit.
+      // Make the confirmed end of the last commit durable.
       this.#manifest.sync();
     } finally {
       this.#manifest.close();
@@ -253,7 +282,7 @@ class WritableDatabase {
     this.#appender.sync();
   }
 
-  /** Without this, each start and each rest would leave a small file. */
+  /** Reopens the last file for appending. Otherwise every restart and idle period would leave a small file behind. */
   #resumeLastFile(): void {
     const last = this.#catalog.files.at(-1);
     if (this.#appender.file !== null || last === undefined) return;
@@ -262,7 +291,7 @@ class WritableDatabase {
     try {
       this.#appender.resume(this.#reader.dictionaryOf(last));
     } catch (error) {
-      // New records go into a file of their own. Whoever reads this one reports it.
+      // Write new records to a new file instead. The corruption is reported when this file is next read.
       if (!(error instanceof StorageCorruptError)) throw error;
     }
   }
@@ -277,7 +306,8 @@ class WritableDatabase {
   #dropUnreadable({ path, records }: UnreadableDrop): void {
     const file = this.#catalog.files.find(({ name }) => path === `${this.#directory}/${name}`);
     if (file === undefined) {
-      // A rewrite has copied the records before they were corrupted, into blocks that they share with others.
+      // The file is gone: a rewrite copied the records before they became corrupt. They share their new blocks with
+      // other records, so drop them individually.
       const drops: number[] = [];
       this.#reader.scan(records.from.main, records.from.sub, {
         visit: (main, sub, isTombstone) =>
@@ -285,14 +315,18 @@ class WritableDatabase {
       });
       return this.#drop(drops);
     }
-    // A rewrite under way may have copied the records, and the file's dictionary may be what is corrupt.
+    // Abandon a rewrite that may have copied these records, and stop appending to the file, whose dictionary may be
+    // corrupt.
     if (this.#rewrite?.sources.includes(file)) this.#abandonRewrite();
     if (this.#appender.file === file) this.#appender.close();
     file.dropBlocksIn(records);
     this.#corruptFiles.delete(file);
   }
 
-  /** Makes the changes of the catalog durable. `removed` were taken out of it. */
+  /**
+   * Appends the catalog's changes to the manifest durably. `removed` are the files that the caller took out of the
+   * catalog.
+   */
   #persistEdit(removed: readonly RevisionFile[], section?: Uint8Array): Change {
     const edit = this.#catalog.takeEdit(removed, section);
     this.#manifestBytes = appendEdit(this.#manifest, this.#manifestBytes, edit);
@@ -307,7 +341,7 @@ class WritableDatabase {
   }
 
   #reclaim(): Change {
-    // Deleting takes time by the size, so a step does it for about one full file.
+    // Deletion time is proportional to file size, so one step deletes about one full file's worth.
     for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0; ) {
       if (leftBytes <= 0) return {};
       const file = this.#obsolete.pop()!;
@@ -346,7 +380,9 @@ class WritableDatabase {
     return older.length > 0 || !isWasteful(this.#catalog, this.#fileBytes) ? older : emptiestOf(files, false);
   }
 
-  /** Takes the emptiest file with its neighbours; where there is no room for that, the file that needs the least. */
+  /**
+   * Starts rewriting the emptiest file and its neighbors or, if space is short, the file that needs the least space.
+   */
   #beginRewrite(): Rewrite | null {
     const files = this.#toRewrite();
     if (files[0] === undefined) return null;
@@ -372,7 +408,7 @@ class WritableDatabase {
     return this.#persistEdit(sources);
   }
 
-  /** Throws the error on unless tidying can do without the step that met it. */
+  /** Aborts the current reclamation step after corruption or a resource shortage. Rethrows any other error. */
   #abortReclaim(error: unknown): SerializedError {
     const problem = serializeError(error);
     if (problem.damage === undefined && !RESOURCE_ERROR_CODES.includes(problem.code)) throw error;
@@ -397,7 +433,9 @@ class WritableDatabase {
     return this.#manifestBytes - this.#baseManifestBytes > toleratedBytes;
   }
 
-  /** The last step of a defragmentation. Null if it is not due. */
+  /**
+   * Writes a new manifest if the current one is long, or as the last step of a defragmentation. Returns null otherwise.
+   */
   #writeNewManifest(): NewManifest | null {
     const isDue = this.#defragmentedId > 0 || this.#isManifestLong();
     this.#defragmentedId = 0;
@@ -423,7 +461,8 @@ class WritableDatabase {
 
   #checkSpace(purpose: string, neededBytes: number): void {
     const reserveBytes = Math.min(neededBytes, this.#fileBytes * RESERVE_SHARE);
-    // Root may use what the file system keeps back: this work gives more than it takes.
+    // When running as root, also count the file system's reserved blocks, since this work frees more space than it
+    // uses.
     const { disk, freeBytes } = this.#platform;
     const space = disk.spaceOf(this.#directory);
     const reservedBlockBytes = space.writableBytes > space.freeBytes ? space.writableBytes - space.freeBytes : 0;
@@ -438,8 +477,8 @@ class WritableDatabase {
 }
 
 /**
- * Visits the records of a batch, except those that it drops itself. Leaving those out is what lets a compaction shrink a batch that the
- * volume has no space for.
+ * Visits a batch's records, except those that the same batch drops. Skipping them lets a compaction shrink a batch that
+ * does not fit on the volume.
  */
 function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameView, at: number) => void): void {
   let dropped: CompactedRevisionList | null = null;

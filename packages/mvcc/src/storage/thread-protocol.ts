@@ -1,6 +1,8 @@
 /**
- * What a storage needs of its machine, and what it tells its threads. The server runs writer and tasks in threads
- * (server/src/storage); the simulator runs the same code in its only one (single-thread-platform.ts). Everything here can be sent as a message.
+ * The platform interface of the storage engine, and the messages that it exchanges with its worker threads. The server
+ * runs the writer and the snapshot tasks in threads (server/src/storage); the simulator runs the same code on one
+ * thread (single-thread-platform.ts). The message fields must not be renamed: after an in-place upgrade, a running
+ * member may start a worker of the newer release.
  */
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
@@ -17,83 +19,96 @@ import {
 
 export interface StorageDisk {
   readonly disk: Disk;
-  /** Bytes that can still be written in this directory; infinite if that is not known. */
+  /** Returns the free space for this directory in bytes, or Infinity if it is unknown. */
   freeBytes(directory: string): number;
 }
 
 export interface StoragePlatform extends StorageDisk {
-  /** Makes a StorageWriter (storage-writer.ts). */
+  /** Starts a StorageWriter (storage-writer.ts). */
   startWriter(setup: WriterSetup): WriterThread;
-  /** Calls `runTask` (snapshot-tasks.ts). `done` is never called synchronously, and only when the task has closed its files. */
+  /** Runs `runTask` (snapshot-tasks.ts). `done` is called asynchronously, after the task has closed its files. */
   startTask(task: Task, done: (outcome: TaskOutcome) => void): SnapshotTask;
-  /** Files that the reader may keep open, each with its dictionary in memory. */
+  /** The maximum number of files that the reader keeps open. Each open file holds its dictionary in memory. */
   readonly openFilesMax: number;
   readonly clock: Pick<Clock, "monotonicMs">;
-  /** Reads a part of a file in another thread, only so that the system's cache has it. Calls `done` later, whatever came of it. */
+  /**
+   * Reads part of a file on another thread, only to load it into the OS page cache. Calls `done` later, even on
+   * failure.
+   */
   fetch(path: string, offset: number, sizeBytes: number, done: () => void): void;
   /** Calls `run` soon, but not synchronously. */
   later(run: () => void): void;
 }
 
 export interface WriterThread {
-  /** One request at a time. Each gets one answer, never synchronously; "failed" if the thread has died. */
+  /**
+   * Sends a request; only one may be outstanding. `onResponse` is called once, asynchronously, with "failed" if the
+   * thread has died.
+   */
   send(request: WriterRequest, onResponse: (response: WriterResponse) => void): void;
-  /** Closes the writer while no request is under way. `done` is never called synchronously. */
+  /** Closes the writer. No request may be outstanding. `done` is never called synchronously. */
   end(done: () => void): void;
 }
 
 export interface WriterSetup {
   readonly directory: string;
   readonly manifestBytes: number;
-  /** The size at which a file is sealed; the limits of tidying follow from it. */
+  /** The size at which a file is sealed. The thresholds for space reclamation are derived from it. */
   readonly fileBytes: number;
   /**
-   * The caller knows that a commit's report with an obstacle means that nothing was committed. A member of an earlier release does not, and
-   * starts this writer if its files were upgraded under it. Without this, a commit that lacks space fails.
+   * True if the caller understands that a commit's report with an `obstacle` means that nothing was committed. A member
+   * of an earlier release does not, and may start this writer after an in-place upgrade. If unset, a commit that runs
+   * out of space fails permanently.
    */
   readonly retriesCommits?: boolean;
 }
 
 export type WriterRequest =
   | { readonly kind: "commit"; readonly batch: StorageBatch }
-  /** One step of giving space back. It may remove files and replace the manifest, so no task may be reading them. */
+  /**
+   * Runs one step of space reclamation. It may delete files and replace the manifest, so no snapshot task may be
+   * running.
+   */
   | { readonly kind: "tidy" }
-  /** The next steps give back even what is not worth it. */
+  /** Starts a defragmentation: the following steps reclaim all dropped space, even below the usual thresholds. */
   | { readonly kind: "defragment" };
 
 export type WriterResponse = WriterReport | { readonly kind: "failed"; readonly problem: SerializedError };
 
 export interface WriterReport {
   readonly kind: "done";
-  /** What was appended to the manifest (file-catalog.ts). */
+  /** The catalog edit appended to the manifest (file-catalog.ts), or null if there was none. */
   readonly edit: Uint8Array | null;
-  /** The tables as a new manifest has them (metadata-tables.ts). */
+  /** The complete tables (metadata-tables.ts) if the manifest was replaced, otherwise null. */
   readonly section: Uint8Array | null;
   readonly manifestBytes: number;
-  /** A step of tidying has something to do. */
+  /** True if space reclamation has work to do. */
   readonly isUntidy: boolean;
   readonly isDefragmenting: boolean;
-  /** Why this request gave up: a commit for lack of space, or a step of tidying and a defragmentation with it. The database is as it was. */
+  /**
+   * The error that aborted this request, leaving the database unchanged: a commit that ran out of space, or a failed
+   * reclamation step, which also aborts a defragmentation. Null on success.
+   */
   readonly obstacle: SerializedError | null;
 }
 
 export type Task =
   | {
       readonly kind: "write";
-      /** The snapshot to make. */
+      /** The path of the snapshot file to create. */
       readonly path: string;
       readonly form: SnapshotForm;
       readonly lifetime: SnapshotLifetime;
       readonly rows?: readonly SnapshotRow[];
       readonly directory: string;
       readonly manifestBytes: number;
-      /** Bytes to leave free on the snapshot's disk; null: what suits its size. */
+      /** The bytes to leave free on the snapshot's volume; null picks a default from the volume's size. */
       readonly reserveBytes: number | null;
     }
   | {
       readonly kind: "read";
       readonly path: string;
-      /** The database to make. */
+      /** The directory of the database to create. */
       readonly directory: string;
       readonly fileBytes: number;
     };
@@ -102,18 +117,21 @@ export type TaskOutcome =
   | { readonly kind: "done"; readonly cut: SnapshotInfo | null }
   | { readonly kind: "failed"; readonly problem: SerializedError };
 
-/** An error as it crosses between threads, which keep neither its class nor its fields. */
+/** An error in a form that can be sent between threads, since structured cloning drops an error's class and fields. */
 export interface SerializedError {
   readonly detail: string;
-  /** The operating system's name for it, or "ECANCELED"; "" if it has none. */
+  /** The OS error code, or "ECANCELED"; "" if there is none. */
   readonly code: string;
-  /** Set for a StorageDamagedError. */
+  /** The constructor arguments of a StorageCorruptError, if the error was one. */
   readonly damage?: readonly [path: string, offset: number, detail: string, revisions: RevisionRange | null];
-  /** Set for a SnapshotDamagedError. */
+  /** The constructor arguments of a SnapshotCorruptError, if the error was one. */
   readonly snapshotDamage?: readonly [path: string, place: string, detail: string];
 }
 
-/** Throws a broken invariant on, which ends the thread and then the process. */
+/**
+ * Converts an error for sending to another thread. Rethrows a failed assertion, which terminates the thread and then
+ * the process.
+ */
 export function serializeError(error: unknown): SerializedError {
   throwIfBroken(error);
   if (!(error instanceof Error)) return { detail: String(error), code: "" };
@@ -126,9 +144,9 @@ export function serializeError(error: unknown): SerializedError {
 }
 
 /**
- * Throws an Error with the code "ENOSPC" unless `neededBytes` can be written with `reserveBytes` left free. Work that can wait gives up
- * early, because the log and commits need the space more.
- * @param purpose what is to be written, for the message: "a snapshot".
+ * Throws an Error with the code "ENOSPC" unless `neededBytes` can be written with `reserveBytes` left free. Background
+ * work aborts early, to leave the space to the WAL and to commits.
+ * @param purpose what is being written, for the error message, such as "a snapshot".
  */
 export function checkSpace(
   { freeBytes }: StorageDisk,
@@ -142,7 +160,7 @@ export function checkSpace(
   throw Object.assign(new Error(message), { code: "ENOSPC" });
 }
 
-/** A write that the volume had no space for. No sync has failed, and the manifest does not have the edit that was under way. */
+/** A write failed because the volume is full. No fsync has failed, and the pending edit is not in the manifest. */
 export class OutOfSpace extends Error {
   readonly code: string;
 
@@ -152,7 +170,10 @@ export class OutOfSpace extends Error {
   }
 }
 
-/** Runs `write`, and throws {@link OutOfSpace} if creating, writing or renaming a file lacks space. A sync that fails stays the error that it is. */
+/**
+ * Runs `write`, converting an out-of-space error from open, write or rename into {@link OutOfSpace}. A failed fsync is
+ * rethrown unchanged.
+ */
 export function unlessFull<Result>(write: () => Result): Result {
   try {
     return write();

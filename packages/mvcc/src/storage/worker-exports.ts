@@ -1,6 +1,6 @@
-/** What a storage's threads run. They import this instead of the whole package, which would take them longer to start. */
+/** The exports for the storage's worker threads, which start faster by importing this instead of the whole package. */
 
-// The conversion from an earlier format needs these.
+// These are used by the conversion from storage format 1.
 export { isRevisionKey, readRevisionKey } from "../backend/revision-key.ts";
 export type { SnapshotTarget } from "../backend/snapshot-file.ts";
 export { StorageCorruptError, TABLES } from "../backend/storage.ts";

@@ -1,4 +1,4 @@
-/** Storages on a simulated disk, with files so small that a few records fill one. */
+/** A test fixture that opens storages on a simulated disk, with files so small that a few records fill one. */
 
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -12,11 +12,11 @@ export const DIRECTORY = "/db";
 
 export class SimulatedStorages {
   readonly disk: SimDisk;
-  /** What the disk reports as free. */
+  /** The free space that the disk reports, in bytes. */
   freeBytes: number = Number.POSITIVE_INFINITY;
-  /** Stands still unless a test moves it. */
+  /** The simulated time. It advances only when a test sets it. */
   nowMs = 0;
-  /** What the storages have told `onCorruption`. */
+  /** The errors that the storages have reported to `onCorruption`. */
   readonly corruptions: StorageCorruptError[] = [];
   readonly warnings: string[] = [];
   readonly #fileBytes: number;
@@ -42,7 +42,7 @@ export class SimulatedStorages {
     while (this.#scheduled > 0);
   }
 
-  /** Ends the process, and with "power" the machine too. The storages that were open do nothing any more. */
+  /** Simulates a process kill or a power failure. The open storages stop running. */
   end(by: "kill" | "power"): void {
     this.#generation++;
     this.disk.onCall = null;
@@ -50,13 +50,13 @@ export class SimulatedStorages {
     else this.disk.crash();
   }
 
-  /** The paths of the revision files, by age. */
+  /** Returns the paths of the revision files, oldest first. */
   files(directory: string = DIRECTORY): string[] {
     const names = this.disk.readDirectory(directory).filter((name) => name.endsWith(".rev"));
     return names.map((name) => `${directory}/${name}`);
   }
 
-  /** Changes one bit of a file; a second call changes it back. */
+  /** Flips one bit of a file. A second call restores it. */
   flip(path: string, position: number): void {
     const byte = new Uint8Array(1);
     this.disk.open(path, "read").read(byte, 1, position);
