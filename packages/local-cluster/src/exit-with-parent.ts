@@ -15,7 +15,7 @@ export function serveWhileParentLives(flags: readonly string[]): Promise<number>
   const parentGone = (): void => {
     if (isOrphaned) return;
     isOrphaned = true;
-    process.stderr.write("quorate: the command that started this member has ended; stopping\n");
+    process.stderr.write("quorate: the command that started this member has exited; stopping\n");
     setTimeout(() => process.kill(process.pid, "SIGKILL"), STOP_TIMEOUT_MS);
     process.kill(process.pid, "SIGTERM");
   };

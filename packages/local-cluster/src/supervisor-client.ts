@@ -89,7 +89,7 @@ export class SupervisorClient {
       child.once("exit", (code, signal) => {
         this.#onExit(
           this.#closing === null
-            ? `the process that runs the test cluster has ended (${signal ?? `exit code ${code}`}), and the cluster with it`
+            ? `the process that runs the test cluster has exited (${signal ?? `exit code ${code}`}), and the cluster with it`
             : "the test cluster is closed",
         );
         resolve();

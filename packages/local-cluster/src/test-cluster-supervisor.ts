@@ -210,7 +210,7 @@ class SupervisedCluster {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       const crashed = launched.find((member) => member.state === "fallen");
-      if (crashed !== undefined) throw new Error(`${crashed.name} ended: ${crashed.exitReason}\n${logOf(crashed)}`);
+      if (crashed !== undefined) throw new Error(`${crashed.name} exited: ${crashed.exitReason}\n${logOf(crashed)}`);
       const electors = this.#electors();
       if (electors.length === 0 || this.#disposed !== null) return;
       const seen = await this.#pollRaftStatus();
@@ -234,7 +234,9 @@ class SupervisedCluster {
 
   #requireQuorum(): void {
     if (this.#electors().length > 0) return;
-    const states = this.#members.map(({ name, state }) => `${name} ${state === "fallen" ? "ended by itself" : state}`);
+    const states = this.#members.map(
+      ({ name, state }) => `${name} ${state === "fallen" ? "exited unexpectedly" : state}`,
+    );
     const isCut = this.#proxy!.isPartitioned ? ", and there is a partition" : "";
     throw new Error(
       `no leader can be elected: ${this.#majority} members that reach each other are needed (${states.join(", ")}${isCut})`,
@@ -324,7 +326,7 @@ function makeDirectory(names: readonly string[]): string {
     return directory;
   } catch (error) {
     const problem = (error as Error).message;
-    throw new Error(`a test cluster needs a temporary folder; set TMPDIR to a place for one (${problem})`);
+    throw new Error(`a test cluster needs a temporary directory; set TMPDIR to a writable directory (${problem})`);
   }
 }
 

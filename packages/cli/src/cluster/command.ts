@@ -16,22 +16,22 @@ interface Command {
 const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   up: {
     operands: " [flags] [-- serve flags]",
-    does: "Run a cluster on this machine, all members under this one command.",
+    does: "Run a local cluster on this machine, with all members supervised by this command.",
     load: async () => (await import("./local/up-command.ts")).upCommand,
   },
   start: {
     operands: " [NAME...] [flags]",
-    does: "Bring members back that have ended in such a cluster.",
+    does: "Restart members of a local cluster that have exited.",
     load: async () => (await import("./local/member-commands.ts")).startCommand,
   },
   stop: {
     operands: " [NAME...] [flags]",
-    does: "Stop members of such a cluster, or all of it.",
+    does: "Stop members of a local cluster, or the whole cluster.",
     load: async () => (await import("./local/member-commands.ts")).stopCommand,
   },
   add: {
     operands: " [NAME] [flags]",
-    does: "Add a member to such a cluster.",
+    does: "Add a member to a local cluster. For other clusters, see invite and resize.",
     load: async () => (await import("./local/member-commands.ts")).addCommand,
   },
   remove: {
@@ -41,22 +41,22 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   },
   status: {
     operands: " [flags]",
-    does: "Show every member of a running cluster and say what is wrong with it.",
+    does: "Show the members and the health of a running cluster, and diagnose problems.",
     load: async () => (await import("./status/status-command.ts")).statusCommand,
   },
   invite: {
     operands: " [flags]",
-    does: "Print the command by which one new machine joins the cluster of this one.",
+    does: "Create a join token, and print the command with which a new machine joins this machine's cluster.",
     load: async () => (await import("./membership/join-token-command.ts")).inviteCommand,
   },
   client: {
     operands: " NAME [flags]",
-    does: "Write what a program on another machine needs to reach the cluster of this one.",
+    does: "Issue client credentials: one file with endpoints, CA certificate, client certificate and key.",
     load: async () => (await import("./certificates/client-credentials-command.ts")).clientCommand,
   },
   certificates: {
     operands: " [--renew] [FILE...] [flags]",
-    does: "Show until when the certificates of members and clients are good, or renew them.",
+    does: "Show when the certificates of members and clients expire, or renew them.",
     load: async () => (await import("./certificates/certificates-command.ts")).certificatesCommand,
   },
   replace: {
@@ -66,17 +66,17 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   },
   resize: {
     operands: " ADDRESS... [flags]",
-    does: "Add and remove members until the cluster has those that are named.",
+    does: "Scale or move a cluster: add and remove members until it has exactly the named ones.",
     load: async () => (await import("./membership/membership-commands.ts")).resizeCommand,
   },
   rescue: {
     operands: " [COPY...] [flags]",
-    does: "Go on with the best data that is left, when most members are gone for good.",
+    does: "Recover from quorum loss (disaster recovery), using the newest surviving data.",
     load: async () => (await import("./recovery/recovery-commands.ts")).rescueCommand,
   },
   restore: {
     operands: " BACKUP [flags]",
-    does: "Go back to a backup, on all members.",
+    does: "Restore the whole cluster from a backup.",
     load: async () => (await import("./recovery/recovery-commands.ts")).restoreCommand,
   },
   merge: {
@@ -86,12 +86,12 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   },
   rejoin: {
     operands: " TOKEN|PEER-URLS [flags]",
-    does: "End a split: move the only member of a cluster to the cluster that claims its address.",
+    does: "Resolve a split brain: move the only member of a cluster to the cluster that claims its address.",
     load: async () => (await import("./recovery/rejoin-command.ts")).rejoinCommand,
   },
   roll: {
     operands: " --run COMMAND [flags]",
-    does: "Restart or upgrade all members, one after the other.",
+    does: "Do a rolling restart or a rolling upgrade: restart all members, one at a time.",
     load: async () => (await import("./membership/rolling-restart-command.ts")).rollCommand,
   },
 };
@@ -128,7 +128,9 @@ export async function cluster(args: readonly string[]): Promise<number> {
         process.stdout.write(USAGE);
         return 0;
       case "down":
-        throw new UsageError("quorate cluster stop ends a cluster, and so does Ctrl-C where quorate cluster up runs");
+        throw new UsageError(
+          "quorate cluster stop stops a local cluster, and so does Ctrl-C in the terminal of quorate cluster up",
+        );
       default:
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }

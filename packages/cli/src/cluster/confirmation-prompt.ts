@@ -5,8 +5,8 @@ import type { Session } from "../ctl/session.ts";
 import { type OptionTable, type OptionValues, UsageError } from "./option-parser.ts";
 
 export const CONFIRMATION_OPTIONS: OptionTable = {
-  "dry-run": { type: "boolean", help: "Show the plan, and do nothing." },
-  yes: { type: "boolean", short: "y", help: "Do not ask." },
+  "dry-run": { type: "boolean", help: "Show the plan without changing anything." },
+  yes: { type: "boolean", short: "y", help: "Do not ask for confirmation." },
 };
 
 /** The same, for commands that have a session. */

@@ -47,7 +47,7 @@ export async function renewMembers(
       throw new CommandFailure(["these certificates are your own, so only you can renew them.", ...instead].join("\n"));
     if (silent === undefined) throw new CommandFailure("this cluster has no certificates");
     throw new CommandFailure(
-      `no member shows a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
+      `no member presents a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
     );
   }
   const { directory, ca } = localSigner(values);
@@ -63,8 +63,10 @@ export async function renewMembers(
 
   const names = namesOf(ours.filter(({ presentedTo, isLearner }) => presentedTo === "members" && !isLearner));
   if (names.length === 0) throw new CommandFailure("no voter answers at its peer URL, where it would be told to renew");
-  printLine(stepsText(names.map((name) => `${name} makes a new certificate; wait until it shows that`)));
-  printLine("No member restarts, and no connection ends.");
+  printLine(
+    stepsText(names.map((name) => `${name} issues itself a new certificate; wait until it presents that certificate`)),
+  );
+  printLine("No member restarts, and no connection is closed.");
   const left = namesOf(presentations).filter((name) => !names.includes(name));
   if (left.length > 0) printLine(`Left out, because only voters that answer can renew: ${left.join(", ")}`);
   for (const advice of instead) printLine(`Not renewed here: ${advice}`);
@@ -101,10 +103,10 @@ async function renew(before: readonly PresentedCertificates[], directory: string
       );
     await sleep(POLL_INTERVAL_MS);
     if (!(await Promise.all(before.map(fetchCertificates))).every(isNew)) continue;
-    printLine(`... ${before[0]!.member} shows its new certificate`);
+    printLine(`... ${before[0]!.member} presents its new certificate`);
     return null;
   }
-  return problem ?? "it shows no fresh one; is its clock right?";
+  return problem ?? "it presents no new certificate; check its clock";
 }
 
 /** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError. */
@@ -130,9 +132,9 @@ export async function renewFiles(
       were.toSorted().join() === endpoints.join()
         ? ""
         : `, and the addresses ${endpoints.join()} instead of ${were.join()}`;
-    return `write ${path} anew: a key and a certificate for ${name}, good for ${days} days${change}`;
+    return `reissue ${path}: a key and a certificate for ${name}, valid for ${days} days${change}`;
   });
-  printLine(`${stepsText(steps)}\nCopies of the old files stay good until they end.`);
+  printLine(`${stepsText(steps)}\nCopies of the old files stay valid until they expire.`);
   if (!(await confirmPlan(values))) return false;
   for (const request of requests) {
     try {

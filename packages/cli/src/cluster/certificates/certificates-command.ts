@@ -27,11 +27,11 @@ import { type CertificateFile, reportOn } from "./expiry-report.ts";
 import type { LocalCa } from "./trust-check.ts";
 
 export const CERTIFICATES_OPTIONS: OptionTable = {
-  renew: { type: "boolean", help: "Renew the client files that are named, or else the certificates of all members." },
+  renew: { type: "boolean", help: "Renew the named client files or, without a FILE, the certificates of all members." },
   days: {
     type: "string",
     value: "DAYS",
-    help: "How long renewed client files are good. Default: as long as each was.",
+    help: "How long renewed client files are valid. Default: the original validity period of each.",
   },
   ...CONFIRMATION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
@@ -42,18 +42,18 @@ export const CERTIFICATES_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster certificates [FILE...] [flags]
-    Show until when the certificates are good: those of all members, Quorate's or etcd's, of their authority, and of the FILEs, which
-    are client files or certificates. It works when they are not valid, too, and says what to do. Each FILE is verified against the
+    Show when certificates expire: those of all members, Quorate's or etcd's, of their certificate authority (CA), and of the FILEs, which
+    are client files or certificates. It also works when they have expired, and prints what to do. Each FILE is verified against the
     cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
 
   quorate cluster certificates --renew [FILE...] [flags]
-    On the machine of a voter that was started with --address or --join: have all members make new certificates now, or write the
-    client FILEs anew, with the addresses that the members have today.
+    On the machine of a voter that was started with --address or --join: make all members renew their certificates now, or reissue the
+    client FILEs with the members' current addresses.
 
 Flags:
 ${optionsText(CERTIFICATES_OPTIONS)}
-Exit codes: 0 all are good for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
-cluster, were not seen or were not renewed; 2 arguments that make no sense, or a FILE that is unreadable or has the wrong key.
+Exit codes: 0 all are valid for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
+cluster, were not seen or were not renewed; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
 `;
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
@@ -82,7 +82,7 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     const other = files.find(({ isClientFile }) => !isClientFile);
     if (other !== undefined) {
       throw new CommandFailure(
-        `${other.name} is no client file: have its authority sign a new certificate with the same common name`,
+        `${other.name} is no client file: have its CA sign a new certificate with the same common name`,
       );
     }
     await renewFiles(

@@ -21,10 +21,10 @@ export const CLIENT_OPTIONS: OptionTable = {
     type: "string",
     short: "o",
     value: "FILE",
-    help: "Where to write it; - is the standard output. Default: NAME.pem.",
+    help: "The file to write; - is standard output. Default: NAME.pem.",
   },
-  days: { type: "string", value: "365", help: "How long the certificate is good." },
-  split: { type: "string", value: "FILE", help: "Write the authority of this client file into a file of its own." },
+  days: { type: "string", value: "365", help: "How many days the certificate is valid." },
+  split: { type: "string", value: "FILE", help: "Write the CA certificate of this client file to a separate file." },
   ...HOST_MEMBER_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -35,15 +35,15 @@ const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 const HELP = `Usage:
 
   quorate cluster client NAME [flags]
-    Write the one file by which a program or a person on another machine reaches the cluster. It has the members' addresses, their
-    authority, a key and a certificate. While authentication is on, whoever has it is the user NAME.
+    Issue client credentials for a program or a person on another machine. The file contains the members' addresses, the CA
+    certificate, a key and a client certificate. If authentication is enabled, its holder is authenticated as the user NAME.
 
   quorate cluster client --split FILE
-    On any machine: for etcdctl and the clients of other languages, which want the authority apart.
+    On any machine: for etcdctl and the clients of other languages, which need the CA certificate in a separate file.
 
 Flags:
 ${optionsText(CLIENT_OPTIONS)}
-Exit codes: 0 the file is written; 1 it is not; 2 arguments that make no sense.
+Exit codes: 0 the file is written; 1 it is not; 2 invalid arguments.
 `;
 
 /** Resolves with the exit code. Throws {@link UsageError}. */
@@ -57,7 +57,7 @@ export async function clientCommand(args: readonly string[]): Promise<number> {
   if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
   const splitPath = textOf(values, "split");
   if (splitPath !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
-    throw new UsageError("--split takes a client file that is there already, and nothing else");
+    throw new UsageError("--split takes an existing client file, and nothing else");
   }
   try {
     if (splitPath === undefined) await write(nameIn(names), values);
@@ -104,10 +104,10 @@ async function write(name: string, values: OptionValues): Promise<void> {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const renewal = `"${ownCommand()} cluster certificates --renew ${shellQuote(path)}" renews it`;
-    const why = code === "EEXIST" ? `${path} is there already: ${renewal}, or remove it for a new one` : message;
+    const why = code === "EEXIST" ? `${path} already exists: ${renewal}, or remove it for a new one` : message;
     throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
   }
-  printLine(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
+  printLine(`Wrote ${path}, valid for ${days} ${days === 1 ? "day" : "days"}. Anyone who has it can use the cluster, so keep it secret.
 
   commands:                  export ${CLIENT_FILE_VARIABLE}=${shellQuote(path)}
   a program:                 connect({ file: ${JSON.stringify(path)} })
@@ -123,12 +123,11 @@ function split(path: string): void {
   const before = existsSync(caPath) ? readFileSync(caPath, "latin1") : null;
   if (before === null) writeFileSync(caPath, ca, { flag: "wx" });
   else if (before !== ca) {
-    if (!isSameCa(before, ca))
-      throw new Error(`${caPath} is there already, with something else in it: remove it first`);
+    if (!isSameCa(before, ca)) throw new Error(`${caPath} already exists, with other contents: remove it first`);
     replaceFile(caPath, ca);
   }
   const [own, authority] = [path, caPath].map(shellQuote);
-  printLine(`# ${caPath} has the authority. ${path} is both the certificate and the key.
+  printLine(`# ${caPath} is the CA certificate. ${path} is both the certificate and the key.
 export ETCDCTL_ENDPOINTS=${shellQuote(source.file.endpoints.join())}
 export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }

@@ -63,7 +63,7 @@ a                 clients   2030-01-31 00:00 UTC  30         you
 a                 members   no TLS
 authority "root"            2032-09-27 00:00 UTC  1000       you
 
-All are good; the first ends in 30 days.`,
+All are valid; the first expires in 30 days.`,
   });
 });
 
@@ -71,10 +71,7 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
   const files = [{ name: "app.crt", isClientFile: false, chain: [x509(lasting(-1))] }];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
-    [
-      { presentations: [presented("a", lasting(29))] },
-      /1 certificate ends soon.\na: have your authority sign.*--cert-file/,
-    ],
+    [{ presentations: [presented("a", lasting(29))] }, /1 certificate ends soon.\na: have your CA sign.*--cert-file/],
     [
       { presentations: [presented("a", lasting(-1)), presented("b", lasting(0))] },
       /ended +you\n(.|\n)*2 certificates have ended.\na, b: /,
@@ -84,10 +81,10 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
       /authority "root"(.|\n)*\nauthority "between": make a new/,
     ],
     [{ presentations: [presented("a", buildCertificate({ name: "a", notAfter: inDays(1) }))] }, /a: with --auto-tls/],
-    [{ files }, /app.crt: have its authority sign/],
+    [{ files }, /app.crt: have its CA sign/],
     [
       { presentations: [{ ...presented("a"), problem: "refused" }] },
-      /unknown\n\nNothing was seen at https:\/\/a:2379: refused/,
+      /unknown\n\nNo certificate was received from https:\/\/a:2379: refused/,
     ],
     [
       { presentations: [presented("a", lasting(99))], memberListError: "no user" },
@@ -106,7 +103,7 @@ test("a certificate that is not yet valid is not well, be it a member's, a CA's 
   const earlyRoot = buildCertificate({ name: "root", key: root.key, extensions, notBefore });
   const presentations = [presented("a", lasting(99))];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
-    [{ presentations: [presented("a", early)] }, /\na: have your authority sign/],
+    [{ presentations: [presented("a", early)] }, /\na: have your CA sign/],
     [{ presentations, trusted: [x509(earlyRoot)] }, /\nauthority "root": make a new/],
     [{ presentations, files: [{ name: "app.crt", isClientFile: false, chain: [x509(early)] }] }, /\napp.crt: have its/],
   ];
@@ -127,7 +124,7 @@ test("a file of the operator's is said to be unverified unless it has the member
   const files = (by: BuiltCertificate): CertificateFile[] => [
     { name: "app.crt", isClientFile: false, chain: [x509(lasting(99, by))] },
   ];
-  assert.match(report({ presentations, files: files(root) }).text, /All are good; the first ends in 99 days.$/);
+  assert.match(report({ presentations, files: files(root) }).text, /All are valid; the first expires in 99 days.$/);
   const other = buildCertificate({ name: "other", extensions });
   assert.match(report({ presentations, files: files(other) }).text, /\nOnly the dates of app.crt were checked/);
 });

@@ -107,22 +107,22 @@ export function reportOn(
   const problems = [
     ...seen.trust.problems,
     ...aboutNotYetValid(rows, nowMs, program),
-    ...counted(expiredCount, "has ended", "have ended"),
-    ...counted(expiring.length - expiredCount, "ends soon", "end soon"),
+    ...counted(expiredCount, "has expired", "have expired"),
+    ...counted(expiring.length - expiredCount, "expires soon", "expire soon"),
     ...[...new Set(expiring.map(({ renewer }) => renewer))].map((renewer) => {
       const names = expiring.filter((row) => row.renewer === renewer).map(({ name }) => name);
       return adviceFor(renewer, [...new Set(names)], program);
     }),
     ...seen.presentations
       .filter(({ problem }) => problem !== null)
-      .map(({ url, problem }) => `Nothing was seen at ${url}: ${problem}.`),
+      .map(({ url, problem }) => `No certificate was received from ${url}: ${problem}.`),
     ...(seen.memberListError === null ? [] : [`${UNLISTED} (${seen.memberListError}). ${UNLISTED_ADVICE}`]),
   ];
   const firstMs = Math.min(...dated.map(({ untilMs }) => untilMs));
   const healthyText =
     dated.length === 0
       ? "This cluster has no certificates."
-      : `All are good; the first ends ${remainingText(firstMs, nowMs)}.`;
+      : `All are valid; the first expires ${remainingText(firstMs, nowMs)}.`;
   const lines = [...(problems.length === 0 ? [healthyText] : problems), ...seen.trust.notes];
   return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isHealthy: problems.length === 0 };
 }
@@ -147,7 +147,7 @@ function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string):
 export const UPGRADE_ADVICE =
   "restart each with this release, the voters first. It then issues certificates that are valid whatever its clock says.";
 
-const UNLISTED = "Other members and the peer ports were not looked at, because no endpoint tells who the members are";
+const UNLISTED = "Other members and the peer ports were not checked, because no endpoint returned the member list";
 const UNLISTED_ADVICE = "Give all with --endpoints, or --cacert, --cert and --key that let you in.";
 
 /** What has to be done for certificates of one kind. `names`: those of their rows. */
@@ -160,17 +160,17 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
       return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellQuote).join(" ")}`;
     case "operator":
       return (
-        `${all}: have your authority sign new certificates for the same names and addresses. On each machine, put them in place of ` +
+        `${all}: have your CA sign new certificates for the same names and addresses. On each machine, put them in place of ` +
         "the files that --cert-file (shown to clients) and --peer-cert-file (shown to members) name, and new keys in place of " +
         "--key-file and --peer-key-file. Quorate and etcd read them without a restart."
       );
     case "auto-tls":
       return (
         `${all}: with --auto-tls or --peer-auto-tls, delete fixtures/ in the data directory and restart, one member after the other. ` +
-        "Otherwise put new files in place of --cert-file and --peer-cert-file. Whoever trusts the old certificate needs the new one."
+        "Otherwise put new files in place of --cert-file and --peer-cert-file. Every client or peer that trusts the old certificate needs the new one."
       );
     case "holder":
-      return `${all}: have its authority sign a new certificate with the same common name, and give that to the client.`;
+      return `${all}: have its CA sign a new certificate with the same common name, and give that to the client.`;
     case "authority":
       return (
         `${all}: make a new certificate with the same name and key, and put it in place of the old one wherever that is trusted ` +
@@ -214,7 +214,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
     (each) => isBuiltInCa(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
   );
   const caRows = [...issuingCas, ...copies].map((each): Row => {
-    const name = `authority ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
+    const name = `CA ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
     return {
       name,
       presentedTo: "",
@@ -259,16 +259,16 @@ function tableOf(rows: readonly Row[], nowMs: number): string {
       return [
         name,
         presentedTo,
-        until.startsWith(NO_EXPIRY_YEAR) ? "no end" : until,
+        until.startsWith(NO_EXPIRY_YEAR) ? "no expiry" : until,
         "not yet valid",
         RENEWERS[renewer],
       ];
-    if (until.startsWith(NO_EXPIRY_YEAR)) return [name, presentedTo, "no end", "", ""];
+    if (until.startsWith(NO_EXPIRY_YEAR)) return [name, presentedTo, "no expiry", "", ""];
     return [
       name,
       presentedTo,
       until,
-      untilMs <= nowMs ? "ended" : String(Math.floor((untilMs - nowMs) / DAY_MS)),
+      untilMs <= nowMs ? "expired" : String(Math.floor((untilMs - nowMs) / DAY_MS)),
       RENEWERS[renewer],
     ];
   });

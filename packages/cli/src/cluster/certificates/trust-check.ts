@@ -49,7 +49,7 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
       const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellQuote(name)}.` : "";
       problems.add(`${name} is of another cluster than the member in ${local!.directory}. ${instead}${check}`);
     } else if (isBuiltIn && cas.length === 0) {
-      problems.add(`${name} could not be verified: no member shows a certificate of its CA, ${issuerOf(own)}.`);
+      problems.add(`${name} could not be verified: no member presents a certificate of its CA, ${issuerOf(own)}.`);
     } else if (isBuiltIn && !cas.some((ca) => isSignedBy(own, ca))) {
       foreign.add(name);
       const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
@@ -81,12 +81,12 @@ function clientFileProblem(
   cas: readonly X509Certificate[] | null,
 ): string | null {
   const refusal = cas === null ? null : rejectionApartFromDates([own!], cas, "client");
-  if (refusal !== null) return `The members refuse the certificate in ${name}: ${refusal}.`;
+  if (refusal !== null) return `The members reject the certificate in ${name}: ${refusal}.`;
   for (const { presentedTo, chain, url } of presentations) {
     const distrust =
       presentedTo === "clients" && chain.length > 0 && rejectionApartFromDates(chain, authorities, "server");
     if (distrust)
-      return `A client with ${name} refuses ${url}, because of the CA certificate in that file: ${distrust}.`;
+      return `A client with ${name} rejects ${url}, because of the CA certificate in that file: ${distrust}.`;
   }
   return null;
 }

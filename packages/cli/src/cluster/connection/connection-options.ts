@@ -19,31 +19,31 @@ export const CONNECTION_OPTIONS: OptionTable = {
   "client-file": {
     type: "string",
     value: "FILE",
-    help: "Endpoints and certificates in one file, from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
+    help: "Endpoints and client credentials in one file (like a kubeconfig), from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
   },
   endpoints: {
     type: "string",
     value: "127.0.0.1:2379",
     help:
-      "Members to ask, separated by commas; the others are found through them. Default: $ETCDCTL_ENDPOINTS, or the " +
+      "Members to connect to, separated by commas; the other members are discovered through them. Default: $ETCDCTL_ENDPOINTS, or the " +
       "cluster that quorate cluster up runs from this directory.",
   },
   cacert: {
     type: "string",
     value: "FILE",
-    help: "The authorities that vouch for the members' certificates. Default: $ETCDCTL_CACERT.",
+    help: "The CA certificates that verify the members' certificates. Default: $ETCDCTL_CACERT.",
   },
   cert: {
     type: "string",
     value: "FILE",
-    help: "Your own TLS certificate, if the members ask for one. Default: $ETCDCTL_CERT.",
+    help: "The client certificate, if the members require one (mTLS). Default: $ETCDCTL_CERT.",
   },
   key: { type: "string", value: "FILE", help: "The key of that certificate. Default: $ETCDCTL_KEY." },
-  "insecure-skip-tls-verify": { type: "boolean", help: "Take any certificate of a member." },
+  "insecure-skip-tls-verify": { type: "boolean", help: "Do not verify the members' certificates." },
   user: {
     type: "string",
     value: "NAME[:PASSWORD]",
-    help: "Who asks, for a cluster with authentication. Default: $ETCDCTL_USER.",
+    help: "The user to log in as, if authentication is enabled. Default: $ETCDCTL_USER.",
   },
   password: { type: "string", value: "PASSWORD", help: "The user's password. Default: $ETCDCTL_PASSWORD." },
 };

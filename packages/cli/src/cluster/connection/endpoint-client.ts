@@ -29,7 +29,7 @@ export class BadAddress extends Error {
 const DEFAULT_PORT = 2379;
 
 /** The problem of a member that runs while nobody can log in, because a log-in is an entry of the log. */
-export const LOGIN_TIMED_OUT = "it runs, and logs nobody in";
+export const LOGIN_TIMED_OUT = "it is running, but the login timed out";
 
 /** Problems of members that run but were asked in the wrong way, and what to do then. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
@@ -37,11 +37,11 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     new RegExp(CLIENT_PORT_CLOSED),
     "Open its client port to this machine: check the firewall, and its --listen-client-urls and --advertise-client-urls",
   ],
-  [/user name is empty/, "The cluster wants to know who asks: give --user NAME:PASSWORD"],
+  [/user name is empty/, "The cluster requires authentication: give --user NAME:PASSWORD"],
   [/authentication failed|permission denied|invalid auth token/, "This user, or its password, is not known there"],
   [
     /signed by unknown authority/,
-    "Give the authority that signed its certificate with --cacert FILE, or a --client-file, or a member's directory in ETCD_DATA_DIR",
+    "Give the CA that signed its certificate with --cacert FILE, or a --client-file, or a member's directory in ETCD_DATA_DIR",
   ],
   [
     /x509: (certificate is (not )?valid for|cannot validate)/,
@@ -53,11 +53,11 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /x509: certificate has expired/,
-    "Clients refuse it as well: renew the certificate. The member reads the new file by itself",
+    "Clients reject it as well: renew the certificate. The member reloads the file automatically",
   ],
   [
     /alert (number|certificate)|certificate required|bad certificate/,
-    "It wants a certificate of ours: give --cert FILE and --key FILE",
+    "It requires a client certificate: give --cert FILE and --key FILE",
   ],
 ];
 

@@ -50,9 +50,9 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
   } catch (error) {
     const { message } = error as Error;
     const why = message.includes("user name is empty")
-      ? "the cluster has users, so it takes --user"
+      ? "the cluster has users, so it requires --user"
       : `${message}; "cluster status" tells more`;
-    throw new Error(`the member on this machine does not tell who the others are, at ${endpoint.text}: ${why}`, {
+    throw new Error(`the member on this machine did not return the member list, at ${endpoint.text}: ${why}`, {
       cause: error,
     });
   } finally {
@@ -76,6 +76,7 @@ export async function voterEndpoints(directory: string, values: OptionValues): P
     ? listed.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs }))
     : cachedMembers.members;
   const endpoints = members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls));
-  if (endpoints.length === 0) throw new Error("no member has told its address yet: try again when the one here serves");
+  if (endpoints.length === 0)
+    throw new Error("no member has published its client URL yet: try again when the member here is ready");
   return endpoints.sort();
 }

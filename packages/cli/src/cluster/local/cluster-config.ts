@@ -152,8 +152,8 @@ export function checkAgainst(
   const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
   const way =
     lost.length < count
-      ? `go on with the data that is left: ${command("rescue")}`
-      : `choose another --data-dir, or go back to a backup: ${command("restore BACKUP")}`;
+      ? `recover from the remaining data: ${command("rescue")}`
+      : `choose another --data-dir, or restore a backup: ${command("restore BACKUP")}`;
   throw new ClusterConfigError(
     `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}. Put it back, or ${way}`,
   );

@@ -152,7 +152,7 @@ export class ClusterSupervisor implements ControlHandler {
     return Promise.all(
       asked.map(async (member) => {
         const { name } = member.config;
-        if (!isAll && member.process.hasExited) return { name, isDone: true, text: "has ended already" };
+        if (!isAll && member.process.hasExited) return { name, isDone: true, text: "has already exited" };
         member.isStoppedByUser = true;
         await (isAll ? member.process.ended() : this.#stopOne(member));
         return { name, isDone: true, text: "has stopped" };
@@ -200,7 +200,7 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#serialize(async () => {
       if ((await this.#reconcile()) === null) return null;
       return this.#members.map(({ config: { name }, process: { hasExited: hasEnded, exitReason: lastWords } }) => {
-        return { name, isDone: !hasEnded, text: hasEnded ? `has ended: ${lastWords}` : "runs" };
+        return { name, isDone: !hasEnded, text: hasEnded ? `has exited: ${lastWords}` : "runs" };
       });
     });
   }
@@ -296,7 +296,7 @@ export class ClusterSupervisor implements ControlHandler {
       return { name, isDone: false, text };
     }
     if (await start) return { name, isDone: true, text: readyText(member) };
-    return { name, isDone: false, text: "has ended again; the terminal of quorate cluster up shows why" };
+    return { name, isDone: false, text: "has exited again; the terminal of quorate cluster up shows why" };
   }
 
   /** Resolves with whether the member has become ready; if not, it has ended, or the cluster stops. `listed`: for one that joins. */
@@ -356,7 +356,9 @@ export class ClusterSupervisor implements ControlHandler {
       if (this.#isRunning()) this.#control = control;
       else void control.close();
     } catch (error) {
-      this.#print(`other commands cannot reach this one, so members that end stay away: ${(error as Error).message}`);
+      this.#print(
+        `other commands cannot reach this one, so members that exit cannot be restarted: ${(error as Error).message}`,
+      );
     }
     await observerStarts;
     if (!this.#isRunning()) return;
@@ -420,7 +422,7 @@ export class ClusterSupervisor implements ControlHandler {
         } else this.#exitedWhileRunning(member, reason);
         break;
       case "stopping":
-        this.#printFor(member, isClean ? "stopped" : `ended: ${reason}`);
+        this.#printFor(member, isClean ? "stopped" : `exited: ${reason}`);
         if (!isClean) this.#exitCode = 1;
         break;
       default:
@@ -437,19 +439,19 @@ export class ClusterSupervisor implements ControlHandler {
   #exitedDuringStartup(member: Member, code: MemberExit["code"], reason: string): void {
     const { name } = member.config;
     const { commandFor } = this.#options;
-    this.#printFor(member, `ENDED before the cluster was ready: ${reason}`);
+    this.#printFor(member, `EXITED before the cluster was ready: ${reason}`);
     const { running, needed } = this.#counts();
     // One that ends in order was removed, so the others may need fewer than the plan says.
     if (!this.#config.hasFormed || running < (code === 0 ? 1 : needed)) {
       if (this.#config.hasFormed)
-        this.#print(`too few members are left; if their data is damaged: ${commandFor("cluster rescue")}`);
+        this.#print(`too few members are left; if their data is corrupt: ${commandFor("cluster rescue")}`);
       this.#stop(1);
       return;
     }
     if (code !== 0)
       this.#printFor(
         member,
-        `if its data is damaged, when the others are ready: ${commandFor(`cluster replace ${name}`)}`,
+        `if its data is corrupt, when the others are ready: ${commandFor(`cluster replace ${name}`)}`,
       );
     void this.#formIfReady();
   }
@@ -457,7 +459,7 @@ export class ClusterSupervisor implements ControlHandler {
   #exitedWhileRunning(member: Member, reason: string): void {
     this.#printFor(
       member,
-      `ENDED: ${reason}. ${this.#observers.includes(member) ? "The members go on" : this.#quorumText()}`,
+      `EXITED: ${reason}. ${this.#observers.includes(member) ? "The members keep running" : this.#quorumText()}`,
     );
     if (this.#isLost(member)) {
       this.#printFor(member, this.#lostText(member));
@@ -498,7 +500,7 @@ export class ClusterSupervisor implements ControlHandler {
     }
     const spare = running - needed;
     const rest = spare === 0 ? "one more loss stops it" : `it survives ${spare} more`;
-    return `${running} of ${all} run, the cluster goes on; ${rest}`;
+    return `${running} of ${all} run, the cluster keeps serving; ${rest}`;
   }
 
   #counts(): { readonly running: number; readonly needed: number; readonly all: number } {

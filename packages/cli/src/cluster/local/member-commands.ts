@@ -20,7 +20,7 @@ export const START_OPTIONS: OptionTable = {
   "data-dir": {
     type: "string",
     value: `./${DIRECTORY_DEFAULT}`,
-    help: "Where the cluster lives; the same as for quorate cluster up.",
+    help: "The cluster's directory; the same as for quorate cluster up.",
   },
   help: { type: "boolean", short: "h" },
 };
@@ -39,7 +39,7 @@ export async function startCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, START_OPTIONS);
   if (values.help === true) {
     const does =
-      "Bring members back that have ended in a cluster of quorate cluster up, which is still running. Without names: all.";
+      "Restart members that have exited in a running cluster of quorate cluster up. Without names: all that have exited.";
     return help("start [NAME...]", does, START_OPTIONS, "0 these members are ready; 1 one is not");
   }
   const directory = directoryOf(values);
@@ -56,7 +56,7 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
   if (values.help === true) {
     const does =
       "Stop members of a cluster of quorate cluster up, until quorate cluster start brings them back. Without names: the whole\n" +
-      "    cluster. It asks only if the members that stay would lose their majority.";
+      "    cluster. It asks for confirmation only if the remaining members would lose the quorum.";
     return help("stop [NAME...]", does, STOP_OPTIONS, "0 these members have stopped; 1 one has not");
   }
   const directory = directoryOf(values);
@@ -71,7 +71,7 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
     const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ isReachable }) => isReachable);
     if (costsMajority) await confirmPlan(values);
   } else if (values["dry-run"] === true) {
-    printLine(`stop all members: the cluster ends, and its data stays in ${shownDirectory(directory)}`);
+    printLine(`stop all members: the cluster shuts down, and its data stays in ${shownDirectory(directory)}`);
   }
   return values["dry-run"] === true ? 0 : printOutcomes(await supervisorResponse(control.stop(names)));
 }
@@ -80,7 +80,7 @@ export async function addCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, ADD_OPTIONS);
   if (values.help === true) {
     const does =
-      "Add a member to a cluster of quorate cluster up, which is still running. It comes as a learner, and gets its vote when\n" +
+      "Add a member to a cluster of quorate cluster up, which is still running. It joins as a learner, and is promoted when\n" +
       "    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.\n" +
       "    For any other cluster, use quorate cluster resize or quorate cluster invite.";
     return help("add [NAME]", does, ADD_OPTIONS, "0 the member votes; 1 it does not, and it says what was done");
@@ -149,6 +149,6 @@ function help(command: string, does: string, options: OptionTable, exitCodes: st
 
 Flags:
 ${optionsText(options)}
-Exit codes: ${exitCodes}; 2 arguments that make no sense.`);
+Exit codes: ${exitCodes}; 2 invalid arguments.`);
   return 0;
 }

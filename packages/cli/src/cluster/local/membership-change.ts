@@ -56,7 +56,7 @@ export function requireClusterConfig(directory: string): ClusterConfig {
     if (!(error instanceof ClusterConfigError)) throw error;
     throw new CommandFailure(error.message, { cause: error });
   }
-  throw new CommandFailure(`there is no cluster in ${directory}; --data-dir says where it lives`);
+  throw new CommandFailure(`there is no cluster in ${directory}; name its directory with --data-dir`);
 }
 
 /** Rejects with {@link CommandFailure} if no `cluster up` runs the directory's cluster. */
@@ -274,7 +274,7 @@ function throwIfFailed({ name, isDone, text }: Outcome): void {
 /** Rejects with {@link CommandFailure} if `cluster up` gives none. */
 export function supervisorResponse<Answer>(asked: Promise<Answer>): Promise<Answer> {
   return asked.catch((error: Error) => {
-    throw new CommandFailure(`quorate cluster up has not said what became of its members: ${error.message}`, {
+    throw new CommandFailure(`quorate cluster up did not report the state of its members: ${error.message}`, {
       cause: error,
     });
   });

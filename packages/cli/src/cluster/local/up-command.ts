@@ -32,7 +32,7 @@ export const UP_OPTIONS: OptionTable = {
   observers: {
     type: "string",
     value: "0",
-    help: `How many observers, which only serve, 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
+    help: `How many observers (read replicas), 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
   },
   "base-port": {
     type: "string",
@@ -44,15 +44,15 @@ export const UP_OPTIONS: OptionTable = {
   "data-dir": {
     type: "string",
     value: `./${DIRECTORY_DEFAULT}`,
-    help: "Where the cluster lives, a directory for each member.",
+    help: "The cluster's directory, with a data directory for each member.",
   },
   restart: {
     type: "boolean",
-    help: "Start a member again that ends by itself or is killed. Without it that is reported and the others go on.",
+    help: "Restart a member that exits or is killed. Without this flag the exit is reported, and the other members keep running.",
   },
   verbose: {
     type: "boolean",
-    help: "Show every line of the members' logs as it is, not only what is worth reading.",
+    help: "Show the members' log output unfiltered, not only warnings and elections.",
   },
   server: {
     type: "string",
@@ -68,15 +68,15 @@ const HELP = `Usage:
 
   quorate cluster up [flags] [-- serve flags]
     Run a cluster on this machine, all members under this one command, until Ctrl-C. The data stays; the same command
-    brings the same cluster back. A single member that has ended comes back by: quorate cluster start
+    brings the same cluster back. To restart a single member that has exited: quorate cluster start
     While it runs, quorate cluster add, remove and replace change its members.
 
 Flags:
 ${optionsText(UP_OPTIONS)}
   What follows -- goes to every member: quorate cluster up -- --heartbeat-interval=50 --election-timeout=500
 
-Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every member that ran ended in order; 1 a start that failed, a
-member that had to be killed, or no member left; 2 arguments that make no sense.
+Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every running member shut down gracefully; 1 a start that failed, a
+member that had to be killed, or no member left; 2 invalid arguments.
 `;
 
 /** Resolves with the exit code when no member runs any more. Throws {@link UsageError}. */
@@ -187,7 +187,7 @@ async function rejectIfRunning(directory: string): Promise<void> {
   const advice =
     ended.length === 0
       ? "Ctrl-C there stops it"
-      : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} ended; this brings back who is missing: ${command}`;
+      : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} exited; to restart the missing members: ${command}`;
   throw new ClusterConfigError(
     `the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`,
   );

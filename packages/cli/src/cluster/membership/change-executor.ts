@@ -188,7 +188,7 @@ export class ChangeExecutor {
         const isStuck = step.kind === "add" && performance.now() - doing.sinceMs > RECONFIG_CHECK_DELAY_MS;
         if (isStuck && problem.includes("unhealthy cluster") && change.removesFirst !== true) {
           printLine(
-            "This cluster takes no learner while a voter is down, so one that is down and goes is removed first.",
+            "This cluster accepts no learner while a voter is down, so the unreachable voter that is leaving is removed first.",
           );
           change = { ...change, removesFirst: true };
         }
@@ -246,7 +246,9 @@ export class ChangeExecutor {
       const { message } = error as Error;
       // Waiting does not mend these.
       if (/permission denied|user name is empty/.test(message)) {
-        throw new CommandFailure(`${stepText(step)}: ${message}; it takes --user with the role root`, { cause: error });
+        throw new CommandFailure(`${stepText(step)}: ${message}; this requires --user with the role root`, {
+          cause: error,
+        });
       }
       return message;
     } finally {
@@ -262,7 +264,7 @@ function movesAllVoters({ toAdd: comes, toRemove: goes }: Change, memberStates: 
 
 /** `gone`: client URLs that no voter has any more. */
 function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string {
-  const advice = `Running clients of Quorate's library follow by themselves. Replace ${gone.join()} in the settings of all clients before they restart.`;
+  const advice = `Running clients of Quorate's library follow automatically. Replace ${gone.join()} in the settings of all clients before they restart.`;
   if (!hasClientFiles) return advice;
   return `${advice}\nClient files contain addresses too. To update one, on the machine of a voter:  ${ownCommand()} cluster certificates --renew FILE`;
 }
@@ -273,7 +275,7 @@ export function requireMajority(report: StatusReport): void {
   if (hasMajority(memberStates)) return;
   const { members } = report;
   if (isQuorumKnownLost(members)) {
-    const rescue = `if the others are gone for good, "${ownCommand()} cluster rescue" goes on without them`;
+    const rescue = `if they are permanently lost, "${ownCommand()} cluster rescue" recovers without them`;
     throw new CommandFailure(
       `${quorumText(memberStates)}, so no member can be added or removed: start those that are down; ${rescue}`,
     );

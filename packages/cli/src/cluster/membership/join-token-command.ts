@@ -17,8 +17,8 @@ import { ownReportAt } from "../status/status-via-observer.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
 export const INVITE_OPTIONS: OptionTable = {
-  for: { type: "string", value: "1h", help: "How long the invitation is good." },
-  observer: { type: "boolean", help: "Invite observers, which only serve, instead of one member that votes." },
+  for: { type: "string", value: "1h", help: "How long the join token is valid." },
+  observer: { type: "boolean", help: "Create a token for observers (read replicas) instead of one voting member." },
   ...HOST_MEMBER_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -26,15 +26,15 @@ export const INVITE_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster invite [flags]
-    Print the command by which one new machine joins the cluster. Run it on the machine of any member that was started with
+    Create a join token, and print the command with which one new machine joins the cluster. Run it on any member that was started with
     --address or --join.
 
   quorate cluster invite --observer [flags]
-    Print the command by which any number of observers join. It lets in no member that votes, and may be good for up to a year.
+    Create a join token for any number of observers (read replicas). It admits no voting member, and may be valid for up to a year.
 
 Flags:
 ${optionsText(INVITE_OPTIONS)}
-Exit codes: 0 here is the command; 1 this machine cannot invite; 2 arguments that make no sense.
+Exit codes: 0 the command was printed; 1 this machine cannot create join tokens; 2 invalid arguments.
 `;
 
 const MINUTE_MS = 60_000;

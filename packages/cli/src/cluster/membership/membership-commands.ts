@@ -83,14 +83,14 @@ Exit codes: 0 the member was removed; 1 it was not; 2 invalid arguments.
 const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
 quorate cluster up, members have names instead of addresses, and new ones are started by that command.
 
-Exit codes: 0 the members are as wished; 1 they are not, and it says what was done; 2 arguments that make no sense.
+Exit codes: 0 the membership change is complete; 1 it is not, and the output says what was done; 2 invalid arguments.
 `;
 
 const REPLACE_HELP = `Usage:
 
   quorate cluster replace MEMBER [--with ADDRESS] [flags]
-    Replace a member whose machine or disk is gone. MEMBER is its name, address or id. Its successor comes as a learner; when
-    that has caught up, MEMBER is removed and the successor gets its vote.
+    Replace a member whose machine or disk is gone. MEMBER is its name, address or ID. The replacement joins as a learner; when
+    it has caught up, MEMBER is removed and the replacement is promoted to a voter.
 
 Flags:
 ${optionsText(REPLACE_OPTIONS)}
@@ -99,7 +99,7 @@ ${EXIT_CODES}`;
 const RESIZE_HELP = `Usage:
 
   quorate cluster resize ADDRESS... [flags]
-    Go from the members that are to those that are named, one safe step after another. Members that are not named are removed.
+    Change the membership to exactly the named members, one safe step at a time. Members that are not named are removed.
 
 Flags:
 ${optionsText(RESIZE_OPTIONS)}
@@ -110,7 +110,7 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
   if (values.help === true) return help(REPLACE_HELP);
   const [name] = names;
-  if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
+  if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its replacement");
   if (values.with === "") throw new UsageError("--with has no value");
   const locally = (view: LocalView): LocalChange => localReplaceChange(view, name, textOf(values, "with"));
   let isUnknown = false;
@@ -224,7 +224,7 @@ function joinByToken(
       if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(token, members)}`;
       return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${token}${backupFlagsOf(members)}`;
     } catch (error) {
-      throw new CommandFailure(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
+      throw new CommandFailure(`join tokens are created on the machine of a voter: ${(error as Error).message}`, {
         cause: error,
       });
     }

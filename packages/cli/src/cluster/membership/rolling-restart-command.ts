@@ -36,16 +36,16 @@ export const ROLL_OPTIONS: OptionTable = {
   run: {
     type: "string",
     value: "COMMAND",
-    help: "Restarts one member, and returns when that is done. {host}, {name} and {id} stand for the member's.",
+    help: "The shell command that restarts one member and then exits. {host}, {name} and {id} are replaced by the member's values.",
   },
   undo: {
     type: "string",
     value: "COMMAND",
-    help: "Takes back what --run has done to one member. Is run if a member does not come back.",
+    help: "The shell command that rolls back --run for one member. It is run if a member does not come back.",
   },
   wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
   ...CONFIRMATION_OPTIONS,
-  "no-snapshot": { type: "boolean", help: "Take no snapshot before." },
+  "no-snapshot": { type: "boolean", help: "Do not save a snapshot first." },
   ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -53,12 +53,11 @@ export const ROLL_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
-    Restart or upgrade all members, one after the other and the leader last. Each waits until the others are well.
+    Rolling restart or rolling upgrade: restart all members one at a time, the leader last. Each restart waits until the others are healthy.
 
 Flags:
 ${optionsText(ROLL_OPTIONS)}
-Exit codes: 0 all were restarted and are well; 1 something is not well, and no further member was touched; 2 arguments that make no
-sense.
+Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not healthy, and no further member was touched; 2 invalid arguments.
 `;
 
 const POLL_INTERVAL_MS = 1_000;
@@ -100,7 +99,7 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const { report } = seen;
   const problems = problemsOf(seen, report?.members ?? []);
   if (report === null || problems.length > 0)
-    throw refusal("nothing was restarted, because not all is well before", problems);
+    throw refusal("nothing was restarted, because the cluster is not healthy", problems);
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
   printLine(planText(report, template, snapshot));
   if (!(await confirmPlan(values))) return 0;
@@ -122,10 +121,10 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   if (failure === null) return 0;
   const undo = textOf(values, "undo");
   if (undo === undefined || touched.length === 0) throw failure;
-  printLine(`\n${failure.message}\nGoing back.`);
+  printLine(`\n${failure.message}\nRolling back.`);
   throw (
     (await roll(touched.reverse(), undo, rolling, null)) ??
-    new CommandFailure("a member did not come back, so all is as before again")
+    new CommandFailure("a member did not come back, so the change was rolled back")
   );
 }
 
@@ -158,7 +157,7 @@ async function roll(
         ? touched === null && left === members
         : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
     const before = isDown ? [] : problemsOf(seen, observers);
-    if (before.length > 0) return refusal(`not all is well before the restart of ${nameOf(member)}`, before);
+    if (before.length > 0) return refusal(`the cluster is not healthy before the restart of ${nameOf(member)}`, before);
     left = rest;
     touched?.push(member);
     const command = commandFor(template, member);
@@ -178,7 +177,7 @@ async function roll(
     seen = await untilHealthy(connection, [...left, ...observers], waitMs);
     const after = problemsOf(seen, [...left, ...observers]);
     if (after.length > 0) {
-      const reason = `not all is well after the restart of ${nameOf(member)}; no further member was touched`;
+      const reason = `the cluster is not healthy after the restart of ${nameOf(member)}; no further member was touched`;
       return refusal(reason, [...after, ...adviceOn(member, seen)]);
     }
     printLine(`${nameOf(member)} is back`);
@@ -195,7 +194,7 @@ async function restart(command: string, probe: Endpoint | null, waitMs: number):
     probe !== null && (await statusOf(probe).catch(() => null)) !== null && probe.connectionCount === 1;
   await isSameProcess();
   const code = await run("sh", ["-c", command], process.env);
-  if (code !== 0) return `the command ended with ${code} for`;
+  if (code !== 0) return `the command exited with ${code} for`;
   for (let waitedMs = 0; await isSameProcess(); waitedMs += POLL_INTERVAL_MS) {
     if (waitedMs >= waitMs) return "the command has not restarted";
     if (waitedMs === 0) printLine("... wait until it goes down");
@@ -209,7 +208,7 @@ function adviceOn(member: MemberStatus, { report }: CollectedStatus): string[] {
   if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
   return [
     `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
-    "If an older release refuses the format of its data, start it with the newer one again; docs/reference/compatibility.md has the way back.",
+    "If an older release rejects the format of its data, start it with the newer one again; docs/reference/compatibility.md has the way back.",
   ];
 }
 
@@ -284,7 +283,7 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
     return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${quorumText(during)}${stops}`;
   });
   const before = snapshot === null ? "" : `  first a snapshot: ${snapshot}\n`;
-  return `${before}${stepsText(steps)}\nEach waits until all members are well again.`;
+  return `${before}${stepsText(steps)}\nEach step waits until all members are healthy again.`;
 }
 
 function snapshotName(now: Date): string {

@@ -41,7 +41,7 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   const given = source === resolve(typed) ? typed : source;
   const name = given.slice(given.lastIndexOf("/") + 1);
   if (from !== undefined) {
-    if (name !== given) throw new CommandFailure("with --from, name the backup without a folder");
+    if (name !== given) throw new CommandFailure("with --from, name the backup without a directory");
     return fetched(sourceOf("--from", from, environment), name, search);
   }
   if (/^\w+:\/\//.test(given)) {
@@ -75,7 +75,7 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   const why =
     problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
   throw new CommandFailure(
-    `${why}. --from names another place; a backup in another machine's folder has to be copied here`,
+    `${why}. --from names another backup destination; a backup in another machine's directory has to be copied here`,
   );
 }
 

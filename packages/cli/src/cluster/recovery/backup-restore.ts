@@ -22,14 +22,14 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   const caller = old === null && context.local === null ? await site.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
     throw new CommandFailure(
-      `a member at ${caller} calls this machine as one of its cluster, which would go on beside the new one: run this command ` +
+      `a member at ${caller} calls this machine as one of its cluster, which would keep running next to the new one (split brain): run this command ` +
         'there, or "cluster replace" if only this disk was lost',
     );
   }
   printLine(`The backup is ${copyText(copy)}.`);
   const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
-    printLine(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
+    printLine(`The cluster has reached revision ${latest}. All writes after the backup are discarded.`);
   // Another restore may have finished while the operator was reading the plan.
   await recreateCluster(context, recreation, () => rejectSecondRecovery(site, old));
 }

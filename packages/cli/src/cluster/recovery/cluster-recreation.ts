@@ -21,7 +21,7 @@ export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | n
   const url = old === null ? null : await site.replacementClusterOf(old);
   if (url === null) return;
   throw new CommandFailure(
-    `the cluster goes on without this member already, at ${url}: "cluster resize" there lets this machine in, and ` +
+    `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
       '"cluster restore" there takes a copy of this data',
   );
 }
@@ -42,15 +42,15 @@ export function planRecreation(
   // A newer copy may know that the member here was removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && site.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
-    throw new CommandFailure(
-      `${dataDirectory} does not tell the address of its member any more: give it with --address`,
-    );
+    throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
   // Only a member that tells the end of its log knows what a successor is.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
-    throw new CommandFailure(`the member of ${dataDirectory} runs, and does not tell how it is: ${NO_REPORT_ADVICE}`);
+    throw new CommandFailure(
+      `the member of ${dataDirectory} is running, but does not report its state: ${NO_REPORT_ADVICE}`,
+    );
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
@@ -82,10 +82,10 @@ export async function recreateCluster(
   const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
   const steps = [
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
-    `raise the revision to ${revision} and compact what is before, so that old watches read anew`,
+    `raise the revision to ${revision} and compact what is before, so that old watches resync`,
     ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
     ...(left.length > 0
-      ? [`turn ${names(left)} away, which end as soon as they reach a member of the new cluster`]
+      ? [`turn ${names(left)} away, which exit as soon as they reach a member of the new cluster`]
       : []),
   ];
   if (by === "restore")
@@ -94,7 +94,7 @@ export async function recreateCluster(
     );
   if (site.createsCa(recreation))
     steps.push(
-      'make a new authority: programs need new files from "cluster client", and this member is started without --join',
+      'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
   printLine(stepsText(steps));
   const askedMs = Date.now();
@@ -126,7 +126,7 @@ export async function recreateCluster(
   else if (!isRunning) return printLine(`The data is ready. Start it:  ${startCommand(context, recreation)}`);
   else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
     return printLine(
-      `The data is ready. End the members that run, and start all:  ${startCommand(context, recreation)}`,
+      `The data is ready. Stop the running members, and start all:  ${startCommand(context, recreation)}`,
     );
   }
   for (const deadlineMs = performance.now() + SERVING_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
@@ -140,7 +140,7 @@ export async function recreateCluster(
     }
     if (performance.now() > deadlineMs) {
       throw new CommandFailure(
-        `the new cluster was begun, but waits for ${names(late)}: see their logs, or call "cluster rescue" to go on without`,
+        `the new cluster was begun, but waits for ${names(late)}: see their logs, or call "cluster rescue" to recover without them`,
       );
     }
   }

@@ -39,7 +39,7 @@ import type { MemberStatus, StatusReport } from "../status/status-report.ts";
 import { openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
 
 export const MERGE_OPTIONS: OptionTable = {
-  overwrite: { type: "boolean", help: "Take the copy's side in conflicts, and also put keys that have a lease." },
+  overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
   "create-missing": {
     type: "boolean",
     help: "Also create the keys of which it is unknown whether the cluster has deleted them.",
@@ -49,7 +49,7 @@ export const MERGE_OPTIONS: OptionTable = {
     value: "N",
     help: "The last revision that the copy and the cluster have in common, if the command cannot find it.",
   },
-  dismiss: { type: "boolean", help: "Apply nothing, give up what is not merged, and end the finding." },
+  dismiss: { type: "boolean", help: "Apply nothing, discard the unmerged writes, and clear the finding." },
   ...CONFIRMATION_OPTIONS,
   "data-dir": {
     type: "string",
@@ -65,13 +65,13 @@ const HELP = `Usage:
 
   quorate cluster merge [COPY] [flags]
     List the acknowledged writes that the data directory here holds and the cluster lacks, ask, and apply them. That is the case after
-    another member's VM or disk was reverted, and after a rescue or a restore that went on without this member. COPY names another
+    another member's VM or disk was reverted, and after a rescue or a restore that excluded this member. COPY names another
     data directory, one in aside/, or a snapshot. --endpoints names the cluster that gets the writes.
     Conflicts, keys with a lease, and differences of users and roles are listed and left. The command may be run again.
 
 Flags:
 ${optionsText(MERGE_OPTIONS)}
-Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 arguments that make no sense.
+Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 invalid arguments.
 `;
 
 const RPC_TIMEOUT_MS = 10_000;
@@ -213,7 +213,7 @@ async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, 
   if (result === null) return;
   const applied = `${counted(result.appliedCount, "change")} applied`;
   if (result.left.length > 0) {
-    const ending = record !== undefined || releases ? ". --dismiss gives the rest up, and ends the finding" : "";
+    const ending = record !== undefined || releases ? ". --dismiss discards the rest, and clears the finding" : "";
     throw new CommandFailure(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
   }
   if (isPart) throw new CommandFailure(`${applied}, but ${lead}`);

@@ -39,7 +39,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const reference = copies.find(({ roster: cachedMembers }) => cachedMembers !== null) ?? copies[0];
   if (reference === undefined) {
     throw new CommandFailure(
-      `there is no data to go on with: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
+      `there is no data to recover from: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
   // Those that are left out are ranked too, so that no copy of another cluster takes their place.
@@ -51,7 +51,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   await rejectSecondRecovery(site, old);
   if (site.isSuperseded) {
     throw new CommandFailure(
-      `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
+      `the cluster was already recovered without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
     );
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
@@ -72,7 +72,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   if (intactMember !== undefined) {
     const advice =
       compareLogEnds(intactMember.report!.lastEntry!, best.lastEntry) < 0
-        ? "an intact but older copy: stop it, and name a copy of its data directory behind this command"
+        ? "an intact but older copy: stop it, and name a copy of its data directory as an argument of this command"
         : "an intact copy: run this command on its machine";
     throw new CommandFailure(`${memberName(intactMember.member)} at ${intactMember.url} runs, and has ${advice}`);
   }
@@ -223,7 +223,7 @@ function rejectIfStartable(
     .map(memberName)
     .sort();
   throw new CommandFailure(
-    `the data of ${intactNames.join(", ")} is whole, and with that ${quorumText(memberStates)}. Start the cluster instead: ${start}`,
+    `the data of ${intactNames.join(", ")} is intact, and with that ${quorumText(memberStates)}. Start the cluster instead: ${start}`,
   );
 }
 

@@ -12,7 +12,7 @@ export const RECOVERY_OPTIONS: OptionTable = {
     value: "DIR",
     help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
-  "wal-dir": { type: "string", value: "DIR", help: "Where its log is, if it was started with --wal-dir." },
+  "wal-dir": { type: "string", value: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
   address: { type: "string", value: "ADDRESS", help: "On a machine without a member: as for quorate serve." },
   "peer-url": {
     type: "string",
@@ -22,9 +22,9 @@ export const RECOVERY_OPTIONS: OptionTable = {
   cacert: {
     type: "string",
     value: "FILE",
-    help: "With certificates of your own: the authority of the members' peer ports.",
+    help: "With certificates of your own: the CA of the members' peer ports.",
   },
-  cert: { type: "string", value: "FILE", help: "A certificate that these ports let in." },
+  cert: { type: "string", value: "FILE", help: "A client certificate that these ports accept." },
   key: { type: "string", value: "FILE", help: "The key of that certificate." },
   help: { type: "boolean", short: "h" },
 };
@@ -33,26 +33,26 @@ export const RESTORE_OPTIONS: OptionTable = {
   from: {
     type: "string",
     value: "PLACE",
-    help: "The folder or s3://BUCKET/PREFIX that has a BACKUP of that name. Default: the --backup-to of the member here.",
+    help: "The backup destination, a directory or s3://BUCKET/PREFIX, that has a BACKUP of that name. Default: the --backup-to of the member here.",
   },
   ...RECOVERY_OPTIONS,
 };
 
 const restOf = (
   options: OptionTable,
-): string => `    Run it on the machine of one member, which may go on running. Other members that run come along by themselves, and every
-    member keeps its old files in aside/ of its data directory. Revisions are raised, so that clients' watches read anew.
+): string => `    Run it on the machine of one member, which may keep running. Other running members join the new cluster automatically, and every
+    member quarantines its old files in aside/ of its data directory. The revision is raised, so that clients' watches resync.
 
 Flags:
 ${optionsText(options)}
-Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 arguments that make no sense.
+Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 invalid arguments.
 `;
 
 const RESCUE_HELP = `Usage:
 
   quorate cluster rescue [COPY...] [flags]
-    Go on after most members are gone for good, with the newest of the data here and the COPYs: data directories of other
-    members, and snapshots. Members that return later end, and keep their data.
+    Recover from quorum loss (disaster recovery), using the newest of the data here and the COPYs: data directories of other
+    members, and snapshots. Old members that return later exit, and keep their data.
     Also salvages a corrupt data directory whose member is stopped: it keeps all that is intact, takes the rest from the WAL, the
     COPYs and the member's backups where it can, and names what is lost.
 ${restOf(RECOVERY_OPTIONS)}`;
@@ -60,7 +60,7 @@ ${restOf(RECOVERY_OPTIONS)}`;
 const RESTORE_HELP = `Usage:
 
   quorate cluster restore BACKUP [flags]
-    Put a new cluster with the contents of BACKUP in the place of the one that is there. BACKUP is a name from
+    Restore from a backup: replace the existing cluster with a new one that has the contents of BACKUP. BACKUP is a name from
     "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
 ${restOf(RESTORE_OPTIONS)}`;
 
@@ -110,7 +110,7 @@ function throwRecoveryFailure(error: Error): never {
   if (!lacksSpace(error)) return throwAsFailure(error);
   throw new CommandFailure(
     "the volume of the data directory is full. This command needs free space for up to five copies of the database and one of the WAL, " +
-      `and more if other copies are named: make room, and run it again (${error.message})`,
+      `and more if other copies are named: free some space, and run it again (${error.message})`,
     { cause: error },
   );
 }

@@ -95,7 +95,7 @@ export function readCopyOrWarn(site: RecoveryTarget, path?: string): Promise<Cop
     const { dataDirectory, walDirectory } = site.config;
     if (path === undefined && !existsSync(walDirectory)) {
       throw new CommandFailure(
-        `${dataDirectory} has no log: if its member was started with --wal-dir, give that. If the log is lost for good, create the empty directory ${walDirectory}, and run this command again`,
+        `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
         {
           cause: error,
         },

@@ -35,7 +35,7 @@ export const REJOIN_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
-    End a split. The member on this machine, which has to be the only one of its cluster, quarantines its data and joins the other
+    Resolve a split brain. The member on this machine, which has to be the only one of its cluster, quarantines its data and joins the other
     cluster. It may be running, and keeps its flags. The other cluster admits it in place of its old member by one of these:
 
       TOKEN        a join token, which "quorate cluster replace" prints on the other cluster
@@ -44,7 +44,7 @@ const HELP = `Usage:
 
 Flags:
 ${optionsText(REJOIN_OPTIONS)}
-Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 arguments that make no sense.
+Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 invalid arguments.
 `;
 
 const POLL_INTERVAL_MS = 100;
@@ -90,7 +90,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
-    `End the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,
+    `Shut down the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,
     "Join the other cluster, and get its data.",
   ];
   if (text === null) return replaceAndSwitch(directory, cachedMembers, steps, values);

@@ -43,7 +43,7 @@ export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, stri
   const origin = `It is salvaged from ${sources.join(", and ")}.`;
   if (loss === null) return [...found, `${origin} No key, lease or user is lost.`];
   const advice =
-    "A snapshot, a backup or a copy of another member's data directory may have what is lost: name it behind this command.";
+    "A snapshot, a backup or a copy of another member's data directory may have what is lost: name it as an argument of this command.";
   return [
     ...found,
     `${origin} The salvage is incomplete:`,
@@ -68,7 +68,9 @@ function keyLines({ keys, expiredKeys, uncertainKeys }: Loss): string[] {
         loss.olderRevision === 0 ? "is lost" : `has gone back to its older value of revision ${loss.olderRevision}`;
       return `${keyText(key)}, written at revision ${loss.revision}, ${result}`;
     }),
-    ...expiredKeys.map((key) => `${keyText(key)} is left out: its last known value belongs to a lease that has ended`),
+    ...expiredKeys.map(
+      (key) => `${keyText(key)} is left out: its last known value belongs to a lease that has expired or was revoked`,
+    ),
     ...uncertainKeys.map(
       (key) => `${keyText(key)} may be wrong: a write to it in the WAL depends on something that is lost`,
     ),

@@ -21,7 +21,7 @@ export function rejectIfNewerMemberRuns(running: readonly Sighting[], best: Copy
     const name = `${memberName(member)} at ${url}`;
     const objection = objectionOf(report, best);
     if (objection === "unknownLog")
-      throw new CommandFailure(`${name} runs, and does not tell how far its data goes: ${NO_REPORT_ADVICE}`);
+      throw new CommandFailure(`${name} is running, but does not report its last log entry: ${NO_REPORT_ADVICE}`);
     if (objection === "hasLeader") {
       throw new CommandFailure(
         `${name} still follows a leader: if the others have failed just now, try again in a moment`,
@@ -37,7 +37,7 @@ export function rejectIfNewerMemberRuns(running: readonly Sighting[], best: Copy
 
 export const NO_REPORT_ADVICE: string =
   "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
-  "--cacert, --cert and --key with those of a member let it tell";
+  "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /**
  * `seenIds`: the members whose logs are known, from a copy or because they run. Null if all that matter are known, but not `isAllRead`:

@@ -15,6 +15,6 @@ export function trustedCaFindings(caFile: string | null, nowMs: number): Finding
   if (fromMs <= nowMs) return [];
   const title = `The CA certificate in ${isPem ? "the client file" : caFile} is not valid until ${timeText(fromMs)}.`;
   const advice =
-    "Clients and members that hold this copy refuse every member. A clock is wrong, or was when it was issued.";
+    "Clients and members that hold this copy reject every member. A clock is wrong, or was when it was issued.";
   return [{ kind: "certificate", severity: "degraded", title, advice, clusterCommand: "certificates" }];
 }

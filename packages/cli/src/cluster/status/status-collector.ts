@@ -347,7 +347,7 @@ function noResponseFinding({
 }: CollectedStatus): Finding & { readonly severity: "unknown" | "down" } {
   if (silent.length === 0) {
     const advice = "Only a learner answers like this: ask a voting member with --endpoints.";
-    return { kind: "no-answer", severity: "down", title: "No endpoint could say who is in the cluster.", advice };
+    return { kind: "no-answer", severity: "down", title: "No endpoint returned the member list.", advice };
   }
   const locations = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
   if (silent.some(({ problem }) => problem === LOGIN_TIMED_OUT)) {
@@ -358,7 +358,7 @@ function noResponseFinding({
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
   if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
-  const title = `No endpoint tells us anything: ${locations}.`;
+  const title = `Every endpoint is unreachable or rejects this client: ${locations}.`;
   return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
 }
 
@@ -380,10 +380,14 @@ function endpointFindings(
       ),
     ...foreign.map((endpoint) => {
       const title = `The endpoint ${endpoint} belongs to another cluster; it is left out here.`;
-      return degraded("foreign-endpoint", title, "A client given both would see two truths.");
+      return degraded(
+        "foreign-endpoint",
+        title,
+        "A client that is given both would see two different data sets (split brain).",
+      );
     }),
     ...differing.map((endpoint) => {
-      const title = `The member at ${endpoint} knows other members than the list above: it is behind, or was removed.`;
+      const title = `The member at ${endpoint} has a different member list than the one above: it is lagging, or was removed.`;
       return degraded("membership-differs", title);
     }),
   ];

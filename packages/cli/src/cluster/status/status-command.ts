@@ -34,7 +34,7 @@ export const STATUS_OPTIONS: OptionTable = {
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
   watch: {
     type: "boolean",
-    help: "Look again every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
+    help: "Refresh every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
   },
   help: { type: "boolean", short: "h" },
 };
@@ -42,16 +42,16 @@ export const STATUS_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster status [flags]
-    Show every member of a running cluster, Quorate's or etcd's, and say what is wrong with it and which command mends it:
+    Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or behind, slow disks, certificates that end within 30 days, clocks that differ, slow networks,
     alarms, a full database, memory, descriptors, clients that ask too much, backups, observers.
 
 Flags:
 ${optionsText(STATUS_OPTIONS)}
-Each member has two seconds to answer, and two to log the user in.
+Each member has two seconds to respond, and two more for the login.
 
-Exit codes: 0 everything is well; 1 the cluster works but something is wrong; 2 nothing can be written, or nobody
-answers or tells us anything, or arguments that make no sense.
+Exit codes: 0 healthy; 1 degraded: the cluster works but something is wrong; 2 nothing can be written, no member
+reports its state, or invalid arguments.
 `;
 
 const EXIT_CODES: Readonly<Record<Health, number>> = { healthy: 0, degraded: 1, unknown: 2, down: 2 };
@@ -172,7 +172,7 @@ function text(
   return `${escapeForTerminal(Buffer.from(lines.join("\n")))}\n`;
 }
 
-const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
+const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";
 
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
 

@@ -73,7 +73,7 @@ export function relayFindings({ members }: StatusReport): Finding[] {
   const relayed = members.filter(({ relayedFor }) => relayedFor !== undefined);
   if (relayed.length === 0) return [];
   const locations = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
-  const title = `An observer has told how these members are, which do not answer from here: ${locations}.`;
+  const title = `An observer has relayed the status of these members, which are unreachable from here: ${locations}.`;
   const advice = "Run commands that change members where their client ports can be reached.";
   return [{ kind: "relayed", severity: "note", title, advice }];
 }

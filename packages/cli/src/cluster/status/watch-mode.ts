@@ -31,8 +31,7 @@ export async function watchStatus<MemberResult extends RenderedStatus>(
   for (let fingerprint: string | null = null; ; ) {
     const shown = await render();
     const now = new Date();
-    if (isScreen)
-      stdout.write(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C ends this.\n${shown.text}`);
+    if (isScreen) stdout.write(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C quits.\n${shown.text}`);
     else if (shown.fingerprint !== fingerprint)
       stdout.write(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
     fingerprint = shown.fingerprint;
