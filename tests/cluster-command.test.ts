@@ -69,7 +69,7 @@ test("a member that was killed is reported, and the command ends with the last o
   await up.untilReady();
   process.kill(up.pids()[0]!, "SIGKILL");
   assert.equal((await up.end()).code, 1);
-  assert.match(up.output, /m1 +\| ENDED: signal SIGKILL\. 0 of 1 run, 1 are needed/);
+  assert.match(up.output, /m1 +\| EXITED: signal SIGKILL\. 0 of 1 run, 1 are needed/);
   assert.match(up.output, /no member is left/);
 });
 
@@ -94,7 +94,7 @@ test("members that were killed come back by a command, and the cluster is not st
   for (const name of ["m1", "m3"]) process.kill(up.pids(name)[0]!, "SIGKILL");
   await up.prints(/1 of 3 run/);
   assert.match(up.output, /^m1 +\| to bring it back, in another terminal: node .* cluster start m1 --data-dir=/m);
-  assert.match((await inDirectory("up")).stderr, /m1 and m3 have ended; .* cluster start --data-dir=/);
+  assert.match((await inDirectory("up")).stderr, /m1 and m3 have exited; .* cluster start --data-dir=/);
   const end = await inDirectory("start");
   assert.equal(end.code, 0, end.stderr);
   assert.match(end.stdout, /^m1 is ready on http:.*, pid \d+\nm3 is ready on .*\n$/);
@@ -125,12 +125,12 @@ test("members are stopped by name, restarted one after the other, and stopped al
   const undone = await roll(...failing);
   assert.match(
     undone.stdout,
-    /^ {2}1\. m2: true; meanwhile 2 of 3 voters answer(.|\n)*Going back\.\n\nm2: (.|\n)*m2 is back\n$/,
+    /^ {2}1\. m2: true; meanwhile 2 of 3 voters answer(.|\n)*Rolling back\.\n\nm2: (.|\n)*m2 is back\n$/,
   );
   assert.doesNotMatch(undone.stdout, /\nm[13]: /);
   assert.deepEqual(
     [undone.code, undone.stderr],
-    [1, "quorate cluster roll: a member did not come back, so all is as before again\n"],
+    [1, "quorate cluster roll: a member did not come back, so the change was rolled back\n"],
   );
   await until(
     "all is well",
@@ -157,13 +157,13 @@ test("a member that cannot start ends the command, and what it said is shown", a
   const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0", "--", "--frobnicate"]);
   assert.equal((await up.end()).code, 1);
   assert.match(up.output, /m1 +\| flag provided but not defined: -frobnicate/);
-  assert.match(up.output, /m1 +\| ENDED before the cluster was ready: exit code 2/);
+  assert.match(up.output, /m1 +\| EXITED before the cluster was ready: exit code 2/);
 });
 
 test("a program that cannot be started is named, and nobody else is stopped for it", async (t) => {
   const up = new Up(freshDirectory(t), ["--base-port=0", "--server=/nonexistent/server"]);
   assert.equal((await up.end()).code, 1);
-  assert.match(up.output, /m1 +\| ENDED before the cluster was ready: spawn \/nonexistent\/server ENOENT/);
+  assert.match(up.output, /m1 +\| EXITED before the cluster was ready: spawn \/nonexistent\/server ENOENT/);
   // A signal to the process group would have come back to the command.
   assert.doesNotMatch(up.output, /SIGTERM/);
 });
@@ -247,7 +247,7 @@ for (const [server, flags] of [
 
     const [firstDead, secondDead] = ["m1", "m2", "m3"].filter((name) => name !== leading.name);
     process.kill(up.pids(firstDead)[0]!, "SIGKILL");
-    await up.prints(/2 of 3 run, the cluster goes on; one more loss stops it/);
+    await up.prints(/2 of 3 run, the cluster keeps serving; one more loss stops it/);
     const degraded = await statusOf();
     assert.equal(degraded.code, 1, degraded.stdout);
     assert.match(degraded.stdout, new RegExp(`Degraded: ${firstDead} at .* does not answer: .*no further failure`));

@@ -76,7 +76,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
 
     // A program elsewhere. Here the members themselves are reached without TLS, but the file is read.
     const printed = await quorate(3, "cluster", "client", "app", "--days", "7");
-    assert.match(printed, /^Wrote app\.pem, good for 7 days/);
+    assert.match(printed, /^Wrote app\.pem, valid for 7 days/);
     assert.equal(await quorate(3, "get", "greeting", "--client-file", "app.pem"), "greeting\nhello\n");
 
     // Any voter can invite, and no invitation lets in two.
@@ -128,7 +128,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     await quorate(3, "ctl", "user", "add", "root:secret");
     await quorate(3, "ctl", "user", "grant-role", "root", "root");
     await quorate(3, "ctl", "auth", "enable");
-    await assert.rejects(invitation(3), /the cluster has users, so it takes --user/);
+    await assert.rejects(invitation(3), /the cluster has users, so it requires --user/);
     assert.match(await quorate(3, "cluster", "invite", "--user", "root:secret"), / serve --join q1-/);
   });
 });

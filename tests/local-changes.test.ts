@@ -69,7 +69,7 @@ for (const [server, flags] of [
     assert.match(await does("remove", "m1"), /Nothing is left to do/);
     assert.deepEqual(names(), ["fourth", "m2", "m3"]);
     assert.equal((await first.stop("SIGTERM")).code, 0, first.output);
-    assert.doesNotMatch(first.output, /ENDED/);
+    assert.doesNotMatch(first.output, /EXITED/);
 
     lose("m2");
     const second = await up(...flags);
@@ -116,7 +116,7 @@ test("a new member that cannot start is taken back, and names that are none chan
   const { names, up, does, refuses } = place(t);
   // The second member finds this port taken by the first.
   await up("--members=1", ...QUICK, `--listen-metrics-urls=http://127.0.0.1:${await freePort()}`);
-  assert.match(await refuses(1, "add", "--yes"), /m2 has ended: .*; the learner at \S+ was removed again/);
+  assert.match(await refuses(1, "add", "--yes"), /m2 has exited: .*; the learner at \S+ was removed again/);
   assert.match(await refuses(2, "add"), /no terminal to ask at/);
   assert.match(await refuses(2, "add", "../x", "--yes"), /no name for one/);
   assert.match(await refuses(2, "add", "aside", "--yes"), /is taken/);
@@ -140,14 +140,14 @@ test("a cluster is rescued only if most of its data is gone, whether it runs or 
   assert.match(await refuses(2, "stop", "m2"), /no terminal to ask at: --yes/);
   await does("stop", "m2", "--yes");
   assert.match(await refuses(2, "status"), /rescue the cluster .*\n {2}.* cluster rescue\n/);
-  assert.match(await refuses(1, "rescue", "--yes"), /the data of m1, m2, m3 is whole, .* cluster start$/m);
+  assert.match(await refuses(1, "rescue", "--yes"), /the data of m1, m2, m3 is intact, .* cluster start$/m);
   lose("m1", "m2");
   assert.match(await does("rescue", "--yes"), /Done: 3 of 3 voters answer/);
   assert.equal(await ctl("m1", "get", "k"), "k\nv\n");
   await ctl("m2", "get", "k");
   await first.dispose();
 
-  assert.match(await refuses(1, "rescue", "--yes"), /is whole, .* cluster up$/m);
+  assert.match(await refuses(1, "rescue", "--yes"), /is intact, .* cluster up$/m);
   lose("m1", "m3");
   assert.match(await refuses(1, "up"), /the data of m1 and m3 is gone .* cluster rescue$/m);
   assert.match(await does("rescue", "--yes"), /The data is ready\. Start it: .* cluster up$/m);
@@ -173,7 +173,7 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
         writeFileSync(join(log, name), "damaged".repeat(1000));
       assert.match(
         await does("restore", "backup.db", "--dry-run"),
-        /m1 is left out(.|\n)*has come to revision \d{10,14}\./,
+        /m1 is left out(.|\n)*has reached revision \d{10,14}\./,
       );
     }
     assert.match(

@@ -30,7 +30,10 @@ describe("a member and its observer", () => {
     assert.equal(code, 0, stdout);
     assert.match(stdout, /^\| m1 .* Quorate \d\S+ \| leader /m);
     assert.match(stdout, /^\| o1\\n\\x1b\[2J .* m1 .* up to date \|$/m);
-    assert.match(stdout, /^Note: An observer has told how these members are, which do not answer from here: m1 /m);
+    assert.match(
+      stdout,
+      /^Note: An observer has relayed the status of these members, which are unreachable from here: m1 /m,
+    );
   });
 
   it("top at the member has the observer's clients", async () => {

@@ -349,7 +349,7 @@ test(
         const before = files();
         const { code, stdout, stderr } = await rescue(member, ...copies, "--yes");
         assert.doesNotMatch(stdout, /incomplete|left out|cannot be used|has failed/);
-        assert.match(stderr, /the volume of the data directory is full.*make room/);
+        assert.match(stderr, /the volume of the data directory is full.*free some space/);
         assert.deepEqual([code, files()], [1, before]);
       };
       await assertRefused(join(backups, readdirSync(backups).find((name) => name.endsWith(".db"))!));

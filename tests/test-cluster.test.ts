@@ -123,7 +123,7 @@ test("a cluster that cannot be is refused in a sentence", async () => {
   await assert.rejects(fromJavaScript({ member: 1 }), /^TypeError: there is no option member; .* members, flags/);
   await assert.rejects(fromJavaScript({ flags: "--max-txn-ops=7" }), /^TypeError: flags are a list of strings/);
   await assert.rejects(TestCluster.start({ flags: ["--name=x"] }), /^Error: a test cluster chooses --name itself/);
-  await assert.rejects(TestCluster.start({ members: 1, flags: ["--nonsense"] }), /^Error: m1 ended: .*nonsense/);
+  await assert.rejects(TestCluster.start({ members: 1, flags: ["--nonsense"] }), /^Error: m1 exited: .*nonsense/);
 });
 
 describe("nothing is left of a test cluster", () => {
@@ -174,7 +174,7 @@ describe("nothing is left of a test cluster", () => {
     const home = join(member.directory, "..");
     const keeper = processesIn(tmpdir()).find((each) => each.directory === home)!;
     process.kill(keeper.pid, "SIGKILL");
-    await assert.rejects(cluster.leader(), /the process that runs the test cluster has ended \(SIGKILL\)/);
+    await assert.rejects(cluster.leader(), /the process that runs the test cluster has exited \(SIGKILL\)/);
     await until("the member is gone", () => processesIn(home).length === 0);
     await cluster.close();
   });

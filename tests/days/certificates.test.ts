@@ -70,7 +70,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       /^held\nSnapshot saved.*\n.*\n\S+ is healthy.*\n\+(.|\n)*Everything is well/,
     );
     const replace = `cluster replace ${c.address} --with ${app.address} --dry-run --client-file app.pem`;
-    assert.match(await app.run(replace, 1), /new members are invited on the machine of a voter/);
+    assert.match(await app.run(replace, 1), /join tokens are created on the machine of a voter/);
   });
 
   scene("lets a program in, by import and by require", async () => {
@@ -108,10 +108,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   scene("renews all members' certificates while clients write", async () => {
     const shown = await app.run("cluster certificates app.pem");
     assert.equal(shown.match(/^\S+ +(clients|members) .* 364 +the member itself$/gm)?.length, 6, shown);
-    assert.match(
-      shown,
-      /\napp.pem +members .* 364 +you, with --renew\nauthority "quorate \w+" +no end\n\nAll are good/,
-    );
+    assert.match(shown, /\napp.pem +members .* 364 +you, with --renew\nCA "quorate \w+" +no expiry\n\nAll are valid/);
     assert.match(
       await app.run("cluster certificates --renew --yes --client-file app.pem", 1),
       /on the machine of a voter/,
@@ -120,10 +117,10 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     const old = pems();
     assert.match(
       await b.run("cluster certificates --renew --dry-run"),
-      /^( {2}\d\. \S+ makes a new certificate.*\n){3}No member/,
+      /^( {2}\d\. \S+ issues itself a new certificate.*\n){3}No member/,
     );
     assert.deepEqual(pems(), old);
-    assert.equal((await b.run("cluster certificates --renew --yes")).match(/shows its new certificate/g)?.length, 3);
+    assert.equal((await b.run("cluster certificates --renew --yes")).match(/presents its new certificate/g)?.length, 3);
     assert.ok(pems().every((pem, i) => pem !== old[i]));
     await writer.untilWritten();
   });
@@ -132,7 +129,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     const path = fileOn(a, "early.pem");
     chmodSync(path, 0o640);
     const old = readFileSync(path, "latin1");
-    assert.match(await a.run("cluster client early", 1), /early.pem is there already/);
+    assert.match(await a.run("cluster client early", 1), /early.pem already exists/);
     const stranger = buildCertificate({ name: "root" });
     const forged = { ...decodeClientFile(old), key: stranger.key, certificate: new X509Certificate(stranger.pem) };
     writeFileSync(fileOn(a, "forged.pem"), encodeClientFile(forged));
@@ -143,7 +140,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     assert.equal(readFileSync(path, "latin1"), old);
     assert.match(
       await a.run("cluster certificates --renew early.pem --yes"),
-      /for early, good for 30 days, and the addresses/,
+      /for early, valid for 30 days, and the addresses/,
     );
     assert.equal(decodeClientFile(readFileSync(path)).endpoints.length, 3);
     assert.equal(statSync(path).mode & 0o777, 0o640);
@@ -160,7 +157,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     assert.match(await app.run("get k --client-file app.pem", 128), /app.pem has ended on .*certificates --renew/);
     assert.match(
       await app.run("cluster certificates app.pem", 1),
-      /app.pem +members .* ended(.|\n)*certificates --renew app.pem/,
+      /app.pem +members .* expired(.|\n)*certificates --renew app.pem/,
     );
     for (const machine of [a, b, c]) {
       const authority = authorityOf(machine);
@@ -169,7 +166,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
         authority.certify(createPublicKey(authority.memberKey()), machine.address, LAST_YEAR),
       );
     }
-    assert.match(await a.run("cluster certificates --renew --yes"), /All are good/);
+    assert.match(await a.run("cluster certificates --renew --yes"), /All are valid/);
     await a.run("cluster certificates --renew app.pem --yes");
     copyFileSync(fileOn(a), fileOn(app));
     assert.equal(await app.run("put morning good --client-file app.pem"), "OK\n");
@@ -179,7 +176,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     await a.kill();
     const shown = await a.run("cluster certificates", 1);
     assert.equal(shown.match(/the member itself/g)?.length, 4, shown);
-    assert.match(shown, new RegExp(`Nothing was seen at https://${a.address}:2380`));
+    assert.match(shown, new RegExp(`No certificate was received from https://${a.address}:2380`));
     assert.match(await a.run("cluster client late"), /^Wrote late.pem/);
     assert.match(await a.run("snapshot save backup.db --client-file late.pem"), /^Snapshot saved/);
   });
@@ -187,7 +184,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
 
 for (const kind of ["Quorate", "etcd"] as const) {
   const skip = withoutNamespaces() || (kind === "etcd" && without("etcd 3.6"));
-  it(`members of ${kind} whose own certificates have ended are found, and the advice mends them`, {
+  it(`members of ${kind} whose own certificates have expired are found, and the advice mends them`, {
     skip,
     timeout: 300_000,
   }, async (t) => {
@@ -231,19 +228,19 @@ for (const kind of ["Quorate", "etcd"] as const) {
       const asked = `${bare} --cacert=ca.pem --cert=own.pem --key=own.pem`;
       const untilSaid = (text: RegExp): Promise<unknown> =>
         until(`it says ${text}`, async () => text.test((await desk.type(...asked.split(" ")).end()).stdout));
-      assert.match(await desk.run(asked), /\nown.pem +members .* 99 +you\nauthority "ours" .*\n\nAll are good/);
+      assert.match(await desk.run(asked), /\nown.pem +members .* 99 +you\nCA "ours" .*\n\nAll are valid/);
 
       for (const machine of [a, b]) provide(machine, -1);
-      await untilSaid(/4 certificates have ended.\na, b: have your authority sign/);
+      await untilSaid(/4 certificates have expired.\na, b: have your CA sign/);
       assert.match(
         await desk.run(`${bare},${b.address}:2379`, 1),
-        /2 certificates have ended(.|\n)*peer ports were not looked at/,
+        /2 certificates have expired(.|\n)*peer ports were not checked/,
       );
-      if (kind === "Quorate") assert.match(await b.run("cluster certificates", 1), /4 certificates have ended/);
+      if (kind === "Quorate") assert.match(await b.run("cluster certificates", 1), /4 certificates have expired/);
       assert.match(await desk.run(`${asked} --renew --yes`, 1), /only you can renew them.\na, b: .*--peer-cert-file/);
 
       for (const machine of [a, b]) provide(machine, 100);
-      await untilSaid(/All are good/);
+      await untilSaid(/All are valid/);
     });
   });
 }

@@ -137,7 +137,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       const name = /1\. ([abc]):/.exec(idle)![1] as "a" | "b" | "c";
       lost = { a, b, c }[name];
       const failed = await roll(lost, `--run=kill -9 ${lost.member.pid}`, "--undo=true");
-      assert.match(failed, new RegExp(`Going back.\n\n${name}: true\n[^\n]*after the restart of ${name}`));
+      assert.match(failed, new RegExp(`Rolling back.\n\n${name}: true\n[^\n]*after the restart of ${name}`));
     }));
 
   it("is not restored on a machine that has only lost its disk", () =>
@@ -182,7 +182,7 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
       await writer.untilWritten();
       const replace = a.type("cluster", "replace", "b", "--with", d.address, "--yes", at(a));
       await d.serveAsTold(replace);
-      assert.match(await ended(replace), /takes no learner while a voter is down(.|\n)*Done: 3 of 3 voters answer/);
+      assert.match(await ended(replace), /accepts no learner while a voter is down(.|\n)*Done: 3 of 3 voters answer/);
       await writer.verify(t);
 
       await Promise.all([a.kill(), c.kill(), d.kill()]);

@@ -219,7 +219,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
         assert.doesNotMatch(log, /ready to serve client requests/);
       }
       assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
-      assert.match(await d.run("cluster rescue --yes", 1), /goes on without this member already, at/);
+      assert.match(await d.run("cluster rescue --yes", 1), /already recovered without this member, at/);
       // The WAL of c may end with one write more than the copy's, which was never acknowledged.
       await b.run("cluster merge --dismiss --yes");
 
@@ -280,7 +280,7 @@ describe("a member that is left alone without the authority's key", {
       await b.untilLogged(/ready to serve client requests/);
       await Promise.all([a.kill(), b.kill()]);
       rmSync(join(b.dataDirectory, "authority/authority.key"), { force: true });
-      assert.match(await b.run("cluster rescue --yes"), /make a new authority/);
+      assert.match(await b.run("cluster rescue --yes"), /create a new CA/);
       await b.serve(["--address", b.address]).untilLogged(/ready to serve client requests/);
       await (await c.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
       assert.equal(await c.run("get k --print-value-only"), "v\n");

@@ -60,7 +60,7 @@ describe("an observer of a cluster with an authority of its own", {
     assert.equal(await voter.run(`ctl get key ${through}`), "key\nfirst\n");
     assert.equal((await observer.run("ctl member list")).trim().split("\n").length, 1);
     assert.ok(!existsSync(fileOf(observer, "authority.key")));
-    assert.match(await observer.run("cluster certificates"), /All are good/);
+    assert.match(await observer.run("cluster certificates"), /All are valid/);
     assert.match(await observer.run("cluster invite", 1), /this is an observer, and only voters can do that/);
     assert.match(
       await observer.run("cluster rescue --yes", 1),

@@ -92,7 +92,7 @@ day(
     await clientsGetIn(t, b, a);
     const text = readFileSync(join(b.directory, "app.pem"), "utf8");
     writeFileSync(join(b.directory, "windows.pem"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
-    assert.match(await b.run("cluster certificates windows.pem"), /All are good/);
+    assert.match(await b.run("cluster certificates windows.pem"), /All are valid/);
 
     await b.serve(["--address", b.address]).untilLogged(READY);
     await b.run("cluster client other");
@@ -130,14 +130,14 @@ day(
     await until("all are good", async () => (await a.type("cluster", "certificates").end()).code === 0);
     const advice = /On the machine of a voter: .* (cluster certificates --renew app.pem)\n/;
     const [, renewal] = advice.exec(await b.run("cluster certificates app.pem", 1))!;
-    assert.match(await a.run(`${renewal} --yes`), /good for 90 days/);
-    assert.match(await a.run(`${renewal} --dry-run`), /good for 90 days/);
+    assert.match(await a.run(`${renewal} --yes`), /valid for 90 days/);
+    assert.match(await a.run(`${renewal} --dry-run`), /valid for 90 days/);
     hand("app.pem", a, b);
     await clientsGetIn(t, b, a);
 
     // The token is from before the repair, and the new member of the earlier release.
     b.server = [NODE, earlier, "serve"];
     await b.serve(["--join", token]).untilLogged(VOTES);
-    assert.match(await a.run("cluster certificates"), /All are good/);
+    assert.match(await a.run("cluster certificates"), /All are valid/);
   },
 );

@@ -270,7 +270,7 @@ test("a timeout or a rejected certificate is named, and is no reason to replace 
     "https://m2:2380/members/report: x509: certificate signed by unknown authority",
     "tls: tlsv1 alert unknown ca",
     "connection closed",
-    "it runs, and logs nobody in",
+    "it is running, but the login timed out",
     "connect ECONNREFUSED 10.0.0.2:2379; no answer within 2 s",
   ];
   for (const problem of problems) {

@@ -61,7 +61,7 @@ test("the table has each certificate once, and of the trusted authorities those 
     text: `CERTIFICATE OF    SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
 a                 clients   2030-01-31 00:00 UTC  30         you
 a                 members   no TLS
-authority "root"            2032-09-27 00:00 UTC  1000       you
+CA "root"            2032-09-27 00:00 UTC  1000       you
 
 All are valid; the first expires in 30 days.`,
   });
@@ -71,15 +71,15 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
   const files = [{ name: "app.crt", isClientFile: false, chain: [x509(lasting(-1))] }];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
-    [{ presentations: [presented("a", lasting(29))] }, /1 certificate ends soon.\na: have your CA sign.*--cert-file/],
+    [
+      { presentations: [presented("a", lasting(29))] },
+      /1 certificate expires soon.\na: have your CA sign.*--cert-file/,
+    ],
     [
       { presentations: [presented("a", lasting(-1)), presented("b", lasting(0))] },
-      /ended +you\n(.|\n)*2 certificates have ended.\na, b: /,
+      /expired +you\n(.|\n)*2 certificates have expired.\na, b: /,
     ],
-    [
-      { presentations: [presented("a", lasting(99, between), between)] },
-      /authority "root"(.|\n)*\nauthority "between": make a new/,
-    ],
+    [{ presentations: [presented("a", lasting(99, between), between)] }, /CA "root"(.|\n)*\nCA "between": make a new/],
     [{ presentations: [presented("a", buildCertificate({ name: "a", notAfter: inDays(1) }))] }, /a: with --auto-tls/],
     [{ files }, /app.crt: have its CA sign/],
     [
@@ -88,7 +88,7 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
     ],
     [
       { presentations: [presented("a", lasting(99))], memberListError: "no user" },
-      /peer ports were not looked at.*\(no user\)/,
+      /peer ports were not checked.*\(no user\)/,
     ],
   ];
   for (const [seen, said] of cases) {
@@ -104,7 +104,7 @@ test("a certificate that is not yet valid is not well, be it a member's, a CA's 
   const presentations = [presented("a", lasting(99))];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
     [{ presentations: [presented("a", early)] }, /\na: have your CA sign/],
-    [{ presentations, trusted: [x509(earlyRoot)] }, /\nauthority "root": make a new/],
+    [{ presentations, trusted: [x509(earlyRoot)] }, /\nCA "root": make a new/],
     [{ presentations, files: [{ name: "app.crt", isClientFile: false, chain: [x509(early)] }] }, /\napp.crt: have its/],
   ];
   for (const [seen, advice] of cases) {
@@ -168,7 +168,7 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
     [
       { presentations, files: withShown(ours.file.chain[0]!, theirs.ca) },
       null,
-      /A client with app.pem refuses https:\/\/a:2379/,
+      /A client with app.pem rejects https:\/\/a:2379/,
     ],
     [
       { presentations, files: [{ name: "ca.pem", isClientFile: false, chain: [theirs.ca] }] },
@@ -181,7 +181,7 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
   for (const [seen, context, said] of cases) {
     const { text, isHealthy } = report(seen, context);
     assert.match(text, said);
-    assert.doesNotMatch(text, /All are good|--renew app.pem/);
+    assert.doesNotMatch(text, /All are valid|--renew app.pem/);
     assert.equal(isHealthy, false);
   }
 });

@@ -34,7 +34,7 @@ test("a name is found by --from, by the variable of --backup-to, or by what a me
 });
 
 test("a name that is nowhere is refused with where it was looked for", async () => {
-  await assert.rejects(find(NAME), /no member here has --backup-to\. --from names another place/);
+  await assert.rejects(find(NAME), /no member here has --backup-to\. --from names another backup destination/);
   await assert.rejects(
     find(NAME.replace("rev1", "rev2"), { dataDirectories: [directory] }),
     /quorate-\w+ has no quorate-/,

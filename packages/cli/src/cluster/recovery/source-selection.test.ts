@@ -64,8 +64,8 @@ test("no copy is taken while a member runs that has more, may have more, or foll
     () => rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 61 } }), best),
     /b at .* has newer data/,
   );
-  assert.throws(() => rejectIfNewerMemberRuns(running(null), best), /does not tell how far/);
-  assert.throws(() => rejectIfNewerMemberRuns(running({ leader: null }), best), /does not tell how far/);
+  assert.throws(() => rejectIfNewerMemberRuns(running(null), best), /does not report its last log entry/);
+  assert.throws(() => rejectIfNewerMemberRuns(running({ leader: null }), best), /does not report its last log entry/);
   assert.throws(
     () => rejectIfNewerMemberRuns(running({ leader: "3", lastEntry: { term: 1, index: 1 } }), best),
     /follows a leader/,
