@@ -1,14 +1,14 @@
 /**
- * Runs a member of `quorate cluster up`: like `quorate serve`, but it stops when its parent process has ended. The parent
- * holds the writing end of the member's standard input and never writes to it. The system closes it when the parent ends,
- * even by kill -9, and the member then stops as if by SIGTERM.
+ * Runs a member of `quorate cluster up`: like `quorate serve`, but it shuts down when its parent process exits. The
+ * parent holds the write end of the member's standard input and never writes to it. The kernel closes that pipe when
+ * the parent exits, even by kill -9, and the member then shuts down as on SIGTERM.
  */
 import { serve } from "@quorate/server";
 
-/** A member without a parent is killed if it has not stopped by itself after this time. */
+/** An orphaned member kills itself if its graceful shutdown takes longer than this. */
 const STOP_TIMEOUT_MS = 20_000;
 
-/** Resolves with the exit code; never resolves if a signal ends the process. */
+/** Resolves with the exit code; never resolves if a signal terminates the process. */
 export function serveWhileParentLives(flags: readonly string[]): Promise<number> {
   const { stdin } = process;
   let isOrphaned = false;
@@ -19,7 +19,8 @@ export function serveWhileParentLives(flags: readonly string[]): Promise<number>
     setTimeout(() => process.kill(process.pid, "SIGKILL"), STOP_TIMEOUT_MS);
     process.kill(process.pid, "SIGTERM");
   };
-  // Writing a log line fails once the parent is gone. That must not end the process before it has stopped in order.
+  // Writing a log line fails once the parent has exited. That error must not crash the process before its graceful
+  // shutdown.
   process.stderr.on("error", parentGone);
   process.stdout.on("error", parentGone);
   stdin.on("end", parentGone);

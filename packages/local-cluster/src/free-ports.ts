@@ -1,10 +1,10 @@
 /**
- * Finds free ports for local clusters and for tests, whose servers start a moment later, or twice at the same address. The
- * ports are below the range that the kernel uses for outgoing connections, so that none of those takes one, and a process
- * never gets the same port twice.
+ * Allocates free ports for local clusters and tests, whose servers bind a moment later or restart on the same address.
+ * The ports are below the kernel's ephemeral range, so outgoing connections cannot take them, and a process never gets
+ * the same port twice.
  *
- * Several clusters and test files start at the same time, each from its own process. So ports are handed out from blocks, and a
- * block belongs to the process that listens on its first port, until that process ends.
+ * Several clusters and test files start concurrently in separate processes. Ports are therefore allocated in blocks: a
+ * process owns a block by listening on its first port, until the process exits.
  */
 import { createServer, type Server } from "node:net";
 
@@ -14,14 +14,14 @@ const END = 32_000;
 const BLOCK_PORTS = 50;
 const BLOCK_COUNT = (END - FIRST) / BLOCK_PORTS;
 
-/** The blocks that this process holds, one after the other. */
+/** Allocates ports from the blocks that this process owns, and claims a new block when one is used up. */
 class PortAllocator {
-  /** The next block to try. The first one is random, so that processes that start together seldom try the same. */
+  /** The next block to try. It starts at random, so that processes that start together seldom collide. */
   #block = Math.floor(Math.random() * BLOCK_COUNT);
-  /** The ports from `next` up to `end` are left of the block that this process holds. */
+  /** The unused ports of the current block range from `#next` up to, but not including, `#end`. */
   #next = 0;
   #end = 0;
-  /** Settles when a new block is found; everybody who asks meanwhile waits for the same one. */
+  /** Settles when a new block has been claimed. Concurrent callers all wait for this promise. */
   #taking: Promise<void> | null = null;
 
   async take(): Promise<number> {
@@ -55,12 +55,15 @@ class PortAllocator {
 
 const allocator = new PortAllocator();
 
-/** A port of 127.0.0.1 that nobody listens on. */
+/** Resolves with a free port on 127.0.0.1. */
 export function freePort(): Promise<number> {
   return allocator.take();
 }
 
-/** Why `port` of 127.0.0.1 cannot be listened on ("EADDRINUSE", "EACCES", ...); null if it can. */
+/**
+ * Resolves with the error code if `port` on 127.0.0.1 cannot be bound ("EADDRINUSE", "EACCES", ...), or with null if it
+ * can.
+ */
 export async function portProblem(port: number): Promise<string | null> {
   const listening = await listenOn(port);
   if (typeof listening === "string") return listening;
@@ -68,7 +71,7 @@ export async function portProblem(port: number): Promise<string | null> {
   return null;
 }
 
-/** The problem's code if that is not possible. */
+/** Resolves with the listening server, or with the error code if the port cannot be bound. */
 function listenOn(port: number): Promise<Server | string> {
   return new Promise((resolve) => {
     const server = createServer();

@@ -1,16 +1,18 @@
-/** The flags of `quorate serve`, and of etcd, that tell a member where it lives and which cluster it belongs to. */
+/**
+ * Builds the flags of `quorate serve` (and of etcd) that set a member's name, data directory, URLs and initial cluster.
+ */
 
 export interface MemberLocation {
   readonly name: string;
   readonly dataDirectory: string;
   readonly clientUrl: string;
-  /** Where other members reach it. */
+  /** The advertised peer URL. */
   readonly peerUrl: string;
-  /** Where it listens for them. Default: `peerUrl`. */
+  /** The URL on which the member listens for peers. Default: `peerUrl`. */
   readonly peerListenUrl?: string;
 }
 
-/** `initialCluster`: as {@link initialClusterOf} gives it. */
+/** Returns the member's flags. `initialCluster` is the result of {@link initialClusterOf}. */
 export function memberFlags(
   location: MemberLocation,
   initialCluster: string,
@@ -33,7 +35,7 @@ export function initialClusterOf(members: readonly Pick<MemberLocation, "name" |
   return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 }
 
-/** Whoever runs a cluster sets these flags for each member, so its user may not. */
+/** The flags that a supervisor sets for each member, and that its user therefore cannot set. */
 export const PER_MEMBER_FLAGS: readonly string[] = [
   "name",
   "data-dir",
@@ -46,7 +48,7 @@ export const PER_MEMBER_FLAGS: readonly string[] = [
   "initial-cluster-token",
 ];
 
-/** The first of these `names` that is set among `flags`; undefined if none is. */
+/** Returns the first flag in `flags` whose name is in `names`, or undefined. */
 export function flagAmong(names: readonly string[], flags: readonly string[]): string | undefined {
   return flags.map((flag) => /^--?([^=]+)/.exec(flag)?.[1]).find((name) => name !== undefined && names.includes(name));
 }

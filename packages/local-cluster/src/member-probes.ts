@@ -1,24 +1,29 @@
-/** What members tell about themselves over HTTP: whether they serve, which leader they follow, and who the members are. */
+/** HTTP probes of a member: whether it is serving, which leader it follows, and its member list. */
 import { get } from "node:http";
 
-/** A member that answers later is busy or about to be killed. */
+/** A member that takes longer to respond is overloaded or about to be killed. */
 const RESPONSE_TIMEOUT_MS = 2000;
 
-/** Whether the member knows a leader and reads go through. `query` may leave something out: `?exclude=NOSPACE`. */
+/**
+ * Resolves with true if the member has a leader and serves reads. `query` can exclude checks, as in `?exclude=NOSPACE`.
+ */
 export async function isServing(clientUrl: string, query = ""): Promise<boolean> {
   return (await httpGet(`${clientUrl}/health${query}`))?.status === 200;
 }
 
-/** What a member that answers says of the leader. */
+/** A member's view of who the Raft leader is. */
 export interface RaftStatus {
   readonly name: string;
-  /** Its own, and the one it takes for the leader; "0" for none. */
+  /** The member's own ID. `leader` is the ID of its leader, or "0" if it has none. */
   readonly id: string;
   readonly leader: string;
   readonly term: number;
 }
 
-/** Null if the member does not answer; one that starts keeps the question until it serves. */
+/**
+ * Resolves with null if the member does not respond in time. A member that is starting holds the request until it is
+ * ready.
+ */
 export async function raftStatusOf({
   name,
   clientUrl,
@@ -33,8 +38,9 @@ export async function raftStatusOf({
 }
 
 /**
- * The member that says it leads and is followed by a majority, itself included, of those it reaches; undefined if there is none. A
- * leader that was paused, killed or cut off may still be named by others: it does not answer, or reaches too few.
+ * Returns the member that claims leadership and has a quorum of connected followers, itself included; undefined if
+ * there is none. Followers may still name a leader that was paused, killed or partitioned, but that leader does not
+ * respond or reaches too few of them.
  */
 export function leaderOf(
   seen: readonly RaftStatus[],
@@ -51,15 +57,18 @@ export function follows({ leader, term }: RaftStatus, leading: RaftStatus): bool
   return leader === leading.id && term === leading.term;
 }
 
-/** A member in the cluster's own list. */
+/** An entry in the cluster's member list. */
 export interface ListedMember {
-  /** "" until it has started. */
+  /** Empty until the member has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
 }
 
-/** The members that the one at `peerUrl` knows, which it tells without a password and without a majority. Null if it does not answer. */
+/**
+ * Fetches the member list from `peerUrl`, which needs neither a password nor a quorum. Resolves with null if there is
+ * no response.
+ */
 export async function membersAt(peerUrl: string): Promise<readonly ListedMember[] | null> {
   const response = peerUrl.startsWith("http://") ? await httpGet(`${peerUrl}/members`) : null;
   if (response?.status !== 200) return null;
@@ -71,7 +80,7 @@ export async function membersAt(peerUrl: string): Promise<readonly ListedMember[
   }
 }
 
-/** Null if no answer comes in time. */
+/** Resolves with null if the request fails or times out. */
 function httpGet(url: string): Promise<{ readonly status: number | undefined; readonly text: string } | null> {
   return new Promise((resolve) => {
     const request = get(url, { agent: false, timeout: RESPONSE_TIMEOUT_MS }, (response) => {

@@ -1,49 +1,55 @@
 /**
- * The process of one member, over all its lives:
+ * Manages the child process of one member, across restarts:
  *
  *   killed ──launch─▶ running ◀──pause, resume──▶ paused
- *      ▲                │ └── by itself ──▶ fallen       │
+ *      ▲                │ └── exits unasked ──▶ fallen   │
  *      └──── end ───────┴────────────────────────────────┘
  *
- * Its standard input is a pipe from this process, into which nothing is ever written. When this process ends, even by kill -9, the
- * system closes the pipe, and a member that was started by `quorate cluster member` ends as well (exit-with-parent.ts).
+ * The child's standard input is a pipe from this process, to which nothing is ever written. When this process exits,
+ * even by kill -9, the kernel closes the pipe, and a member that was started by `quorate cluster member` exits too
+ * (exit-with-parent.ts).
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { nodeProgram } from "@quorate/server/node-program";
 
-/** How long {@link MemberProcess.stop} lets a member end in order. */
+/** How long {@link MemberProcess.stop} waits for a graceful shutdown. */
 export const STOP_TIMEOUT_MS = 15_000;
 const KEPT_LOG_CHARACTERS = 64 * 1024;
-/** Begins the log line in which a member says why it does not start. */
+/** The prefix of the log message in which a member explains why it cannot start. */
 const START_FAILURE_PREFIX = "cannot start: ";
-/** What Node writes before the message of an error that nobody has caught. */
+/** Matches the prefix that Node prints before the message of an uncaught error. */
 const THROWN = /^\w*Error( \[\w+\])?: /;
 
 export interface Launch {
   readonly program: string;
   readonly args: readonly string[];
-  /** Where it runs. Default: where this process does. */
+  /** The working directory. Default: that of this process. */
   readonly directory?: string;
-  /** Default: that of this process. */
+  /** The environment variables. Default: those of this process. */
   readonly environment?: NodeJS.ProcessEnv;
-  /** Whether Ctrl-C in the terminal reaches this process and not the member. Default: false. */
+  /**
+   * True to run the member in its own session, so that Ctrl-C in the terminal reaches only this process. Default:
+   * false.
+   */
   readonly hasOwnSession?: boolean;
 }
 
 export interface MemberProcessOptions {
-  /** How much of the log is kept. Default: 65,536. */
+  /** How many characters of log output are retained. Default: 65,536. */
   readonly keptLogCharacters?: number;
-  /** Gets each line that the member writes, without the newline. */
+  /** Called with each line of the member's output, without the newline. */
   readonly onLine?: (line: string) => void;
-  /** Called when the process has ended and all its lines have been passed on. */
+  /** Called when the process has exited and all its output has been delivered. */
   readonly onExit?: (end: MemberExit) => void;
 }
 
 export interface MemberExit {
-  /** The exit code, the name of the signal that ended it, or the system's error if it could not be started. */
+  /**
+   * The exit code, the name of the terminating signal, or the system's error code if the process could not be spawned.
+   */
   readonly code: number | string;
-  /** How it ended, for people: "exit code 1", "signal SIGKILL", "spawn etcd ENOENT". */
+  /** A description for messages: "exit code 1", "signal SIGKILL", "spawn etcd ENOENT". */
   readonly reason: string;
 }
 
@@ -54,7 +60,7 @@ export class MemberProcess {
   #state: "running" | "paused" | "ending" | "killed" | "fallen" = "killed";
   #ended: Promise<MemberExit> = Promise.resolve({ code: 0, reason: "it was never started" });
   #log = "";
-  /** What it has logged since its last start. */
+  /** The member's output since its last start. */
   #written = "";
 
   constructor(name: string, options: MemberProcessOptions = {}) {
@@ -70,22 +76,25 @@ export class MemberProcess {
     return this.#state === "killed" || this.#state === "fallen";
   }
 
-  /** Undefined while it does not run, and if it could not be started. */
+  /** The process ID. Undefined while the member is not running, or if it could not be spawned. */
   get pid(): number | undefined {
     return this.hasExited ? undefined : this.#child?.pid;
   }
 
-  /** The end of what it has written, over all its lives. */
+  /** The tail of the member's output, across restarts. */
   get log(): string {
     return this.#log;
   }
 
-  /** Why it ended, in a sentence; of use once it has. */
+  /** Why the member exited, in one sentence taken from its output. Meaningful only after an exit. */
   get exitReason(): string {
     return exitReason(this.#written);
   }
 
-  /** It must not run. A program that cannot be started ends at once, with the reason. */
+  /**
+   * Spawns the process, which must not be running. If the program cannot be spawned, that is reported as an immediate
+   * exit with the reason.
+   */
   launch({ program, args, directory, environment, hasOwnSession = false }: Launch): void {
     const { onLine, onExit } = this.#options;
     const found = program === process.execPath ? nodeProgram() : program;
@@ -100,7 +109,7 @@ export class MemberProcess {
     }
     this.#ended = new Promise((resolve) => {
       const ended = (end: MemberExit): void => {
-        // After an error of the start, "close" may follow.
+        // A "close" event may follow a spawn error.
         if (this.hasExited) return;
         this.#state = this.#state === "ending" ? "killed" : "fallen";
         onExit?.(end);
@@ -117,38 +126,38 @@ export class MemberProcess {
     });
   }
 
-  /** Stops the process where it is (SIGSTOP); its connections stay open. Throws if it does not run. */
+  /** Suspends the process (SIGSTOP); its connections stay open. Throws if it is not running. */
   pause(): void {
     this.#requireRunning("paused");
     this.#state = "paused";
     this.#child!.kill("SIGSTOP");
   }
 
-  /** Throws if it does not run. */
+  /** Continues a suspended process (SIGCONT). Throws if it is not running. */
   resume(): void {
     this.#requireRunning("resumed");
     this.#state = "running";
     this.#child!.kill("SIGCONT");
   }
 
-  /** Resolves when it has ended, however; at once if it does not run. */
+  /** Resolves when the process has exited for any reason, or immediately if it is not running. */
   ended(): Promise<MemberExit> {
     return this.#ended;
   }
 
-  /** Resolves when the signal has ended it; at once if it does not run. */
+  /** Sends the signal, and resolves when the process has exited, or immediately if it is not running. */
   end(signal: NodeJS.Signals): Promise<MemberExit> {
-    // A child that could not be started has the id 0 for a moment, and a signal to 0 would reach our whole process group.
+    // A child that could not be spawned briefly has PID 0, and a signal to PID 0 would reach our whole process group.
     if (this.pid !== undefined) {
       this.#state = "ending";
       this.#child!.kill(signal);
-      // A paused process is killed where it is, and hears of other signals when it goes on.
+      // SIGKILL terminates a suspended process, but other signals are delivered only after it continues.
       if (signal !== "SIGKILL") this.#child!.kill("SIGCONT");
     }
     return this.#ended;
   }
 
-  /** Ends it in order, or by force after {@link STOP_TIMEOUT_MS}, of which `forced` is told first. */
+  /** Shuts the process down with SIGTERM. After {@link STOP_TIMEOUT_MS}, calls `forced` and sends SIGKILL. */
   async stop(forced: () => void = () => {}): Promise<void> {
     const timer = setTimeout(() => {
       forced();
@@ -170,21 +179,23 @@ export class MemberProcess {
 }
 
 /**
- * Why a member ended, in one sentence, found in what it has `written` in its last life: log lines in JSON among others.
+ * Extracts the reason for a member's exit, as one sentence, from the output of its last run: a mix of JSON log lines
+ * and plain text.
  */
 export function exitReason(written: string): string {
   const lines = written.split("\n").filter((line) => line.trim() !== "");
   const logged = lines.flatMap(fieldsOf);
   const startFailure = logged.findLast(({ msg }) => msg.startsWith(START_FAILURE_PREFIX));
   if (startFailure !== undefined) return startFailure.msg.slice(START_FAILURE_PREFIX.length);
-  // A wrong flag is told before there is a log. Node shows some source before it names an error.
+  // An invalid flag is reported in plain text, before logging starts. For an uncaught error, Node prints source code
+  // before the message.
   const plain = lines.filter((line) => fieldsOf(line).length === 0);
   const thrown = plain.find((line) => THROWN.test(line))?.replace(THROWN, "");
   const last = logged.at(-1);
   return thrown ?? plain[0] ?? last?.error ?? last?.msg ?? "it wrote nothing";
 }
 
-/** None if the line is not one of the log. */
+/** Parses a JSON log line into a one-element array. Returns an empty array for any other line. */
 function fieldsOf(line: string): { readonly msg: string; readonly error?: string }[] {
   try {
     const fields = JSON.parse(line);

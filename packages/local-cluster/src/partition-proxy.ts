@@ -1,10 +1,11 @@
 /**
- * What members of a test cluster say to each other goes through here, so that some of it can be held back:
+ * A proxy for the peer traffic of a test cluster, which simulates network partitions by blocking connections:
  *
- *   m1 ──connects to──▶ m1/m2.peers ──this──▶ m2/own.peers ◀──listens── m2
+ *   m1 ──connects to──▶ m1/m2.peers ──proxy──▶ m2/own.peers ◀──listens── m2
  *
- * All members know m2 under the one address unix://m2.peers. Because it is relative, each finds a socket in its own folder there,
- * and that socket tells who connects to whom. Clients do not come this way.
+ * All members know m2 by the same address, unix://m2.peers. Because that path is relative, each member connects to a
+ * socket in its own directory, which tells the proxy both ends of the connection. Client traffic does not pass through
+ * the proxy.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
@@ -12,14 +13,14 @@ export class PartitionProxy {
   readonly #names: readonly string[];
   readonly #servers: Server[] = [];
   readonly #connections = new Set<Connection>();
-  /** Members reach each other if a group has both. Null: there is no partition. */
+  /** Two members can communicate if some group contains both. Null if there is no partition. */
   #groups: readonly ReadonlySet<string>[] | null = null;
 
   constructor(names: readonly string[]) {
     this.#names = names;
   }
 
-  /** Makes the sockets in the members' folders, which are in the working directory. */
+  /** Creates the proxy's sockets in the members' directories, which must be in the working directory. */
   async listen(): Promise<void> {
     const listening: Promise<void>[] = [];
     for (const from of this.#names) {
@@ -46,7 +47,7 @@ export class PartitionProxy {
     return a === b || this.#groups === null || this.#groups.some((group) => group.has(a) && group.has(b));
   }
 
-  /** Those that are in no group make one more. */
+  /** Partitions the network into `groups`. Members that are in no group form one more group. */
   partition(groups: readonly (readonly string[])[]): void {
     const named = new Set(groups.flat());
     this.#groups = [...groups, this.#names.filter((name) => !named.has(name))].map((group) => new Set(group));
@@ -75,15 +76,15 @@ export class PartitionProxy {
 }
 
 /**
- * One connection between members. While it is held nothing gets through, not even its end; what was sent meanwhile arrives
- * afterwards, as it does when TCP sends lost packets again.
+ * One proxied connection between two members. While it is blocked nothing passes, not even a close. Data sent in the
+ * meantime is delivered afterwards, as with TCP retransmission.
  */
 class Connection {
   readonly from: string;
   readonly to: string;
   readonly #inbound: Socket;
   readonly #closed: () => void;
-  /** Null until the connection has been let through for the first time. */
+  /** The connection to the target member. Null until the connection is unblocked for the first time. */
   #outbound: Socket | null = null;
   #isBlocked = true;
 
@@ -134,10 +135,10 @@ class Connection {
       if (!this.#isBlocked) source.resume();
     });
     source.on("end", () => sink.end());
-    // What was read before is still written.
+    // `destroySoon` first flushes the data that was already read from the source.
     source.on("close", () => sink.destroySoon());
   }
 }
 
-/** "close" follows. */
+/** Socket errors need no handling, because a "close" event follows. */
 function ignore(): void {}

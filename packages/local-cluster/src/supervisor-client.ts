@@ -1,16 +1,16 @@
 /**
- * The test's end of the channel to a cluster's keeper (test-cluster-supervisor.ts): starts the keeper, asks it and waits for its answers. Both talk JSON
- * over the channel that Node opens to a child: first the test asks for a cluster, then for one thing after another, and each question
- * has one answer.
+ * The client with which a test controls its cluster's supervisor process (test-cluster-supervisor.ts). It forks the
+ * supervisor and exchanges JSON messages over Node's IPC channel. The first request starts the cluster, and each
+ * request gets exactly one response.
  *
- * The channel keeps the test's process alive only while an answer is awaited, so that a test which forgets its cluster ends all
- * the same. Should the keeper end before its time, its members and their folder are removed from here.
+ * The channel keeps the test's process alive only while a response is pending, so a test that forgets to close its
+ * cluster still exits. If the supervisor exits unexpectedly, this client kills the members and removes their directory.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** The keeper's program: a compiled file beside this one, or the repository's source. */
+/** The supervisor's entry point: a bundled file next to this one, or the source file in the repository. */
 const SUPERVISOR_PROGRAM = join(
   dirname(import.meta.filename),
   import.meta.filename.endsWith(".ts") ? "test-cluster-supervisor.ts" : "test-cluster-keeper.js",
@@ -19,7 +19,7 @@ const SUPERVISOR_PROGRAM = join(
 export interface TestClusterSpec {
   readonly memberCount: number;
   readonly observerCount: number;
-  /** Flags of `quorate serve` for every member, after the usual ones. */
+  /** Extra flags of `quorate serve` for every member, appended to the default ones. */
   readonly flags: readonly string[];
   readonly startLimitMs: number;
 }
@@ -27,7 +27,7 @@ export interface TestClusterSpec {
 export type Request =
   | { readonly kind: "start"; readonly plan: TestClusterSpec }
   | { readonly kind: "pause" | "resume" | "kill" | "stop" | "restart" | "log"; readonly member: string }
-  /** Members reach each other if a group has both. */
+  /** Two members can communicate if some group contains both. */
   | { readonly kind: "partition"; readonly groups: readonly (readonly string[])[] }
   | { readonly kind: "heal" | "leader" | "close" };
 
@@ -41,14 +41,19 @@ export interface MemberAddress {
   readonly clientUrl: string;
 }
 
-/** To "start" the members and then the observers, to "leader" a name, to "log" the text, to anything else null. */
+/**
+ * For "start": the members, then the observers. For "leader": a name. For "log": the log output. For other requests:
+ * null.
+ */
 export type Result = readonly MemberAddress[] | string | null;
 
 export type SupervisorMessage =
   | { readonly id: number; readonly result: Result }
-  /** `error` is for people. */
+  /** `error` is a user-facing message. */
   | { readonly id: number; readonly error: string }
-  /** What the test's process has to remove if the keeper ends now; sent whenever it changes. null: nothing. */
+  /**
+   * What the test's process must clean up if the supervisor exits now, or null for nothing. Sent whenever it changes.
+   */
   | { readonly leftovers: Leftovers | null };
 
 export interface Leftovers {
@@ -64,13 +69,14 @@ export class SupervisorClient {
   readonly #ended: Promise<void>;
   #lastId = 0;
   #leftovers: Leftovers | null = null;
-  /** Why nothing can be asked any more; null while the keeper runs. */
+  /** The error for further requests after the supervisor has exited; null while it runs. */
   #end: string | null = null;
   #closing: Promise<void> | null = null;
 
   constructor() {
-    // Flags of this process, such as a loader for TypeScript or a debugger's port, are not meant for the keeper. A group of its
-    // own keeps it from the signals of Ctrl-C and of test runners that kill all they have started: it is what cleans up then.
+    // The supervisor must not inherit this process's Node flags, such as a TypeScript loader or a debugger port. Its
+    // own process group shields it from Ctrl-C and from test runners that kill all their children, because it has to
+    // clean up in those cases.
     const child = fork(SUPERVISOR_PROGRAM, [], {
       execArgv: [],
       env: environment(),
@@ -97,7 +103,9 @@ export class SupervisorClient {
     });
   }
 
-  /** Rejects with an Error for people, whose stack is the caller's. */
+  /**
+   * Sends a request and resolves with its result. Rejects with a user-facing Error that has the caller's stack trace.
+   */
   async request(request: Request): Promise<Result> {
     const outcome = await this.#outcomeOf(request);
     if ("error" in outcome) throw new Error(outcome.error);
@@ -110,12 +118,12 @@ export class SupervisorClient {
     return new Promise((resolve) => {
       if (this.#waiting.size === 0) this.#child.channel?.ref();
       this.#waiting.set(id, resolve);
-      // What cannot be sent is told by the keeper's end.
+      // Send errors are ignored, because the supervisor's exit fails all pending requests.
       this.#child.send({ id, request } satisfies RequestMessage, () => {});
     });
   }
 
-  /** Resolves when the keeper, its members and their folder are gone. Never rejects. */
+  /** Resolves when the supervisor and its members have exited and their directory is removed. Never rejects. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -153,15 +161,15 @@ function remove({ directory, pids }: Leftovers): void {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
-      // It has ended.
+      // The process has already exited.
     }
   }
   rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
 }
 
 /**
- * Without what is meant for the test's process alone (a loader, coverage), and without flags of a member: a test cluster is the
- * same wherever it runs.
+ * Returns the environment without the variables meant only for the test's process (loader, coverage) and without ETCD_*
+ * settings, so that a test cluster behaves the same everywhere.
  */
 function environment(): NodeJS.ProcessEnv {
   const environment = { ...process.env };

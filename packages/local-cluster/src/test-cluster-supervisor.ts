@@ -1,12 +1,13 @@
 /**
- * The process that runs a test cluster: does what the test's process asks (supervisor-client.ts), and when that has ended, by whatever
- * means, kills all members, paused ones too, removes their folder and ends.
+ * The supervisor process of a test cluster. It executes requests from the test's process (supervisor-client.ts). When
+ * that process exits for any reason, the supervisor kills all members, including paused ones, removes their directory
+ * and exits.
  *
  *   quorate-cluster-XXXXXX/
- *     m1/                  where the process of m1 runs
- *       data/              what it stores
- *       own.peers          the socket on which it listens for other members
- *       m2.peers m3.peers  the sockets on which it finds them (partition-proxy.ts)
+ *     m1/                  the working directory of m1
+ *       data/              its data directory
+ *       own.peers          the Unix socket on which it listens for peers
+ *       m2.peers m3.peers  the Unix sockets through which it connects to its peers (partition-proxy.ts)
  *     m2/ m3/ o1/          likewise
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -27,23 +28,23 @@ import type {
   TestClusterSpec,
 } from "./supervisor-client.ts";
 
-/** The command: a compiled file beside this one, or the repository's source. */
+/** The entry point of `quorate`: a bundled file next to this one, or the source file in the repository. */
 const QUORATE = join(
   dirname(import.meta.filename),
   import.meta.filename.endsWith(".ts") ? "../../cli/src/main.ts" : "quorate.js",
 );
 
 const POLL_INTERVAL_MS = 10;
-/** How long a new leader or a member that comes back may take; the machine may be very busy. */
+/** How long an election or a member's restart may take. Generous, because the machine may be heavily loaded. */
 const RECOVERY_TIMEOUT_MS = 60_000;
 const SHOWN_LOG_CHARACTERS = 2000;
 
-/** Flags that the cluster itself gives its members. */
+/** The flags that the supervisor controls, which a test cannot set. */
 const OWN_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, "listen-client-http-urls", "config-file"];
 
 /**
- * Another leader is found within a second, and a start does not wait for the disk: what members acknowledge survives their end,
- * though not the machine's.
+ * With these flags a new leader is elected within a second, and startup does not wait for fsync. Acknowledged writes
+ * survive a process crash, but not a machine crash.
  */
 const TEST_FLAGS: readonly string[] = ["--heartbeat-interval=50", "--election-timeout=500", "--unsafe-no-fsync"];
 
@@ -67,13 +68,16 @@ class SupervisedCluster {
   #proxy: PartitionProxy | null = null;
   #disposed: Promise<void> | null = null;
 
-  /** `reportLeftovers` is called with what has to be removed if this process ends. */
+  /** `reportLeftovers` is called with the processes and the directory that must be cleaned up if this process exits. */
   constructor(plan: TestClusterSpec, reportLeftovers: (leftovers: Leftovers | null) => void) {
     this.#plan = plan;
     this.#reportLeftovers = reportLeftovers;
   }
 
-  /** Resolves when all members serve. Rejects with an Error for people; {@link dispose} has to follow in any case. */
+  /**
+   * Resolves when all members are serving. Rejects with a user-facing Error. The caller must call {@link dispose} in
+   * either case.
+   */
   async start(): Promise<readonly MemberAddress[]> {
     const { memberCount, observerCount, flags, startLimitMs } = this.#plan;
     const refused = flagAmong(OWN_FLAGS, flags);
@@ -82,7 +86,7 @@ class SupervisedCluster {
     const observerNames = Array.from({ length: observerCount }, (_, i) => `o${i + 1}`);
     const directory = makeDirectory([...names, ...observerNames]);
     this.#directory = directory;
-    // Paths of sockets are short that way, wherever the folder is.
+    // Relative paths keep the Unix socket paths within their length limit, wherever the directory is.
     process.chdir(directory);
     this.#proxy = new PartitionProxy([...names, ...observerNames]);
     await this.#proxy.listen();
@@ -135,7 +139,7 @@ class SupervisedCluster {
     await this.#untilServing(RECOVERY_TIMEOUT_MS);
   }
 
-  /** The name of the member that a majority follows. */
+  /** Resolves with the name of the leader that a quorum follows. */
   async leader(): Promise<string> {
     const deadline = performance.now() + RECOVERY_TIMEOUT_MS;
     for (;;) {
@@ -148,7 +152,7 @@ class SupervisedCluster {
     }
   }
 
-  /** Kills all members, paused ones too, and removes everything. */
+  /** Kills all members, including paused ones, and removes the cluster's directory. */
   dispose(): Promise<void> {
     this.#disposed ??= this.#dispose();
     return this.#disposed;
@@ -166,7 +170,7 @@ class SupervisedCluster {
 
   #launch(member: Member): void {
     if (this.#disposed !== null) throw new Error("the test cluster is closed");
-    // It ends when its standard input does, should this process be killed.
+    // `cluster member` exits when its standard input closes, so the member does not outlive a killed supervisor.
     const args = [QUORATE, "cluster", "member", ...member.flags];
     member.launch({ program: process.execPath, args, directory: join(this.#directory!, member.name) });
     const pids = this.#all.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
@@ -183,18 +187,18 @@ class SupervisedCluster {
 
   readonly #connects = (a: string, b: string): boolean => this.#proxy!.connects(a, b);
 
-  /** The members that run and are not paused. */
+  /** The members that are running and not paused. */
   get #running(): readonly Member[] {
     return this.#members.filter((member) => member.state === "running");
   }
 
-  /** Asks every running member which leader it follows. Members that do not answer are left out. */
+  /** Queries every running member for its leader. Members that do not respond are omitted. */
   async #pollRaftStatus(): Promise<readonly RaftStatus[]> {
     const all = await Promise.all(this.#running.map(raftStatusOf));
     return all.filter((status) => status !== null);
   }
 
-  /** Those among which a leader can be elected: the ones that reach a majority. */
+  /** Returns the running members that can reach a quorum, and can therefore take part in an election. */
   #electors(): readonly Member[] {
     const running = this.#running;
     return running.filter(
@@ -203,8 +207,8 @@ class SupervisedCluster {
   }
 
   /**
-   * Resolves when all members that can have a leader follow the same one, or at once if there are none. Rejects if one of those
-   * that were just `launched` has ended by itself.
+   * Resolves when all members that can reach a quorum follow the same leader, or immediately if there are none. Rejects
+   * if one of the newly `launched` members has exited unexpectedly.
    */
   async #untilServing(timeoutMs: number, launched: readonly Member[] = []): Promise<void> {
     const deadline = performance.now() + timeoutMs;
@@ -224,7 +228,7 @@ class SupervisedCluster {
     }
   }
 
-  /** Whether every running observer that reaches one of these followers knows their leader. */
+  /** Resolves with true if every running observer that can reach one of these followers knows their leader. */
   async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
     const able = this.#observers.filter(
       ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
@@ -249,7 +253,7 @@ class SupervisedCluster {
 }
 
 class Supervisor {
-  /** Null until the first question, which asks for it. */
+  /** Null until the first request, which starts the cluster. */
   #cluster: SupervisedCluster | null = null;
 
   listen(): void {
@@ -313,7 +317,10 @@ class Supervisor {
   }
 }
 
-/** The test's process may end at any time; "disconnect" tells of it. */
+/**
+ * Sends a message if the channel is still open. The test's process may exit at any time, which the "disconnect" event
+ * handles.
+ */
 function send(message: SupervisorMessage, sent: () => void = () => {}): void {
   if (process.connected) process.send!(message, sent);
   else sent();

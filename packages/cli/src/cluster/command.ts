@@ -1,5 +1,6 @@
 /**
- * `quorate cluster`: finds the command and passes it the other arguments. `quorate serve` starts without loading this file.
+ * Dispatches `quorate cluster` to its subcommands, which are loaded lazily. `quorate serve` starts without loading this
+ * file.
  */
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CommandFailure, flushOutput } from "./confirmation-prompt.ts";
@@ -104,7 +105,7 @@ ${Object.entries(COMMANDS)
     Show the command's flags.
 `;
 
-/** Resolves with the exit code; the commands' own pages of help say what it means. */
+/** Runs a subcommand, and resolves with its exit code. Each subcommand's help explains its codes. */
 export async function cluster(args: readonly string[]): Promise<number> {
   const [command, ...rest] = args;
   const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
@@ -112,7 +113,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
     if (isKnown) return await (await COMMANDS[command as ClusterCommand].load())(rest);
     switch (command) {
       case "member": {
-        // An internal command, by which `up` starts each of its members.
+        // An internal subcommand, with which `cluster up` starts each member process.
         const { serveWhileParentLives } = await import("@quorate/local-cluster/exit-with-parent");
         return await serveWhileParentLives(rest);
       }
@@ -141,7 +142,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   } finally {
-    // A cluster that has stopped must not wait for a reader of its log.
+    // Once its cluster has stopped, `cluster up` must exit even if nothing reads its output.
     if (isKnown && command !== "up") await flushOutput();
   }
 }

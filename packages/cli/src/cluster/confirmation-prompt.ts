@@ -1,4 +1,7 @@
-/** What the commands that change a cluster or its keys have in common: each shows its plan first, and asks before it begins. */
+/**
+ * The confirmation prompt and output helpers of commands that change a cluster or its keys. Each such command prints
+ * its plan and asks before it starts.
+ */
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, flag } from "../command-line/flags.ts";
 import type { Session } from "../ctl/session.ts";
@@ -9,7 +12,7 @@ export const CONFIRMATION_OPTIONS: OptionTable = {
   yes: { type: "boolean", short: "y", help: "Do not ask for confirmation." },
 };
 
-/** The same, for commands that have a session. */
+/** The flags --dry-run and --yes, for commands that use the flag parser of `quorate ctl`. */
 export const CONFIRMATION_FLAGS: readonly Flag[] = [
   flag("dry-run", "bool", "show the plan, and do nothing", "false"),
   flag("yes", "bool", "do not ask", "false", "y"),
@@ -17,12 +20,15 @@ export const CONFIRMATION_FLAGS: readonly Flag[] = [
 
 const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without";
 
-/** The command does not do what was asked, or not all of it. The message is printed, and the process exits with 1. */
+/** The command failed, fully or in part. The message is printed, and the process exits with 1. */
 export class CommandFailure extends Error {
   readonly kind = "Refusal";
 }
 
-/** Throws an error about files or flags as a {@link CommandFailure} with the same message. A TypeError is a bug, and keeps its stack. */
+/**
+ * Rethrows an error about files or flags as a {@link CommandFailure} with the same message. A TypeError is a bug, and
+ * keeps its stack trace.
+ */
 export function throwAsFailure(error: Error): never {
   const isKept = error instanceof UsageError || error instanceof CommandFailure || error instanceof TypeError;
   throw isKept ? error : new CommandFailure(error.message, { cause: error });
@@ -32,20 +38,23 @@ export function printLine(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** Resolves when all that was said is written, or its reader is gone. The process's exit drops what a slow reader has not taken. */
+/**
+ * Resolves when standard output is flushed or its reader has closed it. Exiting earlier would drop output that a slow
+ * reader has not consumed.
+ */
 export function flushOutput(): Promise<void> {
   if (process.stdout.writableLength === 0) return Promise.resolve();
   return new Promise((resolve) => void process.stdout.on("error", () => resolve()).write("", () => resolve()));
 }
 
-/** Lines of a plan, numbered. */
+/** Formats the steps of a plan as a numbered list. */
 export function stepsText(steps: readonly string[]): string {
   return steps.map((step, i) => `  ${i + 1}. ${step}`).join("\n");
 }
 
 /**
- * Call when the plan has been shown. Resolves with false for --dry-run. Rejects with {@link CommandFailure} if the answer is no, and with
- * {@link UsageError} if there is neither --yes nor a terminal to ask at.
+ * Asks the user to confirm the plan that was just printed. Resolves with false for --dry-run. Rejects with
+ * {@link CommandFailure} if the user declines, and with {@link UsageError} if there is neither --yes nor a terminal.
  */
 export async function confirmPlan(values: OptionValues): Promise<boolean> {
   if (values["dry-run"] === true) return false;
@@ -56,8 +65,8 @@ export async function confirmPlan(values: OptionValues): Promise<boolean> {
 }
 
 /**
- * {@link confirmPlan} for a command with {@link CONFIRMATION_FLAGS}. It asks on standard error, because the output may go to a program, and
- * rejects with CommandError if there is no terminal.
+ * Like {@link confirmPlan}, for a command with {@link CONFIRMATION_FLAGS}. Prompts on standard error, because standard
+ * output may be piped to a program. Rejects with CommandError if there is no terminal.
  */
 export async function confirmInSession({ values, io: surroundings }: Pick<Session, "values" | "io">): Promise<boolean> {
   if (values.isTrue("dry-run")) return false;
@@ -68,9 +77,9 @@ export async function confirmInSession({ values, io: surroundings }: Pick<Sessio
   return true;
 }
 
-/** Rejects with {@link CommandFailure} unless the answer is yes. */
+/** Prompts the user, and rejects with {@link CommandFailure} unless the answer is yes. */
 async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream): Promise<void> {
-  // Only here: completing a command in a shell loads this file, too.
+  // Imported lazily, because shell completion imports this file.
   const { createInterface } = await import("node:readline/promises");
   const terminal = createInterface({ input, output });
   try {

@@ -1,6 +1,7 @@
 /**
- * Reads the arguments of the cluster commands with Node's own parser, shortens its errors to one sentence, and checks values.
- * `quorate serve` and `quorate utl` have parsers of their own, because they must accept Go's syntax.
+ * Parses the arguments of the cluster commands with Node's `parseArgs`, shortens its errors to one sentence, and
+ * validates values. `quorate serve` and `quorate utl` have their own parsers, because they must accept Go's flag
+ * syntax.
  */
 import { parseArgs } from "node:util";
 import { flagConsumedByNpmError } from "../command-line/flags.ts";
@@ -13,11 +14,11 @@ export class UsageError extends Error {
 export interface Option {
   readonly type: "string" | "boolean";
   readonly short?: string;
-  /** What stands behind the name in the page of help: the default, or what the value is. */
+  /** The text after the option's name in the help: the default value, or a placeholder. */
   readonly value?: string;
-  /** Sentences, of which a shell shows the first. Without them the page leaves the option out. */
+  /** The help text. Shell completion shows its first sentence. An option without help text is hidden. */
   readonly help?: string;
-  /** What the value may be, if a shell should offer it. */
+  /** The values that shell completion offers. */
   readonly choices?: readonly string[];
 }
 
@@ -26,7 +27,7 @@ export type OptionValues = Readonly<Record<string, string | boolean | (string | 
 
 const COLUMNS = 120;
 
-/** The list of options in a page of help. */
+/** Formats the list of options for a help page. */
 export function optionsText(options: OptionTable): string {
   return Object.entries(options)
     .filter(([, { help }]) => help !== undefined)
@@ -54,7 +55,7 @@ export function readOptions(args: readonly string[], options: OptionTable): Opti
   }
 }
 
-/** For a command that takes names beside its options. Throws {@link UsageError} as {@link readOptions} does. */
+/** Parses options and positional arguments. Throws {@link UsageError} as {@link readOptions} does. */
 export function readOptionsAndNames(
   args: readonly string[],
   options: OptionTable,
@@ -70,7 +71,9 @@ export function readOptionsAndNames(
   };
 }
 
-/** An integer from `least` to `most`; undefined if the option was not given. Throws {@link UsageError}. */
+/**
+ * Returns the option as an integer from `least` to `most`, or undefined if it was not given. Throws {@link UsageError}.
+ */
 export function wholeNumber(values: OptionValues, name: string, least: number, most: number): number | undefined {
   const text = values[name];
   if (text === undefined) return undefined;
@@ -81,7 +84,7 @@ export function wholeNumber(values: OptionValues, name: string, least: number, m
   return value;
 }
 
-/** The text of an option given at most once; an empty one counts as not given. */
+/** Returns the value of a string option. An empty value counts as not given. */
 export function textOf(values: OptionValues, name: string): string | undefined {
   const value = values[name];
   return typeof value === "string" && value !== "" ? value : undefined;

@@ -1,4 +1,4 @@
-/** Completes `quorate cluster`, by the options of its commands. */
+/** Shell completion for `quorate cluster`, derived from the option tables of its subcommands. */
 
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
@@ -55,7 +55,10 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   roll: ROLL_OPTIONS,
 };
 
-/** `words`: what is typed behind `cluster`. `summaryOf`: what a command does. */
+/**
+ * Prints the completion candidates. `words` are the arguments after `cluster`; `summaryOf` returns a subcommand's
+ * description.
+ */
 export function offerForCluster(
   words: readonly string[],
   summaryOf: (name: ClusterCommand) => string,

@@ -1,6 +1,6 @@
 /**
- * Finds out what a user has to type to run this program again, and for which cluster, so that the commands which it prints work when
- * they are pasted.
+ * Builds the command lines that the CLI suggests to the user. They include how this program is invoked and which
+ * cluster is meant, so that they work when pasted.
  */
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
@@ -16,15 +16,7 @@ export interface Invocation {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/**
- * | started by | result |
- * | --- | --- |
- * | the script `quorate` of a checkout | `npm run quorate --` |
- * | `quorate`, found on PATH | `quorate` |
- * | `npx`, or a script of a project that depends on the package | `npx quorate` |
- * | the launcher of a folder with its own Node | `./bin/quorate`, as seen from the directory |
- * | anything else | `node dist/quorate.js`, likewise |
- */
+/** Returns what the user types to run this program: */
 export function ownCommand(
   { script, directory, environment }: Invocation = {
     script: process.argv[1]!,
@@ -36,10 +28,10 @@ export function ownCommand(
   const { npm_lifecycle_event: npmScript, npm_package_json: npmPackage = "", PATH = "" } = environment;
   const installation = dirname(dirname(main));
   if (npmScript === "quorate" && realPath(dirname(npmPackage)) === installation) return "npm run quorate --";
-  // A folder with its own Node has the program in lib/dist/, and starts it by bin/quorate.
+  // A standalone bundle with its own Node has the program in lib/dist/ and the launcher in bin/quorate.
   const launcher = join(dirname(installation), "bin/quorate");
   const isOwn = (file: string): boolean => [main, launcher].includes(realPath(file) ?? "");
-  // npm puts these folders on the PATH of its scripts; the user's shell does not have them.
+  // npm adds node_modules/.bin to the PATH of its scripts; the user's shell does not have these entries.
   const pathDirectories = PATH.split(delimiter).filter((entry) => entry !== "" && !entry.endsWith("node_modules/.bin"));
   const first = pathDirectories.map((entry) => join(entry, "quorate")).find((file) => existsSync(file));
   if (first !== undefined && isOwn(first)) return "quorate";
@@ -54,7 +46,7 @@ export function ownCommand(
   return hasLauncher ? shellQuote(shown) : `node ${shellQuote(shown)}`;
 }
 
-/** Null if there is no such file. */
+/** Resolves symbolic links. Returns null if the file does not exist. */
 function realPath(path: string): string | null {
   try {
     return realpathSync(path);
@@ -63,29 +55,32 @@ function realPath(path: string): string | null {
   }
 }
 
-/** Where the cluster of `cluster up` lives, unless `--data-dir` says otherwise. */
+/** The default directory of the cluster of `cluster up`. */
 export const DIRECTORY_DEFAULT = "quorate-cluster.etcd";
 
 export function directoryOf(values: OptionValues): string {
   return resolve(textOf(values, "data-dir") ?? DIRECTORY_DEFAULT);
 }
 
-/** The directory as the user would type it. */
+/** Returns the directory as the user would type it: relative if it is below the working directory. */
 export function shownDirectory(directory: string): string {
   const path = relative(process.cwd(), directory);
   return path === "" || path.startsWith("..") ? directory : `./${path}`;
 }
 
-/** ` --data-dir=...` for a command that is to find the directory; empty if it does so without. */
+/** Returns ` --data-dir=...` for a suggested command, or "" if the directory is the default. */
 export function directoryFlag(directory: string): string {
   return directory === resolve(DIRECTORY_DEFAULT) ? "" : ` --data-dir=${shellQuote(shownDirectory(directory))}`;
 }
 
 /**
- * A command that `quorate cluster status` advises, with what it takes to reach the cluster that was asked about. `words`: a command of
- * `quorate ctl`, as in "defrag --cluster"; `values`: the flags that were given for the status. Variables reach the next command by
- * themselves, and a password is asked for, so that none is shown. `endpoints`: what was asked without a flag or a variable; null: what
- * is asked by default. `program`: what the user types for `quorate`.
+ * Builds a `quorate ctl` command that `quorate cluster status` suggests, with the flags needed to reach the same
+ * cluster. Environment variables are inherited anyway, and the password is left out so that the command prompts for it.
+ *
+ * - `words`: the subcommand, such as "defrag --cluster".
+ * - `values`: the flags that were given to `cluster status`.
+ * - `endpoints`: the endpoints that were used without a flag or environment variable; null for the default endpoint.
+ * - `program`: what the user types to run `quorate`.
  */
 export function suggestedCtlCommand(
   words: string,
@@ -99,12 +94,12 @@ export function suggestedCtlCommand(
     (flag) => !(hasOwnEndpoints && flag.startsWith("--endpoints=")),
   );
   const command = [program, "ctl", ...flags, words].join(" ");
-  // Like etcdctl, the command rejects a flag whose variable is set as well.
+  // Like etcdctl, `quorate ctl` rejects a flag whose environment variable is also set.
   const isShadowed = environment.ETCDCTL_ENDPOINTS !== undefined && command.includes(" --endpoints=");
   return isShadowed ? `env -u ETCDCTL_ENDPOINTS ${command}` : command;
 }
 
-/** The flags of {@link suggestedCtlCommand}. */
+/** Returns the endpoint and credential flags for {@link suggestedCtlCommand}. */
 export function connectionFlags(values: OptionValues, endpoints: string | null): string[] {
   const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);

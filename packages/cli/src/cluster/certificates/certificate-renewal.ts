@@ -1,6 +1,7 @@
 /**
- * `quorate cluster certificates --renew`, on the machine of a voter of a cluster with its own authority. Each member makes its new
- * certificate itself, and no connection ends for that; client files are signed here. Either may be repeated at any time.
+ * Implements `quorate cluster certificates --renew`, which runs on a voter's machine in a cluster with the built-in CA.
+ * Each member issues its own new certificate, without closing connections; client files are signed by this command.
+ * Both operations are safe to repeat.
  */
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
@@ -24,11 +25,17 @@ import {
   untilMsOf,
 } from "./expiry-report.ts";
 
-/** A member whose certificate has ended is not asked, nor can it ask, before it has renewed that by itself, which takes 5 seconds. */
+/**
+ * A member with an expired certificate cannot send or receive peer requests until it has renewed it automatically,
+ * which takes 5 seconds.
+ */
 const RENEWAL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 250;
 
-/** Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError. */
+/**
+ * Makes all reachable voters renew their certificates. Resolves with false for --dry-run. Rejects with
+ * {@link CommandFailure} or UsageError.
+ */
 export async function renewMembers(
   presentations: readonly PresentedCertificates[],
   values: OptionValues,
@@ -86,7 +93,10 @@ export async function renewMembers(
   return true;
 }
 
-/** `before`: what one member has shown. Resolves with null when it shows a fresh certificate everywhere, or with why it does not. */
+/**
+ * Makes one member renew its certificate. `before` is what the member presented at each URL. Resolves with null once it
+ * presents a new certificate at all of them, or with the reason why it does not.
+ */
 async function renew(before: readonly PresentedCertificates[], directory: string): Promise<string | null> {
   const peerUrls = before.filter(({ presentedTo }) => presentedTo === "members").map(({ url }) => url);
   const isNew = ({ chain: [own] }: PresentedCertificates, i: number): boolean =>
@@ -109,14 +119,18 @@ async function renew(before: readonly PresentedCertificates[], directory: string
   return problem ?? "it presents no new certificate; check its clock";
 }
 
-/** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError. */
+/**
+ * Reissues the client files. `days` defaults to each file's original validity period. Resolves with false for
+ * --dry-run. Rejects with {@link CommandFailure} or UsageError.
+ */
 export async function renewFiles(
   sources: readonly ClientFileSource[],
   days: number | undefined,
   values: OptionValues,
 ): Promise<boolean> {
   const { directory, ca } = localSigner(values);
-  // Otherwise anybody's file could say under which name it is to be let in.
+  // Renewal copies the user name from the file. Without this check, a forged file could obtain a certificate for any
+  // user.
   const foreign = sources.find(({ file }) => !isSignedBy(file.certificate, ca));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;

@@ -1,10 +1,11 @@
 /**
- * Finds the certificates that the members of a cluster show, also on the night on which they have ended and nobody is let in. They are
- * taken from handshakes, which every member makes with anybody. Who the members are is told by the first of these that knows:
+ * Retrieves the certificates that a cluster's members present. This also works after they have expired and clients are
+ * rejected, because the certificates are read from the TLS handshake, which needs no authentication. The member list
+ * comes from the first source that has it:
  *
- *   the endpoints ─▶ the roster of the member here ─▶ the endpoints, judged as of a time at which their certificates are valid
+ *   the endpoints ─▶ this machine's cached member list ─▶ the endpoints, verified as of a time when their certificates were valid
  *
- * If none does, the endpoints stand for the members.
+ * If no source has the list, only the given endpoints are scanned.
  */
 import type { X509Certificate } from "node:crypto";
 import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
@@ -22,7 +23,7 @@ import type { OptionValues } from "../option-parser.ts";
 import { type CertificateScan, fromMsOf, type PresentedCertificates, untilMsOf } from "./expiry-report.ts";
 
 interface Listed {
-  /** Empty if it has never started. */
+  /** Empty if the member has never started. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly clientUrls: readonly string[];
@@ -34,7 +35,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
   const known = typeof asked === "string" ? cachedMembersFor(connection, values) : asked;
   if (known !== null) return { presentations: await scanMembers(known), memberListError: null };
 
-  // An endpoint without a scheme may speak TLS, too.
+  // An endpoint without a scheme may also use TLS.
   const secure = connection.addresses.map((address) => ({ ...address, isTls: true }));
   const given = secure
     .map(addressText)
@@ -48,7 +49,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
   return { presentations, memberListError: earlier || (asked as string) };
 }
 
-/** The members as the first endpoint that answers lists them, or why none does. */
+/** Resolves with the member list from the first endpoint that responds, or with an error message if none does. */
 async function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
   const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.timeoutMs));
   try {
@@ -70,14 +71,17 @@ async function membersAt(addresses: readonly Address[], credentials: Credentials
   }
 }
 
-/** Null if there is no member here, or if the endpoints that were given may be those of another cluster. */
+/**
+ * Returns the cached member list of the member on this machine. Null if there is no such member, or if the given
+ * endpoints may belong to another cluster.
+ */
 function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
   const named = givenDirectory(values);
   let directory: string | undefined;
   try {
     directory = named ?? directoryWithData(process.cwd());
   } catch {
-    // There are several, or it is another user's.
+    // There are several data directories, or the directory belongs to another user.
     return null;
   }
   const members = directory === undefined ? undefined : readCachedMemberList(directory)?.members;
@@ -101,7 +105,10 @@ function scanMembers(members: readonly Listed[]): Promise<PresentedCertificates[
   return Promise.all(targets.map(fetchCertificates));
 }
 
-/** Makes a handshake at the URL of `target`, and resolves with the certificates seen, or with why there are none. Never rejects. */
+/**
+ * Performs a TLS handshake with the URL of `target`, and resolves with the presented certificates or the error message.
+ * Never rejects.
+ */
 export async function fetchCertificates(
   target: Omit<PresentedCertificates, "chain" | "problem">,
 ): Promise<PresentedCertificates> {

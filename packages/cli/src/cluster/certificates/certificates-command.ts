@@ -1,4 +1,7 @@
-/** `quorate cluster certificates`: reads the flags and the files that are named, renews if it is told to, and prints the report. */
+/**
+ * `quorate cluster certificates`: parses the flags, reads the named files, renews certificates with --renew, and prints
+ * the expiry report.
+ */
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
@@ -66,7 +69,7 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   const days = wholeNumber(flags, "days", 1, DAYS_MAX);
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
-  // Only here: they load much of the server, and completing a command in a shell loads this file.
+  // Imported lazily: these modules load much of the server, and shell completion imports this file.
   const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificate-inspection");
   const { scanCertificates } = await import("./certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
@@ -93,7 +96,8 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     return 0;
   }
 
-  // A client file that is asked about also says where its cluster is, unless the member on this machine is of another one.
+  // A client file given as an argument also supplies the endpoints, unless the member on this machine belongs to a
+  // different cluster.
   const local = localCaOf(flags, certificatesInFile);
   const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
   const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;
@@ -124,7 +128,10 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
 
 type Read = (contents: Uint8Array | string) => X509Certificate[];
 
-/** Null if there is no member with the built-in CA here, this user cannot read its files, or a flag names the cluster. */
+/**
+ * Returns the built-in CA of the member on this machine. Null if there is none, if this user cannot read its files, or
+ * if a flag names the cluster.
+ */
 function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
   const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
   if (isNamed && flags["data-dir"] === undefined) return null;
@@ -134,7 +141,7 @@ function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
   return certificate === undefined ? null : { directory: directory!, certificate };
 }
 
-/** Throws {@link UsageError}. */
+/** Reads a client file or a certificate file. Throws {@link UsageError}. */
 function readCertificateFile(path: string, read: (contents: Uint8Array) => X509Certificate[]): CertificateFile {
   try {
     const contents = readFileSync(path);
@@ -151,7 +158,10 @@ function certificateFileOf({ path, file }: ClientFileSource): CertificateFile {
   return { name: path ?? "FILE", isClientFile: true, chain: [file.certificate, ...file.authorities] };
 }
 
-/** `given`: a path, or PEM. Clients do without the damaged certificates in such a file. */
+/**
+ * Returns the CA certificates in `given`, a path or PEM text, or none if it cannot be parsed. Clients also skip corrupt
+ * certificates in such a file.
+ */
 function trustedIn(given: string, read: Read): X509Certificate[] {
   try {
     return read(given.includes("-----BEGIN") ? given : readFileSync(given));

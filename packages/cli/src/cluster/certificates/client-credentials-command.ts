@@ -1,4 +1,7 @@
-/** `quorate cluster client`: writes what a program on another machine needs to reach the cluster of the member on this one. */
+/**
+ * `quorate cluster client`: issues a client file (endpoints, CA certificate, client certificate and key, like a
+ * kubeconfig) for the cluster of the member on this machine.
+ */
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { timeText } from "@quorate/health";
@@ -29,7 +32,7 @@ export const CLIENT_OPTIONS: OptionTable = {
   help: { type: "boolean", short: "h" },
 };
 
-/** A clock that is earlier than this program is wrong, as on a machine without a battery that starts in 1970. */
+/** A clock that is earlier than this release is wrong, as on a machine without a clock battery that boots in 1970. */
 const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 
 const HELP = `Usage:
@@ -93,7 +96,7 @@ async function write(name: string, values: OptionValues): Promise<void> {
     );
   }
   if (path === "-") {
-    // A shell makes files that everybody may read.
+    // A file created by shell redirection is usually world-readable, and this one contains a private key.
     const output = fstatSync(1);
     if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
     process.stdout.write(text);
@@ -114,7 +117,10 @@ async function write(name: string, values: OptionValues): Promise<void> {
   etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellQuote(path)}`);
 }
 
-/** etcdctl refuses a file of authorities that has a key in it. Key and certificate stay in the client file, where they are renewed. */
+/**
+ * Writes the CA certificate to a separate file, because etcdctl rejects a CA file that contains a key. The key and the
+ * certificate stay in the client file, where they are renewed.
+ */
 function split(path: string): void {
   const source = new ClientFileSource(path);
   if (source.path === null) throw new UsageError("--split takes the path of a client file");
@@ -132,7 +138,10 @@ export ETCDCTL_ENDPOINTS=${shellQuote(source.file.endpoints.join())}
 export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }
 
-/** Whether both texts are one certificate and nothing else, with the same key. A renewed client file may have a reissued CA certificate. */
+/**
+ * True if each text is a single certificate and both have the same public key. A renewed client file may contain a
+ * reissued CA certificate.
+ */
 function isSameCa(one: string, other: string): boolean {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   try {

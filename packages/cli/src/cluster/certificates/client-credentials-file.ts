@@ -1,4 +1,7 @@
-/** Makes client files on the machine of a voter: new ones for `quorate cluster client`, and the successors of those that end. */
+/**
+ * Issues client files (credential bundles) on a voter's machine: new ones for `quorate cluster client`, and renewals of
+ * expiring ones.
+ */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import {
   closeSync,
@@ -24,21 +27,30 @@ export interface ClientFileRequest {
   readonly endpoints: readonly string[];
 }
 
-/** The text of a client file with a new key. Throws an Error for people if this machine, or this user, cannot sign. */
+/**
+ * Returns the text of a client file with a new key. Throws a user-facing Error if this machine or this user has no
+ * access to the CA key.
+ */
 export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientFileRequest): string {
   const { own, authority: ca } = issueClientCertificate(dataDirectory, name, days * DAY_MS);
   const [key, certificate] = [createPrivateKey(own), new X509Certificate(own)];
   return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(ca)] });
 }
 
-/** The name and the days with which a file was made. Earlier releases let a certificate begin a day before they issued it. */
+/**
+ * Returns the user name and validity period with which a client file was issued. Earlier releases backdated a
+ * certificate by one day.
+ */
 export function clientFileRequestOf({ certificate }: ClientFile): Pick<ClientFileRequest, "name" | "days"> {
   const issuedAtMs = issuedAtMsOf(certificate) ?? Date.parse(certificate.validFrom) + DAY_MS;
   const days = Math.round((Date.parse(certificate.validTo) - issuedAtMs) / DAY_MS);
   return { name: /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? "", days: Math.max(1, days) };
 }
 
-/** A program that reads the file meanwhile sees the old one or the new. Owner, mode and links to it stay. Throws the system's error. */
+/**
+ * Replaces a file atomically: a concurrent reader sees the old or the new contents. Owner, mode and symbolic links are
+ * preserved. Throws file system errors.
+ */
 export function replaceFile(path: string, text: string): void {
   const real = realpathSync(path);
   const { mode, uid, gid } = statSync(real);

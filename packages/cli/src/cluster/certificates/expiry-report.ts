@@ -1,55 +1,65 @@
-/** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
+/**
+ * Builds the report of `quorate cluster certificates`: a table of expiry dates, a verdict, and advice for each
+ * certificate that is invalid or expires soon.
+ */
 import type { X509Certificate } from "node:crypto";
 import { expiresSoon, remainingText, timeText } from "@quorate/health";
 import { isBuiltInCa } from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 
-/** What a member shows at one of its URLs. */
+/** The certificates that a member presents in the TLS handshake at one of its URLs. */
 export interface PresentedCertificates {
   readonly member: string;
   readonly isLearner: boolean;
   readonly presentedTo: "clients" | "members";
   readonly url: string;
-  /** Its own certificate, and those that it sends along. Empty without TLS, and if there is a `problem`. */
+  /**
+   * The member's certificate, followed by the CA certificates that it sends. Empty without TLS, or if `problem` is set.
+   */
   readonly chain: readonly X509Certificate[];
   readonly problem: string | null;
 }
 
 export interface CertificateScan {
   readonly presentations: readonly PresentedCertificates[];
-  /** Why it is not known who the members are; null if it is. */
+  /** Why the member list could not be obtained; null if it was. */
   readonly memberListError: string | null;
 }
 
-/** A file that the user has named. */
+/** A certificate file or client file that the user has named. */
 export interface CertificateFile {
   readonly name: string;
   readonly isClientFile: boolean;
-  /** It is a FILE of the command, and not one of the credentials that flags and variables name. Default false. */
+  /**
+   * True if the file is a positional FILE argument, not a credential from a flag or environment variable. Default
+   * false.
+   */
   readonly isArgument?: boolean;
-  /** Its own certificate, and the others in it. */
+  /** The file's leaf certificate, followed by its other certificates. */
   readonly chain: readonly X509Certificate[];
 }
 
 export interface CertificateInventory extends CertificateScan {
   readonly files: readonly CertificateFile[];
-  /** The authorities that the user trusts, of which those count that vouch for something. */
+  /**
+   * The CA certificates that the user trusts. Only those that have issued a listed certificate appear in the report.
+   */
   readonly trusted: readonly X509Certificate[];
   readonly trust: Trust;
 }
 
-/** Whether the files and the members belong together (trust-check.ts). */
+/** The result of checking that the files and the members share a CA (trust-check.ts). */
 export interface Trust {
-  /** Sentences about what is wrong. */
+  /** One sentence for each failed check. */
   readonly problems: readonly string[];
-  /** Sentences about what is no failure, such as what could not be checked. */
+  /** Informational sentences, such as what could not be checked. */
   readonly notes: readonly string[];
   /** The names of the files that belong to another cluster. */
   readonly foreign: readonly string[];
 }
 
-/** By whose hand a certificate is renewed. */
+/** Who is responsible for renewing a certificate. */
 export type Renewer = "member" | "auto-tls" | "operator" | "client-file" | "holder" | "authority" | "nobody";
 
 const RENEWERS: Readonly<Record<Renewer, string>> = {
@@ -65,9 +75,9 @@ const RENEWERS: Readonly<Record<Renewer, string>> = {
 interface Row {
   readonly name: string;
   readonly presentedTo: string;
-  /** Null: there is no certificate, and `remark` says why. */
+  /** The expiry time, in Unix milliseconds. Null if there is no certificate; `remark` then gives the reason. */
   readonly untilMs: number | null;
-  /** When it becomes valid; undefined if it has. */
+  /** The start of the validity period, if that is in the future; otherwise undefined. */
   readonly fromMs?: number | undefined;
   readonly renewer: Renewer;
   readonly remark?: string;
@@ -92,7 +102,10 @@ export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Rene
   return isSignedBy(own, own) ? "auto-tls" : "operator";
 }
 
-/** `program`: what the user types for `quorate`. `isHealthy`: all certificates were seen, belong together, are valid, and none expires soon. */
+/**
+ * Returns the report's text. `program` is what the user types to run `quorate`. `isHealthy` is true if all certificates
+ * were retrieved, share a CA and are valid, and none expires soon.
+ */
 export function reportOn(
   seen: CertificateInventory,
   nowMs: number,
@@ -143,14 +156,14 @@ function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string):
   return [`${count} not valid until ${until}. ${cause}; otherwise set this machine's clock.`, ...advice];
 }
 
-/** For members whose certificate, or that of their built-in CA, is not yet valid. */
+/** The advice for members whose certificate, or whose built-in CA's certificate, is not yet valid. */
 export const UPGRADE_ADVICE =
   "restart each with this release, the voters first. It then issues certificates that are valid whatever its clock says.";
 
 const UNLISTED = "Other members and the peer ports were not checked, because no endpoint returned the member list";
 const UNLISTED_ADVICE = "Give all with --endpoints, or --cacert, --cert and --key that let you in.";
 
-/** What has to be done for certificates of one kind. `names`: those of their rows. */
+/** Returns the renewal instructions for certificates with this `renewer`. `names` are the names of their table rows. */
 export function adviceFor(renewer: Renewer, names: readonly string[], program: string): string {
   const all = names.join(", ");
   switch (renewer) {
@@ -186,7 +199,8 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
   };
-  // A member and a client file are renewed together with their copy of the built-in CA's certificate.
+  // Members and client files are renewed together with their copy of the built-in CA's certificate, so its start date
+  // counts for them too.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
     datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
@@ -209,7 +223,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
   });
   const ours = files.filter(({ name }) => !trust.foreign.includes(name));
   const issuingCas = issuingCasOf([...presentations, ...ours], trusted, nowMs);
-  // The user's copy of the built-in CA's certificate may be older than the one that the members show.
+  // The user's copy of the built-in CA's certificate may be older than the copy that the members present.
   const copies = trusted.filter(
     (each) => isBuiltInCa(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
   );
@@ -222,11 +236,14 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
       renewer: isBuiltInCa(each.toString()) ? "nobody" : "authority",
     };
   });
-  // A member with several URLs mostly shows the same at all.
+  // Removes duplicate rows: a member with several URLs usually presents the same certificate at all of them.
   return [...new Map([...ofMembers, ...ofFiles, ...caRows].map((row) => [JSON.stringify(row), row])).values()];
 }
 
-/** The CAs that vouch for something that is shown, at any remove. Of a renewed CA, the later certificate counts if it is valid at `nowMs`. */
+/**
+ * Returns the CAs that have issued the presented certificates, directly or through intermediates. For a renewed CA, the
+ * later certificate is chosen if it is valid at `nowMs`.
+ */
 export function issuingCasOf(
   all: readonly Pick<PresentedCertificates, "chain">[],
   trusted: readonly X509Certificate[],
@@ -248,7 +265,7 @@ export function issuingCasOf(
   return [...found.values()];
 }
 
-/** The year by which a certificate says that it does not end (RFC 5280, section 4.1.2.5). */
+/** The expiry year that marks a certificate as never expiring (RFC 5280, section 4.1.2.5). */
 const NO_EXPIRY_YEAR = "9999";
 
 function tableOf(rows: readonly Row[], nowMs: number): string {

@@ -1,9 +1,10 @@
 /**
- * Checks for `quorate cluster certificates` that the user's files and the members belong to the same CA. The dates are checked in
- * expiry-report.ts.
+ * Checks for `quorate cluster certificates` that the user's files and the members belong to the same CA. The dates are
+ * checked in expiry-report.ts.
  *
- * Members with the built-in CA send its certificate in every handshake, and trust no other, so a file can be verified against it. Members
- * with the operator's certificates do not tell which CA they trust for clients. A file that cannot be verified for that reason gets a note.
+ * Members with the built-in CA send its certificate in every handshake and trust no other CA, so a file can be verified
+ * against it. Members with operator-supplied certificates do not reveal which CA they trust for clients. A file that
+ * cannot be verified for that reason gets a note.
  */
 import type { X509Certificate } from "node:crypto";
 import { rejectionApartFromDates } from "@quorate/server/certificate-inspection";
@@ -24,12 +25,15 @@ export interface LocalCa {
   readonly certificate: X509Certificate;
 }
 
-/** Whether the file is a client file or a certificate of a built-in CA, and that CA is not `local`. */
+/** True if a built-in CA other than `local` has issued the file's certificate. */
 export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: LocalCa | null): boolean {
   return local !== null && isIssuedByBuiltInCa(own!) && !isSignedBy(own!, local.certificate);
 }
 
-/** `local`: the CA that the files named as arguments must belong to, whatever the members show. `program`: what the user types for `quorate`. */
+/**
+ * Runs the checks. Files given as arguments must belong to the CA `local`, whatever the members present. `program` is
+ * what the user types to run `quorate`.
+ */
 export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
   const cas = seen.presentations.flatMap(({ chain }) => builtInCaOf(chain) ?? []);
   const [problems, notes, foreign] = [new Set<string>(), new Set<string>(), new Set<string>()];
@@ -74,7 +78,10 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
   return { problems: [...problems], notes: [...notes], foreign: [...foreign] };
 }
 
-/** Why a program with this file would not get in; null if nothing is known. `cas`: those that members trust for clients, if known. */
+/**
+ * Returns why a client with this file could not connect, or null if no problem is known. `cas` are the CAs that the
+ * members trust for clients, if known.
+ */
 function clientFileProblem(
   { name, chain: [own, ...authorities] }: CertificateFile,
   { presentations }: Pick<CertificateInventory, "presentations">,

@@ -1,7 +1,8 @@
 /**
- * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags, variables and the client
- * file come first, in the order of ctl/client-file-precedence.ts, then what is on this machine: the cluster of `quorate cluster up`, or the
- * certificates of a member that was started with --address or --join.
+ * Resolves the endpoints and credentials for a command that talks to a running cluster. Flags, environment variables
+ * and the client file take precedence, in the order that `quorate ctl` uses. The fallback is what exists on this
+ * machine: the cluster of `quorate cluster up`, or the certificates of a member that was started with --address or
+ * --join.
  */
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
@@ -49,19 +50,19 @@ export const CONNECTION_OPTIONS: OptionTable = {
 };
 
 export interface ConnectionOptions {
-  /** At least one. */
+  /** The endpoints to connect to. Never empty. */
   readonly addresses: readonly Address[];
-  /** False: they are those of this machine, because nobody has named any. */
+  /** True if the user has named the endpoints; false if they are this machine's defaults. */
   readonly areGiven: boolean;
   readonly credentials: Credentials;
-  /** The endpoints of the cluster that runs from this directory, if they were taken. */
+  /** The endpoints of the local cluster in the working directory, if they were used as the default; otherwise null. */
   readonly local: string | null;
 }
 
-/** How long members may take to answer. */
+/** The RPC timeout for collecting status, and the delay before a lagging member is checked again. */
 export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as const;
 
-/** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `allowExpired`. */
+/** Rejects with {@link UsageError} for invalid options, and for an expired client file unless `allowExpired` is set. */
 export async function resolveConnection(
   values: OptionValues,
   { allowExpired = false }: { readonly allowExpired?: boolean } = {},
@@ -81,7 +82,7 @@ export async function resolveConnection(
   return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
-/** What {@link resolveConnection} takes when nothing is given, as flags of `quorate ctl`. */
+/** Returns the defaults of {@link resolveConnection} as flags for `quorate ctl`. */
 export async function defaultConnectionFlags(dataDirectory?: string): Promise<string[]> {
   const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
   const endpoints =
@@ -93,7 +94,10 @@ export async function defaultConnectionFlags(dataDirectory?: string): Promise<st
   return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
 }
 
-/** The other members' endpoints if the member on this machine is diverged, and so serves no client; otherwise null. */
+/**
+ * Returns the other members' endpoints if the member on this machine has diverged and therefore serves no clients;
+ * otherwise null.
+ */
 async function peerEndpointsIfDiverged(given: string | undefined): Promise<string | null> {
   const directory = divergedDirectory(given, process.cwd());
   if (directory === null) return null;
@@ -104,14 +108,20 @@ async function peerEndpointsIfDiverged(given: string | undefined): Promise<strin
   );
 }
 
-/** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */
+/**
+ * Returns all endpoints of the local cluster in the working directory, or null if none runs. With only one endpoint, a
+ * single killed member would make the cluster appear down.
+ */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);
   if ((await connectToSupervisor(directory)) === null) return null;
   return endpointsOf(readClusterConfig(directory)!);
 }
 
-/** Those of flags, variables and the member here, without a client file. Throws {@link UsageError}. */
+/**
+ * Returns the credentials from flags, environment variables and this machine's member, ignoring any client file. Throws
+ * {@link UsageError}.
+ */
 export function credentialsOf(values: OptionValues): Credentials {
   const user = setting(values, "user");
   const colon = user?.indexOf(":") ?? -1;
@@ -124,7 +134,10 @@ export function credentialsOf(values: OptionValues): Credentials {
   };
 }
 
-/** For members whose certificates have ended: they are judged as of `wallMs`, and get no password. Throws {@link UsageError}. */
+/**
+ * Returns credentials for members whose certificates have expired: the certificates are verified as of `wallMs`, and no
+ * password is sent. Throws {@link UsageError}.
+ */
 export function credentialsAsOf(values: OptionValues, wallMs: number): Credentials {
   return { tls: tlsOf(values, () => wallMs), user: undefined };
 }
@@ -136,10 +149,10 @@ function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allow
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-/** A client file that was read belongs to the process, because it may be a pipe, which can be read only once. */
+/** Caches the parsed client file, because the path may be a pipe, which can be read only once. */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
-/** Null if none is named. Throws {@link UsageError}. */
+/** Returns the client file that a flag or environment variable names, or null. Throws {@link UsageError}. */
 export function clientFileOf(values: OptionValues): ClientFileSource | null {
   const { given } = choiceOf(values);
   if (given === undefined) return null;
@@ -181,13 +194,19 @@ function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls
   }
 }
 
-/** The authorities that are trusted: the path of their file, or the PEM of those in a client file; null: those of this machine. */
+/**
+ * Returns the trusted CA certificates: a file path, or the PEM text from a client file. Null means the system's trust
+ * store.
+ */
 export function trustedCaOf(values: OptionValues): string | null {
   const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
   return source === null ? tlsFilesOf(values).caFile : pemsOf(source.file).ca;
 }
 
-/** On the machine of a member that was started with --address or --join, its certificates lead to the others, unless some are given. */
+/**
+ * Returns the TLS files that the user has named. If there are none, falls back to the certificates of a member on this
+ * machine that was started with --address or --join.
+ */
 function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
   const file = (name: string): string | null => setting(values, name) ?? null;
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
@@ -196,17 +215,17 @@ function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFi
   return (directory === null ? null : ownCertificates(directory)) ?? given;
 }
 
-/** The data directory that a flag or a variable names. */
+/** Returns the data directory from --data-dir or $ETCD_DATA_DIR. */
 export function givenDirectory(values: OptionValues): string | undefined {
   return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
 }
 
-/** The value of a flag, or of etcdctl's environment variable for it. */
+/** Returns the value of a flag, or of etcdctl's environment variable for that flag. */
 export function setting(values: OptionValues, name: string): string | undefined {
   return textOf(values, name) ?? (choiceOf(values).environment[`ETCDCTL_${name.toUpperCase()}`] || undefined);
 }
 
-/** `text`: one endpoint. Throws {@link UsageError}. */
+/** Parses one endpoint. Throws {@link UsageError}. */
 export function addressOf(text: string, values: OptionValues): Address {
   const isTls = (setting(values, "cacert") ?? setting(values, "cert") ?? choiceOf(values).given) !== undefined;
   try {

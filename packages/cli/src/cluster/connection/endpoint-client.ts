@@ -1,6 +1,6 @@
 /**
- * A client of one endpoint of a cluster, with a time limit for each call. `cluster status` makes one for every endpoint that
- * it is given or finds.
+ * A gRPC client for a single endpoint, with a timeout for each call. `cluster status` creates one for every endpoint
+ * that it is given or discovers.
  */
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
@@ -21,17 +21,17 @@ export interface Credentials {
   readonly user: { readonly name: string; readonly password: string } | undefined;
 }
 
-/** The text is not an endpoint that a client could connect to. */
+/** The text is not a valid client endpoint. */
 export class BadAddress extends Error {
   readonly kind = "BadAddress";
 }
 
 const DEFAULT_PORT = 2379;
 
-/** The problem of a member that runs while nobody can log in, because a log-in is an entry of the log. */
+/** The error message for a running member whose login times out. A login is a Raft log entry, so it needs a quorum. */
 export const LOGIN_TIMED_OUT = "it is running, but the login timed out";
 
-/** Problems of members that run but were asked in the wrong way, and what to do then. */
+/** Maps connection errors of running members (firewall, TLS, authentication) to advice for the user. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     new RegExp(CLIENT_PORT_CLOSED),
@@ -61,12 +61,17 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** Undefined: the member does not answer, whoever asks. */
+/**
+ * Returns the advice for a connection error. Undefined means that the member is unreachable, whatever the credentials.
+ */
 export function adviceFor(problem: string): string | undefined {
   return ADVICE.find(([of]) => of.test(problem))?.[1];
 }
 
-/** `host:port`, `http://host:port` or `https://host:port`. Without a scheme `isTls` decides. Throws {@link BadAddress}. */
+/**
+ * Parses `host:port`, `http://host:port` or `https://host:port`. `isTls` applies if there is no scheme. Throws
+ * {@link BadAddress}.
+ */
 export function parseAddress(text: string, isTls: boolean): Address {
   let url: URL;
   try {
@@ -80,13 +85,13 @@ export function parseAddress(text: string, isTls: boolean): Address {
     throw new BadAddress(`${JSON.stringify(text)}: only http and https endpoints can be asked`);
   }
   const hasTls = url.protocol === "https:";
-  // URL drops a port that is its scheme's default.
+  // `URL` drops a port that is the default of its scheme.
   const isImplied = url.port === "" && text.endsWith(hasTls ? ":443" : ":80");
   const port = url.port !== "" ? Number(url.port) : isImplied ? (hasTls ? 443 : 80) : DEFAULT_PORT;
   return { host: url.hostname.replace(/^\[(.*)\]$/, "$1"), port, isTls: hasTls };
 }
 
-/** `host:port`, as etcdctl prints and takes it. */
+/** Formats an address as `host:port`, the form that etcdctl prints and accepts. */
 export function addressText({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
@@ -102,9 +107,9 @@ const timers: Timers = {
 
 export class Endpoint {
   readonly text: string;
-  /** How often it has connected, or tried to. */
+  /** The number of connection attempts so far. */
   connectionCount = 0;
-  /** When the certificate that the member has shown last ends; null before a handshake, and without TLS. */
+  /** The expiry time of the certificate that the member last presented; null before a handshake, and without TLS. */
   certificateUntilMs: number | null = null;
   readonly #client: RpcClient;
   readonly #user: Credentials["user"];
@@ -113,8 +118,8 @@ export class Endpoint {
   #connectProblem: string | null = null;
 
   /**
-   * Connects with the first call. `timeoutMs`: how long each call may take, connecting included. `session`: that of another
-   * endpoint of the same cluster, whose token is valid here as well; a learner cannot issue one.
+   * The connection is opened by the first call. `timeoutMs` limits each call, including the time to connect. `session`
+   * reuses the auth token from another endpoint of the same cluster, because a learner cannot issue one.
    */
   constructor(address: Address, credentials: Credentials, timeoutMs: number, session: Promise<Metadata> | null = null) {
     this.#session = session;
@@ -142,7 +147,7 @@ export class Endpoint {
     });
   }
 
-  /** Rejects with an Error whose message is meant for the user. */
+  /** Makes a unary RPC. Rejects with an Error whose message is meant for the user. */
   async call<Request extends object, Response extends object>(
     path: string,
     requestType: MessageType<Request>,
@@ -154,7 +159,8 @@ export class Endpoint {
       return null;
     });
     if (session !== null) return this.#call(path, requestType, responseType, request, session);
-    // Without a quorum nobody can log in, but whoever shows a certificate may ask. Others hear that a name is missing.
+    // A login is impossible without a quorum, but a client certificate still authenticates the call. Without one, the
+    // member responds "user name is empty".
     return this.#call(path, requestType, responseType, request, []).catch((error: Error) => {
       throw error.message.includes("user name is empty") ? new Error(LOGIN_TIMED_OUT, { cause: error }) : error;
     });
@@ -164,7 +170,10 @@ export class Endpoint {
     this.#client.close();
   }
 
-  /** The metadata of every call: the user's token, which the first call asks for. Rejects as {@link call} does. */
+  /**
+   * Resolves with the metadata for every call: the user's auth token, which the first call obtains. Rejects as
+   * {@link call} does.
+   */
   session(): Promise<Metadata> {
     const { name, password } = this.#user ?? { name: "", password: "" };
     this.#session ??=
@@ -207,12 +216,15 @@ export class Endpoint {
   }
 }
 
-/** `error` is the client's, or what {@link Endpoint.call} has made of it. */
+/** True if `error`, from the RPC client or wrapped by {@link Endpoint.call}, is a timeout. */
 function isTimeout({ message, cause }: Error): boolean {
   return message === "context deadline exceeded" || (cause instanceof Error && isTimeout(cause));
 }
 
-/** OpenSSL's errors are lines such as `40BD2CFE:error:0A00045C:SSL routines:ssl3_read_bytes:tlsv13 alert certificate required:...`. */
+/**
+ * Returns a short message for a socket error. OpenSSL's errors look like `40BD2CFE:error:0A00045C:SSL
+ * routines:ssl3_read_bytes:tlsv13 alert certificate required:...`.
+ */
 function problemOf({ message, code }: NodeJS.ErrnoException): string | null {
   const reason = /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1];
   if (reason !== undefined) return `tls: ${reason}`;

@@ -1,4 +1,7 @@
-/** What the commands that sign for a cluster need of the member on this machine: its data directory, and whom it knows. */
+/**
+ * Locates and queries the member on this machine, for commands that sign with the cluster's CA: its data directory and
+ * its member list.
+ */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
@@ -17,7 +20,9 @@ export const HOST_MEMBER_OPTIONS: OptionTable = {
 
 const RPC_TIMEOUT_MS = 5_000;
 
-/** Throws an Error for people if there is no member that could sign. */
+/**
+ * Returns the data directory that holds the built-in CA. Throws a user-facing Error if this machine has no such member.
+ */
 export function signingDirectory(values: OptionValues): string {
   const given = givenDirectory(values);
   const directory = directoryWithCa(given, process.cwd());
@@ -32,15 +37,18 @@ export function signingDirectory(values: OptionValues): string {
   );
 }
 
-/** The caller closes it. Throws {@link UsageError}. */
+/** Returns a client for the member on this machine, which the caller must close. Throws {@link UsageError}. */
 export function hostMemberEndpoint(values: OptionValues): Endpoint {
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
-  // On its own machine a member is reached without TLS.
+  // A member accepts plaintext connections from its own machine.
   const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
   return new Endpoint(address, credentialsOf(values), RPC_TIMEOUT_MS);
 }
 
-/** Rejects with an Error for people, which is a UsageError if flags or variables make no sense. */
+/**
+ * Fetches the member list. Rejects with a user-facing Error, which is a UsageError for invalid flags or environment
+ * variables.
+ */
 export async function listMembersViaHostMember(values: OptionValues): Promise<readonly Member[]> {
   const endpoint = hostMemberEndpoint(values);
   try {
@@ -61,11 +69,12 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
 }
 
 /**
- * Where clients find the voters of the cluster in `directory`, sorted. Its roster tells if the member does not: because it is down, has no
- * majority or wants a user, or because a member of another cluster answers. Rejects as {@link listMembersViaHostMember} does.
+ * Returns the sorted client URLs of the voters of the cluster in `directory`. Falls back to the cached member list if
+ * the member is down, has no quorum or requires a login, or if a member of another cluster responds. Rejects as
+ * {@link listMembersViaHostMember} does.
  */
 export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
-  // Only here: it loads much of the server, and completing a command in a shell loads this file.
+  // Imported lazily: this module loads much of the server, and shell completion imports this file.
   const cachedMembers = (await import("@quorate/server/certificate-inspection")).readCachedMemberList(directory);
   const listed = await listMembersViaHostMember(values).catch((error: Error) => {
     if (cachedMembers === null || error instanceof UsageError) throw error;

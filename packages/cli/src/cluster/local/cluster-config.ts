@@ -1,18 +1,18 @@
 /**
- * The plan of a local cluster: its members' names, ports and directories. It is kept in `cluster.json` beside the members'
- * data, so that the next `cluster up` brings the same cluster back.
+ * The configuration of a local cluster: its members' names, ports and directories. It is stored in `cluster.json` next
+ * to the members' data, so that the next `cluster up` restarts the same cluster.
  *
  *   quorate-cluster.etcd/
- *     cluster.json      this file
- *     control.json      how to reach the command while it runs (control-api.ts)
+ *     cluster.json      this configuration
+ *     control.json      the port and secret of the running supervisor (control-api.ts)
  *     m1/ m2/ m3/       the members' data directories
- *     o1.observer/      an observer's; no member can have such a name
- *     aside/            those of members that were removed (member-slots.ts)
+ *     o1.observer/      an observer's data directory; no member can have such a name
+ *     aside/            the data directories of removed members (member-slots.ts)
  *
  * Invariants:
- * - Ports never change once the cluster has formed: the members know each other by their peer URLs.
- * - Once the cluster has formed, a member whose data is gone is never started again: it has forgotten its votes and the
- *   entries that it had confirmed, so it could help to elect a second leader or undo acknowledged writes.
+ * - Ports never change once the cluster has formed, because the members identify each other by peer URL.
+ * - Once the cluster has formed, a member that has lost its data is never restarted. It has lost its votes and the
+ *   entries that it had acknowledged, so it could help to elect a second leader or undo acknowledged writes.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
@@ -26,39 +26,42 @@ export interface MemberConfig {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** It has no vote yet. Default false. */
+  /** True if the member has not been promoted to a voter yet. Default false. */
   readonly isLearner?: boolean;
 }
 
 export interface ClusterConfig {
   readonly token: string;
   readonly members: readonly MemberConfig[];
-  /** Whether all members have been ready at once. */
+  /** True once all members have been ready at the same time. */
   readonly hasFormed: boolean;
-  /** Names and ports of members that have gone, or are about to come. Default: none. */
+  /** The reserved names and ports of members that were removed or are about to be added. Default: none. */
   readonly vacancies?: readonly MemberConfig[];
   /** Default: none. */
   readonly observers?: readonly MemberConfig[];
 }
 
-/** The directory's cluster cannot be started as asked; the message says what to do. */
+/** The cluster in the directory cannot be started as requested. The message says what to do. */
 export class ClusterConfigError extends Error {
   readonly kind = "PlanRefused";
 }
 
 export const MEMBERS_MAX = 7;
-/** Each is a process with all the data. */
+/** Limited because each observer is a process with a full copy of the data. */
 export const OBSERVERS_MAX = 16;
 export const MEMBERS_DEFAULT = 3;
 const HOST = "127.0.0.1";
 
 /**
- * The ports in etcd's Procfile, continued in the same way. The seventh is 12379, because there is no port 72379. The peer port is
- * always the next one.
+ * The client ports from etcd's Procfile, continued in the same pattern. The seventh is 12379, because 72379 is not a
+ * valid port. The peer port is always the client port plus one.
  */
 export const DEFAULT_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
 
-/** A new cluster with pairs of ports from `basePort` on, which is not 0; undefined: with the customary ports. */
+/**
+ * Returns the configuration of a new cluster with consecutive port pairs from `basePort`, which must not be 0, or with
+ * the default ports.
+ */
 export function newClusterConfig(memberCount: number, basePort: number | undefined): ClusterConfig {
   const members = Array.from({ length: memberCount }, (_, i): MemberConfig => {
     const clientPort = basePort === undefined ? DEFAULT_CLIENT_PORTS[i]! : basePort + 2 * i;
@@ -67,7 +70,7 @@ export function newClusterConfig(memberCount: number, basePort: number | undefin
   return { token: `quorate-${randomBytes(8).toString("hex")}`, members, hasFormed: false };
 }
 
-/** A new cluster on ports chosen by the caller, two for each member. */
+/** Returns the configuration of a new cluster on the given ports, two for each member. */
 export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig {
   const config = newClusterConfig(ports.length / 2, 1);
   const members = config.members.map((member, i) => ({
@@ -78,7 +81,10 @@ export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig
   return { ...config, members };
 }
 
-/** The cluster that lives in `directory`; null if it is new. Throws {@link ClusterConfigError}. */
+/**
+ * Reads `cluster.json` from `directory`. Returns null if the directory is missing or empty. Throws
+ * {@link ClusterConfigError}.
+ */
 export function readClusterConfig(directory: string): ClusterConfig | null {
   const file = configFile(directory);
   if (!existsSync(file)) {
@@ -113,14 +119,17 @@ export function writeClusterConfig(directory: string, config: ClusterConfig): vo
   }
 }
 
-/** Does not use `recursive`, because that never returns on a file system that takes no directories (/proc). */
+/** Avoids the `recursive` option, which never returns on a file system that does not allow new directories (/proc). */
 function makeDirectory(directory: string): void {
   if (existsSync(directory)) return;
   makeDirectory(dirname(directory));
   mkdirSync(directory, { mode: 0o700 });
 }
 
-/** Throws {@link ClusterConfigError} if the flags contradict the existing cluster, or the members that have their data are no majority. */
+/**
+ * Throws {@link ClusterConfigError} if the flags contradict the existing cluster, or if the members that still have
+ * their data are not a quorum.
+ */
 export function checkAgainst(
   config: ClusterConfig,
   directory: string,
@@ -159,19 +168,22 @@ export function checkAgainst(
   );
 }
 
-/** A rescue or a restore leaves a successor beside `member`, which the next start puts in its place. */
+/**
+ * True if the member's data directory has data. That includes a staged directory from a rescue or restore, which
+ * replaces `member/` at the next start.
+ */
 export function hasData(directory: string, { name }: MemberConfig): boolean {
   try {
     return readdirSync(join(directory, name)).some((entry) => entry.startsWith("member"));
   } catch (error) {
-    // The member itself says what is wrong with a directory that cannot be read.
+    // If the directory is unreadable, start the member anyway, so that it reports the error.
     return (error as NodeJS.ErrnoException).code !== "ENOENT";
   }
 }
 
 /**
- * The flags of `quorate serve` (and of etcd) that make `member` part of `config`. `listed`: the cluster's own list, with which the flags
- * of a member that joins have to agree.
+ * Returns the flags of `quorate serve` (and of etcd) for `member`. `listed` is the cluster's current member list, which
+ * the flags of a joining member must match.
  */
 export function flagsOf(
   config: ClusterConfig,
@@ -189,7 +201,7 @@ export function flagsOf(
   return [...flags, `--initial-cluster-token=${config.token}`];
 }
 
-/** The flags of `quorate serve` that make `observer` follow the members of `config`. */
+/** Returns the flags of `quorate serve` that make `observer` replicate from the cluster's members. */
 export function observerFlagsOf(config: ClusterConfig, observer: MemberConfig, directory: string): string[] {
   const { name } = observer;
   const dataDirectory = join(directory, `${name}.observer`);
@@ -206,7 +218,7 @@ export function peerUrl(member: MemberConfig): string {
   return `http://${HOST}:${member.peerPort}`;
 }
 
-/** The client addresses as etcdctl's --endpoints takes them. */
+/** Returns the client addresses in the format of etcdctl's --endpoints. */
 export function endpointsOf(config: Pick<ClusterConfig, "members">): string {
   return config.members.map((member) => `${HOST}:${member.clientPort}`).join(",");
 }
@@ -215,7 +227,7 @@ function configFile(directory: string): string {
   return join(directory, "cluster.json");
 }
 
-/** Throws a plain Error that says what is wrong with the file's content. */
+/** Validates the parsed contents of `cluster.json`. Throws a plain Error that names the problem. */
 function planOf(content: unknown): ClusterConfig {
   const { format, token, members, hasFormed, vacancies, observers } = (content ?? {}) as Record<string, unknown>;
   if (format !== 1) throw new Error(`format is ${JSON.stringify(format)}, not 1`);

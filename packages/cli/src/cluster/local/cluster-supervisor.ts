@@ -1,18 +1,21 @@
 /**
- * Runs a cluster on this machine under one command: starts the members, prints what happens to them, and stops them all.
+ * Supervises a local cluster for `quorate cluster up`: starts the member processes, prints their events, and stops them
+ * all.
  *
- *   starting ──all ready──▶ running ──signal──▶ stopping ──▶ over
- *      └─a member ends, or a signal──────────────▲
+ *   starting ──all ready──▶ running ──signal──▶ stopping ──▶ finished
+ *      └─a member exits, or a signal─────────────▲
  *
- * If a member ends during the start, the command ends, because a wrong flag, port or directory will not mend itself. But a cluster
- * that has formed before goes on while a majority is left, because only a running cluster can replace a member. If a member ends
- * later, that is reported, and it is started again only with --restart or by `quorate cluster start`: a user who kills a member
- * wants to see what the others do.
+ * If a member exits during startup, the command fails, because a wrong flag, port or directory needs the user's action.
+ * But a cluster that has formed before keeps running while it has a quorum, because only a running cluster can replace
+ * a member. A member that exits later is reported, and is restarted only with --restart or by `quorate cluster start`:
+ * a user who kills a member wants to see how the others react.
  *
- * Observers are started when the members are ready. They end and come back as members do, and count for nothing.
+ * Observers are started when the members are ready. They exit and restart like members, but do not count toward the
+ * quorum.
  *
- * Other commands add and remove members through the cluster's API. This one asks for the cluster's list whenever that may have
- * happened, and makes its processes and its plan agree with it (member-slots.ts), so nothing depends on those commands coming to their end.
+ * Other commands add and remove members through the cluster's API. The supervisor fetches the member list whenever it
+ * may have changed, and reconciles its processes and `cluster.json` with it (member-slots.ts), so those commands may be
+ * interrupted at any point.
  */
 
 import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
@@ -40,27 +43,30 @@ import { listedAt, quarantine, slotsOf, withMember, withVacancy } from "./member
 export interface ClusterSupervisorOptions {
   readonly config: ClusterConfig;
   readonly directory: string;
-  /** The directory as the user would type it. */
+  /** The cluster's directory as the user would type it. */
   readonly shownDirectory: string;
-  /** What the user has to type for a command about this cluster: `quorate cluster start m2`. */
+  /** Returns the full command line that the user must type for this cluster, such as `quorate cluster start m2`. */
   commandFor(words: string): string;
   readonly program: string;
-  /** Arguments before the member's flags. */
+  /** The arguments that precede the member's flags. */
   readonly programArgs: readonly string[];
-  /** The user's flags for every member, after its own. */
+  /** The user's extra flags, appended to every member's own flags. */
   readonly serveFlags: readonly string[];
   readonly restarts: boolean;
   readonly isVerbose: boolean;
 }
 
-/** For this long a repeated signal is the same one: npm hands on the Ctrl-C that the terminal has sent to all its processes. */
+/**
+ * A second signal within this time counts as a duplicate: npm forwards the Ctrl-C that the terminal has already sent to
+ * the whole process group.
+ */
 const SAME_SIGNAL_MS = 1000;
 const HEALTH_EVERY_MS = 100;
-/** An alarm is the cluster's trouble, and mending it may take the commands that need this one. */
+/** Health checks ignore alarms, because clearing an alarm may need commands that depend on a running supervisor. */
 const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
 const RESTART_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
-/** After a member has run for this long, the delay before its next restart begins anew at the least one. */
+/** The restart backoff is reset after a member has run for this long. */
 const BACKOFF_RESET_MS = 10_000;
 const COLORS = [36, 33, 35, 32, 34, 31, 96] as const;
 
@@ -72,9 +78,9 @@ interface Member {
   startedMs: number;
   restartCount: number;
   isReady: boolean;
-  /** It was stopped by name. */
+  /** True if `cluster stop NAME` has stopped the member. */
   isStoppedByUser: boolean;
-  /** The cluster has removed it. */
+  /** True if the member was removed from the cluster. */
   isRemoved: boolean;
 }
 
@@ -83,10 +89,13 @@ export class ClusterSupervisor implements ControlHandler {
   #config: ClusterConfig;
   #members: Member[];
   readonly #observers: readonly Member[];
-  /** Settles when the last change of the plan that was asked for is made. */
+  /** Settles when the last queued change of `cluster.json` has finished. */
   #changing: Promise<unknown> = Promise.resolve();
   #control: ControlServer | null = null;
-  /** Resolves when the command that has asked for the cluster's end has its answer. This one ends only then. */
+  /**
+   * Resolves when the control API has responded to all requests, including a stop request. The supervisor exits only
+   * after that.
+   */
   #controlClosed: Promise<void> = Promise.resolve();
   readonly #startedMs = performance.now();
   #state: "starting" | "running" | "stopping" = "starting";
@@ -104,12 +113,12 @@ export class ClusterSupervisor implements ControlHandler {
     this.#observers = (options.config.observers ?? []).map((config, i) => memberOf(config, this.#members.length + i));
   }
 
-  /** Resolves with the exit code when every member has ended. */
+  /** Runs the cluster. Resolves with the exit code when every member has exited. */
   async run(): Promise<number> {
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       if (signal !== "SIGHUP" || !ignoresHangup) process.on(signal, () => this.#onSignal(signal));
     }
-    // The reader of our output is gone (`| head`, a closed terminal), so nobody needs the cluster any more.
+    // Standard output was closed (`| head`, a closed terminal), so the cluster is no longer needed.
     process.stdout.on("error", () => this.#stop());
     const { config, shownDirectory, serveFlags } = this.#options;
     const extra = serveFlags.length === 0 ? "" : ` with ${serveFlags.join(" ")}`;
@@ -132,7 +141,7 @@ export class ClusterSupervisor implements ControlHandler {
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const asked = this.#all.filter(({ config }) => names.includes(config.name));
-    // All are started before the first is waited for, because they may need each other for a majority.
+    // Start all members before waiting for any, because they may need each other for a quorum.
     const starts = asked.map((member) => {
       if (this.#state !== "running" || !member.process.hasExited || this.#isLost(member)) return null;
       this.#printFor(member, "is started again");
@@ -141,7 +150,7 @@ export class ClusterSupervisor implements ControlHandler {
     return Promise.all(asked.map((member, i) => this.#outcomeOf(member, starts[i]!)));
   }
 
-  /** A member that was stopped by name stays away until it is started by name, also with --restart. */
+  /** A member that was stopped by name stays down until `cluster start` restarts it, even with --restart. */
   async stopMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const isAll = names.length === 0;
     const asked = this.#all.filter(({ config }) => isAll || names.includes(config.name));
@@ -165,7 +174,7 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#serialize(async () => {
       const member = this.#config.members.find((each) => each.name === name);
       if (member === undefined) {
-        // A directory of this name is not the new member's, whoever has put it there.
+        // Quarantine any existing directory with this name: it cannot be the new member's data.
         quarantine(this.#options.directory, name);
         this.#saveConfig(withVacancy(this.#config, slot));
       }
@@ -215,7 +224,7 @@ export class ClusterSupervisor implements ControlHandler {
     return result;
   }
 
-  /** As {@link settle}, when no command has asked for it. */
+  /** Runs {@link settle} on the supervisor's own initiative, and prints errors instead of throwing them. */
   async #reconcileInBackground(): Promise<void> {
     await this.settle().catch((error: Error) => {
       throwIfBroken(error);
@@ -223,12 +232,15 @@ export class ClusterSupervisor implements ControlHandler {
     });
   }
 
-  /** Makes the members and the plan agree with the cluster's list, and resolves with that; with null if there is none to be had. */
+  /**
+   * Reconciles the processes and `cluster.json` with the cluster's member list. Resolves with that list, or with null
+   * if it is unavailable.
+   */
   async #reconcile(): Promise<readonly ListedMember[] | null> {
     const listed = await this.#list();
     if (listed === null || this.#state === "stopping") return null;
     for (const member of this.#members) {
-      // Somebody may have given it another peer URL, which is no removal.
+      // Also match by name: a member whose peer URL was updated has not been removed.
       const memberState = listedAt(listed, member.config) ?? listed.find(({ name }) => name === member.config.name);
       if (memberState === undefined) await this.#dropMember(member);
       else if (memberState.isLearner !== this.#isLearner(member)) {
@@ -239,7 +251,10 @@ export class ClusterSupervisor implements ControlHandler {
     return listed;
   }
 
-  /** A member that has just served a read has applied every change that was made before, so its list is not an old one. */
+  /**
+   * Fetches an up-to-date member list. A member that has just served a linearizable read has applied every earlier
+   * membership change.
+   */
   async #list(): Promise<readonly ListedMember[] | null> {
     const lists = this.#members
       .filter(({ isReady }) => isReady)
@@ -283,7 +298,10 @@ export class ClusterSupervisor implements ControlHandler {
     return `cannot start: its data is gone. Put its directory back, or let it get the data from the others: ${replace}`;
   }
 
-  /** `start`: as {@link #start} answered; null if it was not called. */
+  /**
+   * Returns the outcome of a restart request. `start` is the result of {@link #start}, or null if the member was not
+   * started.
+   */
   async #outcomeOf(member: Member, start: Promise<boolean> | null): Promise<Outcome> {
     const { name } = member.config;
     const { pid } = member.process;
@@ -299,7 +317,10 @@ export class ClusterSupervisor implements ControlHandler {
     return { name, isDone: false, text: "has exited again; the terminal of quorate cluster up shows why" };
   }
 
-  /** Resolves with whether the member has become ready; if not, it has ended, or the cluster stops. `listed`: for one that joins. */
+  /**
+   * Starts a member's process. Resolves with true when it is ready, or false if it exits or the cluster stops first.
+   * `listed` is the member list for a joining member.
+   */
   #start(member: Member, listed?: readonly ListedMember[]): Promise<boolean> {
     const { directory, program, programArgs, serveFlags } = this.#options;
     const started = new MemberProcess(member.config.name, {
@@ -314,7 +335,7 @@ export class ClusterSupervisor implements ControlHandler {
       program,
       args: [...programArgs, ...flags, ...serveFlags],
       environment: environmentOfMembers(),
-      // Ctrl-C in the terminal reaches this command alone, which then stops the members.
+      // Ctrl-C in the terminal reaches only the supervisor, which then stops the members.
       hasOwnSession: true,
     });
     member.startedMs = performance.now();
@@ -328,7 +349,7 @@ export class ClusterSupervisor implements ControlHandler {
       if (started.hasExited || this.#state === "stopping") return false;
       await new Promise((resolve) => setTimeout(resolve, HEALTH_EVERY_MS));
     }
-    // If the member has ended, another process may have answered on its port.
+    // If the member has exited, the health response may have come from another process on its port.
     if (started.hasExited || this.#state === "stopping") return false;
     member.isReady = true;
     this.#printFor(member, readyText(member));
@@ -337,7 +358,7 @@ export class ClusterSupervisor implements ControlHandler {
   }
 
   async #formIfReady(): Promise<void> {
-    // A change of members may have been cut short when the cluster last ran.
+    // A membership change may have been interrupted when the cluster last ran.
     if (this.#state === "starting" && this.#config.hasFormed) await this.#reconcileInBackground();
     const running = this.#members.filter((each) => !each.process.hasExited);
     if (this.#state !== "starting" || running.length === 0 || !running.every(({ isReady }) => isReady)) return;
@@ -399,7 +420,7 @@ export class ClusterSupervisor implements ControlHandler {
       return;
     }
     const filtered = member.lines.read(line, performance.now());
-    // While all members stop, their warnings about each other are of no use, and neither are those of one that was removed.
+    // Hide warnings about unreachable peers while the cluster shuts down, and the warnings of a removed member.
     if (filtered !== null && this.#state !== "stopping" && !member.isRemoved)
       this.#printFor(member, this.#withNames(filtered));
   }
@@ -413,7 +434,7 @@ export class ClusterSupervisor implements ControlHandler {
         break;
       case "running":
         if (member.isRemoved) break;
-        // A member that has heard of its removal ends in order, and is no loss.
+        // A member that learns of its removal exits with 0, so check the member list before reporting a failure.
         if (code === 0 && !member.isStoppedByUser && this.#members.some(({ isReady }) => isReady)) {
           void this.#reconcileInBackground().then(() => {
             if (!member.isRemoved && this.#isRunning() && member.process.hasExited)
@@ -441,7 +462,7 @@ export class ClusterSupervisor implements ControlHandler {
     const { commandFor } = this.#options;
     this.#printFor(member, `EXITED before the cluster was ready: ${reason}`);
     const { running, needed } = this.#counts();
-    // One that ends in order was removed, so the others may need fewer than the plan says.
+    // Exit code 0 means that the member was removed, so the real quorum may be smaller than `cluster.json` implies.
     if (!this.#config.hasFormed || running < (code === 0 ? 1 : needed)) {
       if (this.#config.hasFormed)
         this.#print(`too few members are left; if their data is corrupt: ${commandFor("cluster rescue")}`);
@@ -480,7 +501,7 @@ export class ClusterSupervisor implements ControlHandler {
     const delayMs = RESTART_BACKOFF.delayMs(member.restartCount);
     this.#printFor(member, `is started again in ${delayMs / 1000} s`);
     setTimeout(() => {
-      // `quorate cluster start` may have been quicker.
+      // `quorate cluster start` may have restarted the member during the delay.
       if (this.#state !== "running" || !member.process.hasExited || member.isStoppedByUser || member.isRemoved) return;
       if (this.#isLost(member)) this.#printFor(member, this.#lostText(member));
       else void this.#start(member);
@@ -491,7 +512,7 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#options.restarts && this.#state === "running";
   }
 
-  /** What the loss of a member means for the others. */
+  /** Describes whether the running members still have a quorum, and how many more failures they tolerate. */
   #quorumText(): string {
     const { running, needed, all } = this.#counts();
     if (running < needed) {
@@ -537,7 +558,7 @@ export class ClusterSupervisor implements ControlHandler {
     });
   }
 
-  /** Replaces the ids of members, which log lines have, by their names. */
+  /** Replaces the member IDs in a log line with the members' names. */
   #withNames(text: string): string {
     let named = text;
     for (const { lines, config } of this.#members) {
@@ -555,7 +576,7 @@ export class ClusterSupervisor implements ControlHandler {
   }
 }
 
-/** `i`: for its colour. */
+/** Creates a member's initial state. The index `i` selects the color of its output prefix. */
 function memberOf(config: MemberConfig, i: number): Member {
   return {
     config,
@@ -585,8 +606,8 @@ function prefixOf(name: string, i: number): string {
 }
 
 /**
- * The user's environment without the variables of flags that this command sets, because a member refuses to start with both. All
- * other ETCD_* variables reach every member.
+ * Returns the user's environment without the variables for flags that the supervisor sets, because a member fails to
+ * start if given both. All other ETCD_* variables are passed to every member.
  */
 function environmentOfMembers(): NodeJS.ProcessEnv {
   const environment = { ...process.env };

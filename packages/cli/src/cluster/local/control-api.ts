@@ -1,15 +1,17 @@
 /**
- * How other commands reach the `quorate cluster up` that runs the cluster of a directory: it listens on a port of 127.0.0.1 that
- * `control.json` names, beside `cluster.json`. A secret in that file, which only its owner can read, keeps others out.
+ * The HTTP API through which other commands control a running `quorate cluster up`. It listens on a port of 127.0.0.1
+ * that is recorded in `control.json`, next to `cluster.json`. Requests must carry the secret from that file, which only
+ * its owner can read.
  *
- *   GET  /ended            the names of the members that have ended
- *   POST /start/m2,m3      starts m2 and m3 again; answers when they are ready, or says why they are not
- *   POST /stop/m2,m3       stops m2 and m3, and answers when they have ended; without names it stops the cluster
- *   POST /reserve/m4,1,2   keeps the name m4, and the ports 1 and 2, for a member that is about to be added
- *   POST /admit/m4         starts m4 for the first time, if the cluster awaits it
- *   POST /settle/          lets go of the members that the cluster has removed, and answers whether each of the rest runs
+ *   GET  /ended            returns the names of the members that have exited
+ *   POST /start/m2,m3      restarts m2 and m3; responds when they are ready, or with the reason why they are not
+ *   POST /stop/m2,m3       stops m2 and m3, and responds when they have exited; without names it stops the cluster
+ *   POST /reserve/m4,1,2   reserves the name m4 and the ports 1 and 2 for a member that is about to be added
+ *   POST /admit/m4         starts m4 for the first time, if it is in the cluster's member list
+ *   POST /settle/          drops the members that the cluster has removed, and returns whether each of the rest is running
  *
- * A file left by a command that was killed does no harm: nobody answers at its port, or nobody who knows the secret.
+ * A stale file from a killed process is harmless: its port is closed, or the process on that port does not know the
+ * secret.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -19,33 +21,39 @@ import { join } from "node:path";
 import { throwIfBroken } from "@quorate/platform";
 import type { MemberConfig } from "./cluster-config.ts";
 
-/** What became of a member that was to be started or stopped. */
+/** The result of starting or stopping one member. */
 export interface Outcome {
   readonly name: string;
-  /** It is ready, or has stopped. */
+  /** True if the member is ready (after a start) or has exited (after a stop). */
   readonly isDone: boolean;
-  /** "is ready on http://127.0.0.1:22379, pid 4711", to follow the name. */
+  /** The message to print after the member's name, such as "is ready on http://127.0.0.1:22379, pid 4711". */
   readonly text: string;
 }
 
 export interface ControlHandler {
   exitedMembers(): readonly string[];
-  /** An outcome for each member of these names; other names are left out. */
+  /** Restarts the named members, and resolves with an outcome for each. Unknown names are ignored. */
   restartMembers(names: readonly string[]): Promise<readonly Outcome[]>;
-  /** Likewise. Without names the cluster ends, and this command with it. */
+  /**
+   * Stops the named members, and resolves with an outcome for each. Without names, the whole cluster stops and `cluster
+   * up` exits.
+   */
   stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
-  /** These three reject with an Error for people if the cluster's directory cannot be written. */
+  /** `reserve`, `admit` and `settle` reject with a user-facing Error if the cluster's directory cannot be written. */
   reserve(slot: MemberConfig): Promise<Outcome>;
   admit(name: string): Promise<Outcome>;
-  /** Null if no member can say for sure who the members are. */
+  /**
+   * Reconciles the processes with the cluster's member list. Resolves with null if no member can return an up-to-date
+   * list.
+   */
   settle(): Promise<readonly Outcome[] | null>;
 }
 
 const HOST = "127.0.0.1";
-/** Longer than a member needs to apply a large log. */
+/** Longer than a member needs to replay a large WAL. */
 const RESPONSE_TIMEOUT_MS = 120_000;
 
-/** The side of the running `quorate cluster up`. */
+/** The server side of the control API, which runs in `quorate cluster up`. */
 export class ControlServer {
   readonly #server: Server;
   readonly #file: string;
@@ -55,7 +63,7 @@ export class ControlServer {
     this.#file = file;
   }
 
-  /** Rejects if the port or the file cannot be had. */
+  /** Starts listening and writes `control.json`. Rejects if either fails. */
   static async open(directory: string, handler: ControlHandler): Promise<ControlServer> {
     const secret = randomBytes(16).toString("hex");
     const server = createServer((asked, response) => {
@@ -73,7 +81,7 @@ export class ControlServer {
     return new ControlServer(server, file);
   }
 
-  /** Takes no more questions. Resolves when those that were asked have their answers. */
+  /** Stops accepting requests. Resolves when all pending requests have been answered. */
   close(): Promise<void> {
     rmSync(this.#file, { force: true });
     return new Promise((resolve) => this.#server.close(() => resolve()));
@@ -112,7 +120,7 @@ function dispatch(action: string, words: readonly string[], handler: ControlHand
   return action === "admit" ? handler.admit(name) : handler.settle();
 }
 
-/** Connects another command with the `quorate cluster up` that runs the directory's cluster. Resolves with null if none does. */
+/** Returns a client for the `quorate cluster up` that runs the cluster in `directory`, or null if none is running. */
 export async function connectToSupervisor(directory: string): Promise<ControlClient | null> {
   try {
     const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
@@ -139,11 +147,11 @@ export class ControlClient {
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const outcomes = await this.#request<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
-    // A `cluster up` of an earlier release may still run, and calls the field `isReady`.
+    // A `cluster up` of an earlier release may still be running, and names this field `isReady`.
     return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
   }
 
-  /** Without names: the whole cluster. */
+  /** Stops the named members or, without names, the whole cluster. */
   stop(names: readonly string[]): Promise<readonly Outcome[]> {
     return this.#request("POST", `/stop/${names.join()}`);
   }

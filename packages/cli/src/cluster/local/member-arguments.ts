@@ -1,4 +1,7 @@
-/** What people name, as a change of the members of a local cluster. All throw {@link UsageError} or {@link CommandFailure}. */
+/**
+ * Converts command-line arguments into a membership change of a local cluster. All functions throw {@link UsageError}
+ * or {@link CommandFailure}.
+ */
 import type { MemberState } from "@quorate/health";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
@@ -6,7 +9,7 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { nextName, slotsOf } from "./member-slots.ts";
 import type { LocalChange, LocalView } from "./membership-change.ts";
 
-/** Without a name, a learner that an interrupted call has left gets its vote, or else one more member comes. */
+/** Without a name, promotes a learner that an interrupted `cluster add` has left behind, or else adds a new member. */
 export function localAddChange(view: LocalView, word: string | undefined): LocalChange {
   const unfinished = slotsOf(view.config).find(({ name }) => view.memberStateOf(name)?.isLearner === true);
   const name = word === undefined ? (unfinished?.name ?? nextName(view.config)) : view.nameFor(word);
@@ -22,7 +25,7 @@ export function localRemoveChange(view: LocalView, word: string): LocalChange {
   return { comes: [], goes: membersNamed(view, requireKnownName(view, word)) };
 }
 
-/** `replacement`: its name; default: the same, and the same ports. */
+/** `replacement` is the new member's name. By default the new member keeps the old name and ports. */
 export function localReplaceChange(view: LocalView, word: string, replacement: string | undefined): LocalChange {
   const name = requireKnownName(view, word);
   const next = replacement === undefined ? name : view.nameFor(replacement);
@@ -33,7 +36,7 @@ export function localReplaceChange(view: LocalView, word: string, replacement: s
   return { comes: [next], goes: membersNamed(view, name) };
 }
 
-/** `words`: all members that should be, each alone or with commas between. */
+/** `words` name all desired members, as separate arguments or separated by commas. */
 export function localResizeChange(view: LocalView, words: readonly string[]): LocalChange {
   const named = words.flatMap((word) => word.split(",")).map((word) => word.trim());
   const comes = named.filter((word) => word !== "").map(view.nameFor);
@@ -53,12 +56,18 @@ export function noMember(word: string, { members }: ClusterConfig): UsageError {
   return new UsageError(`the cluster has no member ${JSON.stringify(word)}; its members are ${names}`);
 }
 
-/** A member that is well may be the successor that an earlier call has brought. */
+/**
+ * Makes `name` a voter, and replaces the existing member only if it is lost: a healthy one may be the replacement from
+ * an earlier run.
+ */
 function ensureMember(view: LocalView, name: string): LocalChange {
   return { comes: [name], goes: view.isLost(name) ? membersNamed(view, name) : [] };
 }
 
-/** A vacancy is known as well: an earlier call may have removed its member. */
+/**
+ * Returns the member name for `word`, or throws. A vacant slot counts as known, because an earlier run may have removed
+ * its member.
+ */
 function requireKnownName(view: LocalView, word: string): string {
   const name = view.nameFor(word);
   if (view.memberStateOf(name) === undefined && !slotsOf(view.config).some((each) => each.name === name))

@@ -1,4 +1,4 @@
-/** `quorate cluster start`, `stop`, `add` and `remove`: the members of the cluster that a running `quorate cluster up` keeps. */
+/** `quorate cluster start`, `stop` and `add`, which manage the members of a running `quorate cluster up`. */
 
 import { hasMajority, quorumText } from "@quorate/health";
 import { membersAt } from "@quorate/local-cluster/member-probes";
@@ -34,7 +34,10 @@ export const ADD_OPTIONS: OptionTable = {
   password: CONNECTION_OPTIONS.password!,
 };
 
-/** All four resolve with the exit code, and reject with {@link UsageError} or Refusal. */
+/**
+ * Like the other commands in this file, resolves with the exit code, and rejects with {@link UsageError} or
+ * {@link CommandFailure}.
+ */
 export async function startCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, START_OPTIONS);
   if (values.help === true) {
@@ -109,13 +112,13 @@ async function requireLocalCluster(directory: string): Promise<void> {
 }
 
 interface MemberLiveness {
-  /** In the plan; "" for a member that somebody has added by hand. */
+  /** The member's name in `cluster.json`; "" for a member that was added by hand. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly isReachable: boolean;
 }
 
-/** Asks at the peer ports, which want no password and no majority. */
+/** Checks which members are reachable. Uses the peer ports, which need neither a password nor a quorum. */
 async function probeMembers({ members }: ClusterConfig, ended: readonly string[]): Promise<MemberLiveness[]> {
   const lists = await Promise.all(members.map((each) => (ended.includes(each.name) ? null : membersAt(peerUrl(each)))));
   const listed = lists.find((list) => list !== null);

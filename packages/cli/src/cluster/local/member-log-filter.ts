@@ -1,25 +1,26 @@
 /**
- * Picks the log lines of a member that are worth reading, and shortens them. Lines are JSON in etcd's form; anything else,
- * such as a stack trace or another format, is shown as it is.
+ * Filters and shortens a member's log output for `quorate cluster up`. Log lines are JSON in etcd's format; anything
+ * else, such as a stack trace, is shown unchanged.
  *
- * One event gives one line for the whole cluster: every member logs an election, and only the new leader's line is shown.
+ * Each event is shown once for the whole cluster: every member logs an election, but only the new leader's line is
+ * shown.
  */
 
 /** A message that is repeated within this time is shown once, and counted. */
 const REPEAT_MS = 10_000;
 const FIELDS_LENGTH_MAX = 300;
 
-/** Warnings that every member of a local cluster logs, or every first start. They need no action. */
+/** Warnings that every member of a local cluster logs, always or at its first start. They need no action. */
 const EXPECTED: ReadonlySet<string> = new Set([
   "Running http and grpc server on single port. This is not recommended for production.",
   "simple token is not cryptographically signed",
   "serving client traffic insecurely; this is strongly discouraged!",
   "Failed to detect schema version",
   "failed to update storage version",
-  // `cluster up` keeps the data of a removed member aside, and says so.
+  // `cluster up` quarantines the data of a removed member, and prints its own message.
   "data-dir used by this member must be removed",
 ]);
-/** The advice that follows is for a member that somebody runs by hand. */
+/** This message continues with advice that applies only to members run by hand. */
 const REMOVED = "this member was removed from its cluster";
 const LEADER_CHANGE =
   /^raft\.node: ([0-9a-f]+) (?:elected leader|changed leader from [0-9a-f]+ to) ([0-9a-f]+)(?: at term (\d+))?/;
@@ -31,21 +32,24 @@ const FRAME_FIELDS: ReadonlySet<string> = new Set([
   "caller",
   "msg",
   "stacktrace",
-  // The line's prefix names the member already.
+  // The output prefix already names the member.
   "local-member-id",
 ]);
 
 export class MemberLogFilter {
-  /** By message: when it was last shown, and how often it has come since. */
+  /** For each message: when it was last shown, and how many repeats were suppressed since. */
   readonly #shown = new Map<string, { atMs: number; skipped: number }>();
   #memberId: string | null = null;
 
-  /** The member's id in hexadecimal, to replace it by the name in lines of other members; null until a line has it. */
+  /**
+   * The member's ID in hexadecimal, used to replace it with the name in other members' output. Null until a log line
+   * contains it.
+   */
   get memberId(): string | null {
     return this.#memberId;
   }
 
-  /** The text to show for `line`; null: none. `nowMs` must never decrease. */
+  /** Returns the text to show for `line`, or null to hide it. `nowMs` must never decrease. */
   read(line: string, nowMs: number): string | null {
     const entry = parse(line);
     if (entry === null) return line.trim() === "" ? null : line;
@@ -61,7 +65,7 @@ export class MemberLogFilter {
     return `${label}: ${msg}${repeats}${fieldsOf(entry)}`;
   }
 
-  /** How many lines with this message the next shown one stands for; 0: one was shown a moment ago. */
+  /** Returns how many occurrences of the message to report now, or 0 if it was shown recently and is suppressed. */
   #count(message: string, nowMs: number): number {
     const before = this.#shown.get(message);
     if (before !== undefined && nowMs - before.atMs < REPEAT_MS) {

@@ -1,11 +1,13 @@
 /**
- * How the plan of a local cluster follows its members. The cluster's own list is the truth, and `cluster.json` is changed after it:
+ * Manages the member slots (name and ports) of a local cluster. The cluster's member list is the source of truth, and
+ * `cluster.json` is updated to match it:
  *
- *   nowhere ──reserved──▶ vacancy ──the cluster awaits it──▶ member
- *                            ▲                                 │
- *                            └── the cluster has removed it ───┘   its data goes to aside/ first
+ *   no slot ──reserved──▶ vacancy ──added to the member list──▶ member
+ *                            ▲                                    │
+ *                            └──── removed from the cluster ──────┘   its data is first moved to aside/
  *
- * A vacancy keeps a name and its ports, so a command that was interrupted finds them again, and a successor has those of its predecessor.
+ * A vacancy keeps a name and its ports, so that an interrupted command finds them again, and a replacement reuses those
+ * of the old member.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -13,16 +15,16 @@ import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type ClusterConfig, DEFAULT_CLIENT_PORTS, type MemberConfig, peerUrl } from "./cluster-config.ts";
 
-/** The folder beside the members' directories that has the data of those that were removed. */
+/** The directory, next to the members' data directories, that holds the data of removed members. */
 export const QUARANTINE_DIRECTORY = "aside";
 const FIRST_OBSERVER_PORT = 2479;
 
-/** Members and vacancies. */
+/** Returns all slots: those of members, and vacancies. */
 export function slotsOf({ members, vacancies = [] }: ClusterConfig): MemberConfig[] {
   return [...members, ...vacancies];
 }
 
-/** The one of `members` that is at this place. */
+/** Returns the entry of `members` that has this slot's peer URL. */
 export function listedAt<Member extends Pick<ListedMember, "peerUrls">>(
   members: readonly Member[],
   slot: MemberConfig,
@@ -30,13 +32,13 @@ export function listedAt<Member extends Pick<ListedMember, "peerUrls">>(
   return members.find(({ peerUrls }) => peerUrls.includes(peerUrl(slot)));
 }
 
-/** The plan with this vacancy, in place of whatever had its name. */
+/** Returns the configuration with this vacancy, which replaces any slot of the same name. */
 export function withVacancy(config: ClusterConfig, { name, clientPort, peerPort }: MemberConfig): ClusterConfig {
   const rest = without(config, name);
   return { ...rest, vacancies: [...rest.vacancies, { name, clientPort, peerPort }] };
 }
 
-/** The plan with this member, in place of whatever had its name. */
+/** Returns the configuration with this member, which replaces any slot of the same name. */
 export function withMember(
   config: ClusterConfig,
   { name, clientPort, peerPort }: MemberConfig,
@@ -53,20 +55,23 @@ function without(config: ClusterConfig, name: string): ClusterConfig & Required<
   return { ...config, members: config.members.filter(isOther), vacancies: (config.vacancies ?? []).filter(isOther) };
 }
 
-/** The first of m1, m2, ... that no member has. */
+/** Returns the first unused name of m1, m2, ... */
 export function nextName({ members }: ClusterConfig): string {
   for (let number = 1; ; number++) {
     if (!members.some(({ name }) => name.toLowerCase() === `m${number}`)) return `m${number}`;
   }
 }
 
-/** Ports for a new member that nobody listens on: those that it had before, or else the next in the cluster's own manner. */
+/**
+ * Returns a slot with free ports for a new member: the ports that the name had before, or else the next in the
+ * cluster's numbering scheme.
+ */
 export async function freeSlot(config: ClusterConfig, name: string): Promise<MemberConfig> {
   const earlier = slotsOf(config).filter((each) => each.name === name);
   return firstFree(config, name, earlier, DEFAULT_CLIENT_PORTS);
 }
 
-/** The plan with the observers o1 to o`count`. Those that it has keep their ports. */
+/** Returns the configuration with the observers o1 to o`count`. Existing observers keep their ports. */
 export async function withObservers(config: ClusterConfig, count: number): Promise<ClusterConfig> {
   const observers = (config.observers ?? []).slice(0, count);
   while (observers.length < count) {
@@ -76,7 +81,10 @@ export async function withObservers(config: ClusterConfig, count: number): Promi
   return { ...config, observers };
 }
 
-/** `earlier`: places of the plan that may be taken again. `defaultPorts`: the client ports to try if the members have the customary ones. */
+/**
+ * Returns the first slot whose ports are free. `earlier` are slots that may be reused. `defaultPorts` are the client
+ * ports to try if the members use the default ports.
+ */
 async function firstFree(
   config: ClusterConfig,
   name: string,
@@ -96,7 +104,10 @@ async function firstFree(
   }
 }
 
-/** Moves the directory of this name into aside/, and returns its new path; null if there is none. Throws the system's error. */
+/**
+ * Moves the member's data directory into aside/, and returns its new path, or null if it does not exist. Throws file
+ * system errors.
+ */
 export function quarantine(directory: string, name: string): string | null {
   if (!existsSync(join(directory, name))) return null;
   mkdirSync(join(directory, QUARANTINE_DIRECTORY), { recursive: true, mode: 0o700 });
@@ -105,7 +116,7 @@ export function quarantine(directory: string, name: string): string | null {
   return path;
 }
 
-/** Where the data of members of this name was set aside, the latest last. */
+/** Returns the quarantined data directories of members with this name, oldest first. */
 export function quarantinedPaths(directory: string, name: string): string[] {
   const aside = join(directory, QUARANTINE_DIRECTORY);
   const entries = existsSync(aside) ? readdirSync(aside).sort() : [];

@@ -1,6 +1,7 @@
 /**
- * Changes the members of a cluster of `quorate cluster up`, for `cluster add`, `remove`, `replace` and `resize`. change-executor.ts takes the
- * steps; the running `cluster up` starts and stops the processes, and is the only one that writes `cluster.json` (member-slots.ts).
+ * Changes the membership of a local cluster (`quorate cluster up`) for `cluster add`, `remove`, `replace` and `resize`.
+ * change-executor.ts runs the steps. The running `cluster up` starts and stops the processes, and is the only writer of
+ * `cluster.json` (member-slots.ts).
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -25,29 +26,31 @@ import { type ControlClient, connectToSupervisor, type Outcome } from "./control
 import { freeSlot, listedAt, QUARANTINE_DIRECTORY, quarantinedPaths, slotsOf, withVacancy } from "./member-slots.ts";
 
 export interface LocalChange {
-  /** The names of those that should vote in the end. */
+  /** The names of the members that must be voters when the change is complete. */
   readonly comes: readonly string[];
-  /** The members that go. One that `comes` names as well gets a successor in its place. */
+  /** The members to remove. A member whose name is also among those to add is replaced in its slot. */
   readonly goes: readonly MemberState[];
 }
 
-/** What a wish is made of. */
+/** The state of a local cluster, from which a {@link LocalChange} is computed. */
 export interface LocalView {
   readonly config: ClusterConfig;
   readonly memberStates: readonly MemberState[];
-  /** The name in the plan of the member that people name so: by its name, id or peer address. Any other word stays as it is. */
+  /**
+   * Resolves a member's name, ID or peer address to its name in `cluster.json`. Any other word is returned unchanged.
+   */
   nameFor(word: string): string;
-  /** The member of this name; undefined if the cluster has none. */
+  /** Returns the member with this name, or undefined if the cluster has none. */
   memberStateOf(name: string): MemberState | undefined;
-  /** It has run, and does not answer, has lost its directory, or has other data than the rest. */
+  /** True if the member has run before and is now unreachable, has lost its data directory, or has a CORRUPT alarm. */
   isLost(name: string): boolean;
 }
 
-/** An election may have to be waited for. */
+/** Long enough to wait for a leader election. */
 const SETTLED_WITHIN_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
 
-/** Throws {@link CommandFailure} if the directory has none. */
+/** Reads `cluster.json` from the directory. Throws {@link CommandFailure} if it is missing or invalid. */
 export function requireClusterConfig(directory: string): ClusterConfig {
   try {
     const config = readClusterConfig(directory);
@@ -59,7 +62,10 @@ export function requireClusterConfig(directory: string): ClusterConfig {
   throw new CommandFailure(`there is no cluster in ${directory}; name its directory with --data-dir`);
 }
 
-/** Rejects with {@link CommandFailure} if no `cluster up` runs the directory's cluster. */
+/**
+ * Connects to the `cluster up` that runs the directory's cluster. Rejects with {@link CommandFailure} if none is
+ * running.
+ */
 export async function requireSupervisor(directory: string): Promise<ControlClient> {
   const control = await connectToSupervisor(directory);
   if (control === null) throw notRunning(directory);
@@ -71,7 +77,10 @@ export function notRunning(directory: string): CommandFailure {
   return new CommandFailure(`the cluster in ${shownDirectory(directory)} is not running; start it with ${up}`);
 }
 
-/** The directory of the local cluster that a command for any cluster may mean: there is one, and no endpoints lead elsewhere. */
+/**
+ * Returns the directory of the local cluster that a command may refer to. Null if there is none, or if the endpoints or
+ * --client-file name another cluster.
+ */
 export function localDirectoryOf(values: OptionValues): string | null {
   const directory = directoryOf(values);
   if (!existsSync(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
@@ -104,7 +113,9 @@ export async function isLocalRemoval(values: OptionValues, word: string): Promis
   return slotsOf(requireClusterConfig(directory)).some(({ name }) => name === word);
 }
 
-/** Shows the plan, asks, and carries it out. Rejects with {@link UsageError} or {@link CommandFailure}. */
+/**
+ * Prints the plan, asks for confirmation, and executes it. Rejects with {@link UsageError} or {@link CommandFailure}.
+ */
 export async function changeLocalMembership(
   values: OptionValues,
   changeOf: (view: LocalView) => LocalChange,
@@ -138,7 +149,8 @@ export async function changeLocalMembership(
   try {
     if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return;
   } catch (error) {
-    // A learner may have been taken back. If this fails, the next start of the cluster sees to it.
+    // A learner may have been rolled back, so reconcile the supervisor. If that fails, the next start of the cluster
+    // reconciles.
     if (values["dry-run"] !== true) await control.settle().catch(() => null);
     throw error;
   }
@@ -160,7 +172,7 @@ function viewOf(
   const slotNamed = (name: string): MemberConfig | undefined => slots.find((each) => each.name === name);
   const memberStateOf = (name: string): MemberState | undefined => {
     const slot = slotNamed(name);
-    // Somebody may have added and started one by hand.
+    // A member that was added and started by hand has no slot in `cluster.json`.
     return slot === undefined
       ? memberStates.find((each) => each.name === name || each.id === name)
       : listedAt(memberStates, slot);
@@ -184,7 +196,10 @@ function viewOf(
   };
 }
 
-/** Rejects with {@link UsageError} for a name that a new member cannot have. */
+/**
+ * Returns a slot (name and ports) for each name, allocating ports for new members. Rejects with {@link UsageError} for
+ * an invalid name.
+ */
 async function slotsFor(
   names: readonly string[],
   config: ClusterConfig,
@@ -204,7 +219,7 @@ async function slotsFor(
           "the cluster on this machine, a letter and up to 31 letters, digits, - and _",
       );
     }
-    // The name is that of a directory, too, and some file systems tell no capitals.
+    // The name is also a directory name, and some file systems are case-insensitive.
     const taken = [
       QUARANTINE_DIRECTORY,
       ...planned.members.map((each) => each.name),
@@ -254,7 +269,7 @@ function joinViaSupervisor(
   };
 }
 
-/** Resolves with whether each member runs. */
+/** Retries until the supervisor has reconciled with the member list. Resolves with whether each member is running. */
 async function untilSettled(control: ControlClient): Promise<readonly Outcome[]> {
   for (
     const deadlineMs = performance.now() + SETTLED_WITHIN_MS;
@@ -271,7 +286,7 @@ function throwIfFailed({ name, isDone, text }: Outcome): void {
   if (!isDone) throw new CommandFailure(`${name} ${text}`);
 }
 
-/** Rejects with {@link CommandFailure} if `cluster up` gives none. */
+/** Awaits a request to `cluster up`, and converts a failure into a {@link CommandFailure}. */
 export function supervisorResponse<Answer>(asked: Promise<Answer>): Promise<Answer> {
   return asked.catch((error: Error) => {
     throw new CommandFailure(`quorate cluster up did not report the state of its members: ${error.message}`, {

@@ -1,4 +1,7 @@
-/** `quorate cluster up`: reads the flags and finds or plans the cluster. cluster-supervisor.ts then runs it. */
+/**
+ * `quorate cluster up`: parses the flags, and loads or creates the local cluster's configuration. cluster-supervisor.ts
+ * then runs the cluster.
+ */
 
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
@@ -79,7 +82,7 @@ Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every running member shu
 member that had to be killed, or no member left; 2 invalid arguments.
 `;
 
-/** Resolves with the exit code when no member runs any more. Throws {@link UsageError}. */
+/** Resolves with the exit code when all members have exited. Throws {@link UsageError}. */
 export async function upCommand(args: readonly string[]): Promise<number> {
   const split = args.indexOf("--");
   const values = readOptions(split < 0 ? args : args.slice(0, split), UP_OPTIONS);
@@ -129,7 +132,10 @@ function logDebuggerWarning(message: string, fields?: LogFields): void {
   process.stderr.write(`quorate cluster up: ${message} (${fields?.address})\n`);
 }
 
-/** The plan of the cluster in the directory, or a new one. Throws {@link ClusterConfigError}, also if one of its ports is taken. */
+/**
+ * Returns the configuration of the cluster in the directory, or creates one. Throws {@link ClusterConfigError}, also if
+ * one of its ports is in use.
+ */
 async function loadOrCreateConfig(
   directory: string,
   {
@@ -157,7 +163,7 @@ async function loadOrCreateConfig(
     basePort === 0 ? newClusterConfigOnPorts(await freePorts(2 * count)) : newClusterConfig(count, basePort),
   );
   await rejectPortsInUse(config, "");
-  // Written last, so that a refused start leaves nothing behind.
+  // Written last, so that a failed start leaves no files behind.
   writeClusterConfig(directory, config);
   return config;
 }
@@ -168,7 +174,7 @@ async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Flags of `quorate serve` that need https:// in the client URLs, which the plan does not have. */
+/** The flags of `quorate serve` that need https:// client URLs, which a local cluster does not have. */
 const TLS_FLAGS: readonly string[] = [
   "cert-file",
   "key-file",
@@ -178,7 +184,10 @@ const TLS_FLAGS: readonly string[] = [
   "auto-tls",
 ];
 
-/** Throws {@link ClusterConfigError} if another `quorate cluster up` runs this cluster, and says how to bring back who is missing. */
+/**
+ * Throws {@link ClusterConfigError} if another `quorate cluster up` runs this cluster. The message says how to restart
+ * exited members.
+ */
 async function rejectIfRunning(directory: string): Promise<void> {
   const control = await connectToSupervisor(directory);
   if (control === null) return;
@@ -212,10 +221,13 @@ async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<voi
   );
 }
 
-/** Flags of `quorate serve` that cannot follow `--`. */
+/** The flags of `quorate serve` that the user cannot pass after `--`. */
 export const RESERVED_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, ...TLS_FLAGS];
 
-/** Throws {@link UsageError} for flags that must differ between members, or would have no effect here. */
+/**
+ * Throws {@link UsageError} for flags that must differ between members, or that would have no effect in a local
+ * cluster.
+ */
 function rejectReservedFlags(serveFlags: readonly string[]): void {
   const own = flagAmong(PER_MEMBER_FLAGS, serveFlags);
   if (own !== undefined) {

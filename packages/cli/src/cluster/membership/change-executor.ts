@@ -1,11 +1,13 @@
 /**
- * Carries out a change of members through etcd's API, for `cluster replace`, `resize`, `add` and `remove`. health/src/membership-plan.ts decides;
- * nothing is remembered here, so a command that was interrupted is simply called again.
+ * Executes a membership change through etcd's API, for `cluster replace`, `resize`, `add` and `remove`.
+ * health/src/membership-plan.ts chooses each step. The executor keeps no state between runs, so an interrupted command
+ * can simply be run again.
  *
- *   plan, asks ─▶ ┌ look at the cluster ─▶ the next safe step ─▶ take it, or wait ┐ ─▶ where clients find the cluster
- *                 └───────────────────────────────────────────────────────────────┘
+ *   plan, confirm ─▶ ┌ fetch the status ─▶ next safe step ─▶ run it, or wait ┐ ─▶ print the client URLs
+ *                    └───────────────────────────────────────────────────────┘
  *
- * If a step does not finish in time, learners that this change has brought are removed again. Voters stay as they are then.
+ * If a step times out, the learners that this change has added are removed again. Changes of voters are not rolled
+ * back.
  */
 import {
   type Init,
@@ -45,28 +47,36 @@ import { collectStatus, diagnoseStatus } from "../status/status-collector.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
-/** How new members come to run. */
+/** How the processes of new members get started. */
 export interface JoinStrategy {
-  /** A newcomer adds itself as a learner, and takes the place of a member that had its address. */
+  /**
+   * True if a joining member uses a join token to add itself as a learner, replacing any member that had its address.
+   */
   readonly usesJoinTokens: boolean;
-  /** Lines that are shown below the plan. */
+  /** Lines to print below the plan. */
   readonly remarks?: readonly string[];
   /** Called once, before the first step. */
   expect?(change: Change, report: StatusReport): void | Promise<void>;
-  /** Called after each look at the cluster, before the step that follows from it. Rejects with {@link CommandFailure}. */
+  /** Called after each status poll, before the next step. Rejects with {@link CommandFailure}. */
   follow?(): Promise<void>;
-  /** Called for each learner of the change that has never started: once, when it is in `report`. Rejects with {@link CommandFailure}. */
+  /**
+   * Called once for each new learner that has never started, as soon as it appears in `report`. Rejects with
+   * {@link CommandFailure}.
+   */
   start?(peerUrl: string, report: StatusReport): void | Promise<void>;
 }
 
 const POLL_INTERVAL_MS = 500;
 const RPC_TIMEOUT_MS = 10_000;
-/** For a step that waits for no person and no data, but perhaps for an election. */
+/** The timeout of a step that waits for neither the operator nor a data transfer, but may wait for an election. */
 const STEP_TIMEOUT_MS = 60_000;
-/** Members refuse changes until they have been connected for 5 seconds. One that refuses for longer will not take this one. */
+/**
+ * Members reject membership changes until they have been connected for 5 seconds. A rejection that lasts longer than
+ * this will not go away.
+ */
 const RECONFIG_CHECK_DELAY_MS = 7_000;
 
-/** Running clients read the list of members every 5 seconds (client/src/cluster/members.ts), and then need a moment to grant a lease. */
+/** Running clients refresh the member list every 5 seconds, and then need a moment to grant a lease. */
 const CLIENT_DISCOVERY_MS = 7_000;
 
 const ALL_NEW_WARNING =
@@ -75,7 +85,10 @@ const ALL_NEW_WARNING =
 
 export class ChangeExecutor {
   readonly #connection: ConnectionOptions;
-  /** Those that were given, and all that members have advertised since: the given ones may be among those that go. */
+  /**
+   * The endpoints to query: at first the given ones, later those that the voters advertise, because the change may
+   * remove the given ones.
+   */
   readonly #addresses = new Map<string, Address>();
 
   constructor(connection: ConnectionOptions) {
@@ -83,7 +96,7 @@ export class ChangeExecutor {
     for (const address of connection.addresses) this.#addresses.set(addressText(address), address);
   }
 
-  /** Rejects with {@link CommandFailure} if no member tells how the cluster is. */
+  /** Fetches the status of all members. Rejects with {@link CommandFailure} if no member responds. */
   async fetchStatus(): Promise<StatusReport> {
     const { credentials } = this.#connection;
     const seen = await collectStatus({ addresses: [...this.#addresses.values()], credentials, ...STATUS_TIMEOUTS });
@@ -94,7 +107,8 @@ export class ChangeExecutor {
     }
     if (seen.foreign.length > 0)
       throw new CommandFailure(`the endpoint ${seen.foreign[0]} belongs to another cluster than the others`);
-    // Only those that answer are asked first next time, so that the address of one that has gone cannot lead to another cluster.
+    // Keep only the endpoints that responded, because the address of a removed member may later belong to another
+    // cluster.
     const answering = report.members.filter((each) => each.kind === "reported" && !each.isLearner);
     const known = new Map(this.#addresses);
     if (answering.length > 0) this.#addresses.clear();
@@ -108,8 +122,8 @@ export class ChangeExecutor {
   }
 
   /**
-   * Shows the plan, asks, and carries it out. `waitMs`: how long each new member may take to be started and to catch up. Resolves with
-   * false for --dry-run. Rejects with {@link CommandFailure}.
+   * Prints the plan, asks for confirmation, and executes it. `waitMs` is how long each new member may take to start and
+   * catch up. Resolves with false for --dry-run. Rejects with {@link CommandFailure}.
    */
   async execute(
     change: Change,
@@ -142,7 +156,7 @@ export class ChangeExecutor {
     return true;
   }
 
-  /** `before`: the members at the start. */
+  /** Runs steps until the change is complete. `before` is the membership at the start. */
   async #runSteps(
     wanted: Change,
     before: readonly MemberState[],
@@ -181,7 +195,7 @@ export class ChangeExecutor {
         }
         problem = isAwaited ? "it has not happened" : await this.#runStep(step, report as StatusReport);
         if (problem === "") {
-          // The member that is asked next may apply the change a moment later.
+          // The member that is queried next may apply the change slightly later.
           await sleep(POLL_INTERVAL_MS / 5);
           continue;
         }
@@ -203,7 +217,10 @@ export class ChangeExecutor {
     }
   }
 
-  /** Rejects with {@link CommandFailure}, which says `why`, and what was taken back. */
+  /**
+   * Removes the learners that this change has added. Always rejects with a {@link CommandFailure} that contains `why`
+   * and what was rolled back.
+   */
   async #rollBack({ toAdd: comes, toRemove: goes }: Change, why: string): Promise<never> {
     const report = await this.fetchStatus().catch(() => null);
     const wasAddedByChange = ({ id, isLearner, peerUrls }: MemberState): boolean =>
@@ -217,7 +234,10 @@ export class ChangeExecutor {
     throw new CommandFailure(lines.join("; "));
   }
 
-  /** Resolves with what went wrong, or with "". Everything is asked of the leader, which alone can hand over. */
+  /**
+   * Runs one step, and resolves with an error message, or "" on success. All requests go to the leader, because only it
+   * can transfer leadership.
+   */
   async #runStep(step: Step, report: StatusReport): Promise<string> {
     const leader = report.members.find(({ id }) => id === leaderOf(report)?.id);
     const address = this.#addresses.get(leader?.endpoint ?? "") ?? this.#addresses.values().next().value!;
@@ -244,7 +264,7 @@ export class ChangeExecutor {
       return "";
     } catch (error) {
       const { message } = error as Error;
-      // Waiting does not mend these.
+      // Retrying cannot fix an authorization error.
       if (/permission denied|user name is empty/.test(message)) {
         throw new CommandFailure(`${stepText(step)}: ${message}; this requires --user with the role root`, {
           cause: error,
@@ -262,14 +282,14 @@ function movesAllVoters({ toAdd: comes, toRemove: goes }: Change, memberStates: 
   return voters.every(({ id, peerUrls }) => goes.includes(id) && !peerUrls.some((url) => comes.includes(url)));
 }
 
-/** `gone`: client URLs that no voter has any more. */
+/** Returns advice on updating the clients. `gone` are the client URLs that no longer belong to a voter. */
 function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string {
   const advice = `Running clients of Quorate's library follow automatically. Replace ${gone.join()} in the settings of all clients before they restart.`;
   if (!hasClientFiles) return advice;
   return `${advice}\nClient files contain addresses too. To update one, on the machine of a voter:  ${ownCommand()} cluster certificates --renew FILE`;
 }
 
-/** Throws {@link CommandFailure}, which names the cause, unless most voters have answered. */
+/** Throws a {@link CommandFailure} that names the cause, unless a quorum of the voters has responded. */
 export function requireMajority(report: StatusReport): void {
   const memberStates = memberStatesIn(report);
   if (hasMajority(memberStates)) return;
@@ -296,7 +316,7 @@ export function requireMajority(report: StatusReport): void {
   throw new CommandFailure(lines.join("\n"));
 }
 
-/** A sentence or two about each member that runs, and with which the TLS handshake or the log-in has failed. */
+/** Returns a message for each running member with which the TLS handshake or the login has failed. */
 function rejectionsIn({ members }: StatusReport): string[] {
   return members
     .filter(({ kind }) => kind === "refusing")
@@ -307,12 +327,15 @@ export function memberStatesIn(report: StatusReport): MemberState[] {
   return memberStatesOf(report.later, report);
 }
 
-/** The members whose data differs from the others'. */
+/** Returns the IDs of the members with a CORRUPT alarm, whose data differs from the other members'. */
 export function corruptIdsIn(report: StatusReport): string[] {
   return report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
 }
 
-/** An invited machine takes these steps by itself, when it is there. Until then the command can be called again by the same names. */
+/**
+ * True if a member that joins with a token performs this step itself. Until it does, the command can be rerun with the
+ * same member names.
+ */
 function isDoneByJoiningMember(step: Step, { toAdd: comes }: Change): boolean {
   if (step.kind === "add") return true;
   return step.kind === "remove" && !step.member.isReachable && comes.some((url) => step.member.peerUrls.includes(url));

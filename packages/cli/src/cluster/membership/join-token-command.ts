@@ -1,6 +1,6 @@
 /**
- * `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the
- * member on this one.
+ * `quorate cluster invite`: creates a join token, and prints the command with which one new machine, or any number of
+ * observers, joins the cluster of the member on this machine.
  */
 import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
@@ -40,7 +40,7 @@ Exit codes: 0 the command was printed; 1 this machine cannot create join tokens;
 const MINUTE_MS = 60_000;
 const HOUR_MS: number = 60 * MINUTE_MS;
 const LONGEST_HOURS: number = 7 * 24;
-/** A fleet that grows by itself has the code in its template. */
+/** An autoscaled fleet of observers keeps the join token in its machine template, so the token may be long-lived. */
 const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 
 /** Resolves with the exit code. Throws {@link UsageError}. */
@@ -69,7 +69,7 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-/** A new member makes backups as the one on this machine does. */
+/** Returns the backup flags of the member on this machine, so that a new member makes backups in the same way. */
 async function hostMemberBackupFlags(values: OptionValues): Promise<string> {
   const endpoint = hostMemberEndpoint(values);
   const report = await ownReportAt(endpoint);
@@ -77,7 +77,10 @@ async function hostMemberBackupFlags(values: OptionValues): Promise<string> {
   return backupFlags(backupSettingsOf([report]));
 }
 
-/** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
+/**
+ * Parses the duration in the option `name`, such as a join token's lifetime, into milliseconds. Default: one hour.
+ * Throws {@link UsageError}.
+ */
 export function lifetimeOf(values: OptionValues, name: string, longestHours: number = LONGEST_HOURS): number {
   const text = textOf(values, name) ?? "1h";
   if (mayMeanMonths(text)) throw new UsageError(`--${name} is ${JSON.stringify(text)}: ${MONTHS_OR_MINUTES}`);

@@ -1,6 +1,6 @@
 /**
- * What people name, as a change of members. A member is named by its name, its id, its address, or its peer URL. A machine that is
- * no member yet is named by its address, with a port if that is not 2380, or by its peer URL.
+ * Converts command-line arguments into a membership change. An existing member is identified by its name, ID, address
+ * or peer URL. A new machine is identified by its address, with a port unless that is 2380, or by its peer URL.
  */
 import { isIP } from "node:net";
 import { type Change, type MemberState, nameOf, placeOf } from "@quorate/health";
@@ -10,8 +10,8 @@ import { MEMBERS_MAX } from "../local/cluster-config.ts";
 import { UsageError } from "../option-parser.ts";
 
 /**
- * `replacement`: where the new member will be; default: where the old one is. `corruptIds`: members whose data differs from the others'.
- * Throws {@link CommandFailure} or {@link UsageError}.
+ * Returns the change that replaces the member named by `word`. `replacement` is the new member's address; default: the
+ * old member's. `corruptIds` are the members with a CORRUPT alarm. Throws {@link CommandFailure} or {@link UsageError}.
  */
 export function replaceChange(
   memberStates: readonly MemberState[],
@@ -26,7 +26,8 @@ export function replaceChange(
       : (findMember(memberStates, replacement)?.peerUrls[0] ?? peerUrlOf(replacement, memberStates));
   const there = memberStates.find(({ peerUrls }) => peerUrl !== undefined && peerUrls.includes(peerUrl));
   if (memberState === undefined) {
-    // An earlier call has removed it. A successor has no name before it has started.
+    // An earlier run may have removed the member, so continue with its replacement, which has no name until it has
+    // started.
     const learners = memberStates.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
     if (coming !== undefined) return { toAdd: [coming.peerUrls[0]!], toRemove: [] };
@@ -41,14 +42,17 @@ export function replaceChange(
     );
   }
   if (peerUrl !== undefined && there !== memberState) return { toAdd: [peerUrl], toRemove: [memberState.id] };
-  // Under the same name and address there may be the successor already.
+  // The member with this name and address may already be the replacement from an earlier run.
   const isReplacement =
     (memberState.isReachable && !corruptIds.includes(memberState.id)) ||
     (memberState.isLearner && memberState.name === "");
   return { toAdd: [memberState.peerUrls[0]!], toRemove: isReplacement ? [] : [memberState.id] };
 }
 
-/** `words`: all members that should be, each alone or with commas between. Observers stay. Throws {@link UsageError}. */
+/**
+ * `words` name all desired members, as separate arguments or separated by commas. Observers are never removed. Throws
+ * {@link UsageError}.
+ */
 export function resizeChange(memberStates: readonly MemberState[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");
   const comes = named.map((word) => findMember(memberStates, word)?.peerUrls[0] ?? peerUrlOf(word, memberStates));
@@ -71,7 +75,7 @@ export function removeChange(memberStates: readonly MemberState[], word: string)
   throw new CommandFailure(`the cluster has no member ${JSON.stringify(word)}; its members are ${all}`);
 }
 
-/** Throws {@link UsageError} if the word fits several. */
+/** Returns the member with this name, ID, address or peer URL. Throws {@link UsageError} if several members match. */
 export function findMember(memberStates: readonly MemberState[], given: string): MemberState | undefined {
   const word = given.trim();
   const isAt = (url: string): boolean =>
@@ -82,7 +86,7 @@ export function findMember(memberStates: readonly MemberState[], given: string):
   throw new UsageError(`${word} fits several members: name one by its id, ${fitting.map(({ id }) => id).join(" or ")}`);
 }
 
-/** The peer URL of a new machine, with the scheme that the members have. Throws {@link UsageError}. */
+/** Returns the peer URL of a new machine, using the same scheme as the existing members. Throws {@link UsageError}. */
 function peerUrlOf(given: string, memberStates: readonly MemberState[]): string {
   const word = given.trim();
   const place = isIP(word) === 6 ? `[${word}]` : word;
@@ -90,7 +94,7 @@ function peerUrlOf(given: string, memberStates: readonly MemberState[]): string 
   const text = place.includes("://") ? place : `${scheme}://${place}${/:\d+$/.test(place) ? "" : ":2380"}`;
   try {
     const url = parseUrl(text);
-    // Such as 10.0.0.256, or a part of an address.
+    // Rejects malformed IP addresses, such as 10.0.0.256 or 10.0.0.
     if (/^[\d.]+$/.test(url.host) && isIP(url.host) === 0) throw new Error("no IP address");
     if (url.port === 2379) throw new Error("the port for clients");
     return url.text;

@@ -1,4 +1,7 @@
-/** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. change-executor.ts does the rest. */
+/**
+ * `quorate cluster replace`, `resize` and `remove`: parse the requested membership change, and print the commands to
+ * run on new machines. change-executor.ts runs the steps.
+ */
 import { isIP } from "node:net";
 import {
   backupFlags,
@@ -105,7 +108,10 @@ Flags:
 ${optionsText(RESIZE_OPTIONS)}
 ${EXIT_CODES}`;
 
-/** Both resolve with the exit code, and reject with {@link UsageError} or {@link CommandFailure}. */
+/**
+ * Like the other commands in this file, resolves with the exit code, and rejects with {@link UsageError} or
+ * {@link CommandFailure}.
+ */
 export async function replaceCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
   if (values.help === true) return help(REPLACE_HELP);
@@ -163,7 +169,8 @@ async function run(
   changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
   const local = localDirectoryOf(values);
-  // A directory that nobody has named may be left from a trial, beside a real member.
+  // Use the local cluster only if it is running or named by --data-dir. Its directory may be left from an experiment,
+  // next to a real member.
   if (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null)) {
     await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
     return 0;
@@ -177,7 +184,8 @@ async function run(
   });
   requireMajority(report);
   const change = changeOf(report);
-  // A member that stays under a peer URL which it does not have would make a change look finished, or be added a second time.
+  // A member whose listed peer URL differs from the one it advertises would make the change appear complete, or would
+  // be added a second time.
   const [moved] = peerUrlFindings(report.members).filter(({ memberId }) => {
     const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
     const urls = change.toRemove.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];
@@ -194,7 +202,10 @@ async function run(
   return 0;
 }
 
-/** Throws {@link CommandFailure} if machines are to come, and this one cannot invite them. */
+/**
+ * Returns the strategy that prints a join token for each new machine. Throws {@link CommandFailure} if this machine
+ * cannot create the tokens.
+ */
 function joinByToken(
   { toAdd: comes, toRemove: goes }: Change,
   { members }: StatusReport,
@@ -206,7 +217,8 @@ function joinByToken(
   const healthyPeerUrls = members
     .filter(({ isLearner, kind }) => !isLearner && kind === "reported")
     .flatMap(({ peerUrls }) => peerUrls);
-  // Each finishes its own replacement, also if this command is not there any more.
+  // Each token names an unreachable member to replace, so that the joining member completes the replacement even if
+  // this command has exited.
   const down = members.filter(({ id, kind }) => goes.includes(id) && kind !== "reported");
   const lines = missing.map((peerUrl, i) => {
     const { host, port } = parseUrl(peerUrl);
@@ -232,7 +244,10 @@ function joinByToken(
   return { usesJoinTokens: true, expect: () => lines.forEach(printLine) };
 }
 
-/** `before`: the members before the change, of which one may give its name and client URLs to its successor. */
+/**
+ * Returns the strategy that prints etcd-style flags for each new member. `before` is the cluster before the change: a
+ * replacement inherits the name and client URL of the old member.
+ */
 function joinByFlags(before: StatusReport): JoinStrategy {
   const start = (peerUrl: string, { members }: StatusReport): void => {
     const { host, port } = parseUrl(peerUrl);
@@ -245,7 +260,7 @@ function joinByFlags(before: StatusReport): JoinStrategy {
     const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
     const clientUrl =
       predecessor?.clientUrls[0] ?? peerUrl.replace(/^[a-z]+/, isTls ? "https" : "http").replace(/\d+$/, `${port - 1}`);
-    // Members listen at addresses, not at names.
+    // A listen URL needs an IP address, not a host name.
     const listened = (url: string): string => (isIP(hostOf(url)) === 0 ? url.replace(hostOf(url), "0.0.0.0") : url);
     const cluster = members.flatMap((each) =>
       each.peerUrls.map((url) => `${url === peerUrl ? name : each.name || each.id}=${url}`),
@@ -267,7 +282,10 @@ function joinByFlags(before: StatusReport): JoinStrategy {
   return { usesJoinTokens: false, start };
 }
 
-/** Whether the machine of the member at `peerUrl` runs a cluster of its own, and so cannot start another member. */
+/**
+ * True if the machine at `peerUrl` runs a separate one-member cluster (split brain), so it must rejoin instead of
+ * starting a new member.
+ */
 function runsLoneCluster(peerUrl: string, members: StatusReport["members"]): boolean {
   const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   const other = member && clusterAt(member, members);
@@ -280,7 +298,10 @@ function rejoinLine(operand: string, members: StatusReport["members"]): string {
   return `${ownCommand()} cluster rejoin ${shellQuote(operand)}${backups}`;
 }
 
-/** Without them, a cluster stops making backups once all of its members have been replaced. */
+/**
+ * Returns the backup flags for a new member. Without them, a cluster would stop making backups once all of its members
+ * have been replaced.
+ */
 function backupFlagsOf(members: StatusReport["members"]): string {
   return backupFlags(backupSettingsOf(members.map(({ report }) => report)));
 }

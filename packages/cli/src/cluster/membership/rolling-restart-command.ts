@@ -1,11 +1,13 @@
 /**
- * `quorate cluster roll`: restarts or upgrades all members, one after the other, by a command of the operator's:
+ * `quorate cluster roll`: a rolling restart or rolling upgrade. It runs a shell command from the operator for one
+ * member at a time:
  *
- *   all is well? ─▶ plan, asks ─▶ snapshot ─▶ ┌ a follower: the command ─▶ until all is well again ┐ ─▶ the leader, likewise
- *                                             └──────────────── the next one ◀────────────────────┘
+ *   healthy? ─▶ plan, confirm ─▶ snapshot ─▶ ┌ run the command for a follower ─▶ wait until healthy ┐ ─▶ the same for the leader
+ *                                            └─────────────────── next follower ◀───────────────────┘
  *
- * Members that are down come first: that costs nothing, and so the command that goes back can follow an upgrade that failed. If one
- * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
+ * Members that are down go first: that costs no availability, and lets a rollback follow a failed upgrade. If a member
+ * does not come back, no further member is restarted, and --undo is run for those that were. A second run starts from
+ * the beginning.
  */
 import { spawn } from "node:child_process";
 import { type FindingKind, hasMajority, isObserverMember, leaderOf, nameOf, quorumText } from "@quorate/health";
@@ -61,9 +63,12 @@ Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not h
 `;
 
 const POLL_INTERVAL_MS = 1_000;
-/** A member may fail a moment after its start. */
+/** The number of consecutive healthy polls after a restart, because a member may crash shortly after it starts. */
 const HEALTHY_POLLS_REQUIRED = 3;
-/** These make a restart less safe. Others, such as certificates, memory or backups, do not, and a restart may be what mends them. */
+/**
+ * The findings that make a restart unsafe. Other findings, such as those about certificates, memory or backups, do not,
+ * and a restart may even fix them.
+ */
 const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "alarm",
   "behind",
@@ -107,7 +112,8 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
     throw new CommandFailure("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
   }
 
-  // The member at the given address is down in its turn, and perhaps for longer.
+  // Add the advertised endpoints, because the member at the given endpoint is down during its own restart, and perhaps
+  // for longer.
   const advertised = report.members
     .flatMap(({ clientUrls }) => clientUrls.slice(0, 1))
     .map((url) => parseAddress(url, false));
@@ -131,16 +137,19 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
 interface Rolling {
   readonly connection: ConnectionOptions;
   readonly waitMs: number;
-  /** The learners that have said at the beginning that they are observers. They may be down at any time. */
+  /** The learners that reported being observers when the roll began. They may be down at any time. */
   readonly observers: readonly MemberStatus[];
 }
 
-/** Observers are not restarted, also if they are learners. */
+/** Returns the members to restart. Observers are excluded, even those that are listed as learners. */
 function rolledIn({ members }: StatusReport): MemberStatus[] {
   return members.filter((member) => !isObserverMember(member));
 }
 
-/** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
+/**
+ * Restarts the members in turn. Resolves with the failure that stopped the roll, or with null. Each member is added to
+ * `touched` before its command runs; `touched` is null during a rollback.
+ */
 async function roll(
   members: readonly MemberStatus[],
   template: string,
@@ -148,10 +157,10 @@ async function roll(
   touched: MemberStatus[] | null,
 ): Promise<CommandFailure | null> {
   let left = members;
-  // Time has passed since the plan, and who leads or is down may have changed.
+  // Fetch the status again: the leader and the unreachable members may have changed since the plan was printed.
   for (let seen = await fetchStatus(connection); left.length > 0; ) {
     const [member, ...rest] = rollOrder(left, seen.report) as [MemberStatus, ...MemberStatus[]];
-    // If nobody answers, only the member that has failed is touched again.
+    // If no endpoint responds, a rollback runs only for the member whose restart has failed.
     const isDown =
       seen.report === null
         ? touched === null && left === members
@@ -186,8 +195,9 @@ async function roll(
 }
 
 /**
- * Runs the command, and resolves with null when the member has gone down: then the connection of `probe` has broken. A command may be
- * wrong, or return long before it has had its effect. Otherwise resolves with the beginning of a sentence.
+ * Runs the command, and resolves with null once the member has gone down, which shows as a broken connection of
+ * `probe`. This check is needed because a command may be wrong, or may exit long before it takes effect. On failure,
+ * resolves with the start of an error message.
  */
 async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
   const isSameProcess = async (): Promise<boolean> =>
@@ -203,7 +213,7 @@ async function restart(command: string, probe: Endpoint | null, waitMs: number):
   return null;
 }
 
-/** Lines for a member that is down after its command; none if it answers. */
+/** Returns advice for a member that is still down after its restart command; empty if the member responds. */
 function adviceOn(member: MemberStatus, { report }: CollectedStatus): string[] {
   if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
   return [
@@ -216,7 +226,10 @@ function answeringAt({ id }: MemberStatus, { report }: CollectedStatus): string 
   return report?.members.find((each) => each.id === id)?.endpoint;
 }
 
-/** Those that are down first, and the leader last, because each change of leader stops writes for a moment. */
+/**
+ * Orders the members for restart: unreachable ones first, and the leader last, because each leader change briefly
+ * blocks writes.
+ */
 export function rollOrder<Member extends Pick<MemberStatus, "id">>(
   members: readonly Member[],
   report: StatusReport | null,
@@ -228,7 +241,7 @@ export function rollOrder<Member extends Pick<MemberStatus, "id">>(
   return [...members].sort((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** The member's values are words of their own, whatever is in them. */
+/** Substitutes {host}, {name} and {id} in the template. Each value is shell-quoted, so it stays a single word. */
 export function commandFor(template: string, member: Pick<MemberStatus, "id" | "name" | "peerUrls">): string {
   const values: Readonly<Record<string, string>> = {
     host: hostOf(member.peerUrls[0]!),
@@ -242,7 +255,10 @@ function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<Col
   return collectStatus({ addresses, credentials, ...STATUS_TIMEOUTS });
 }
 
-/** The titles of the findings that forbid a restart. Members that are `excused` may be down, since their turn is yet to come. */
+/**
+ * Returns the titles of the findings that block a restart. Members in `excused` may be down, because they are observers
+ * or not restarted yet.
+ */
 function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): string[] {
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
@@ -255,7 +271,7 @@ function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): st
     .map(({ title }) => title);
 }
 
-/** Resolves as soon as all is well, or when the time is over, with the last look. */
+/** Polls until the cluster is healthy or `waitMs` has passed, and resolves with the last status. */
 async function untilHealthy(
   connection: ConnectionOptions,
   excused: readonly MemberStatus[],
@@ -274,7 +290,7 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
   const memberStates = memberStatesIn(report);
   const order = rollOrder(rolledIn(report), report);
   const steps = order.map((member, i) => {
-    // Those before it are back by then.
+    // The members that come earlier in the order are up again when this one restarts.
     const during = memberStates.map((memberState) => {
       const at = order.findIndex(({ id }) => id === memberState.id);
       return { ...memberState, isReachable: at < i || (at > i && memberState.isReachable) };
@@ -302,7 +318,7 @@ function saveSnapshot(
     (name) => textOf(values, name) !== undefined,
   );
   const environment = { ...process.env };
-  // A variable beside its flag would be refused.
+  // `quorate ctl` rejects a flag whose environment variable is also set.
   for (const name of ["endpoints", ...given]) delete environment[`ETCDCTL_${name.toUpperCase()}`];
   const flags = given.map((name) => `--${name}=${textOf(values, name)}`);
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");

@@ -1,4 +1,6 @@
-/** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
+/**
+ * Locates the backup for `quorate cluster restore`, given a path, an s3:// URL, or a name from `quorate backup list`.
+ */
 import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import {
@@ -15,28 +17,31 @@ import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { shellQuote } from "../suggested-commands.ts";
 
 export interface BackupSearch {
-  /** What --from says; undefined without it. */
+  /** The value of --from, if given. */
   readonly from: string | undefined;
-  /** Those of the members on this machine, which have noted where they back up to. */
+  /** The data directories of the members on this machine. Each records its member's backup destination. */
   readonly dataDirectories: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
-  /** A free path for a download, on a disk that has room. */
+  /** Returns an unused path for a download, on a volume with free space. */
   downloadPath(): string;
 }
 
 export interface FoundBackup {
-  /** A file or a data directory on this machine. */
+  /** The path of a snapshot file or a data directory on this machine. */
   readonly path: string;
-  /** Where it has come from, for people. */
+  /** The original path or URL, for messages. */
   readonly origin: string;
-  /** The Unix time that its name tells; null if it tells none. */
+  /** The Unix time in the backup's name, in milliseconds; null if the name contains none. */
   readonly timeMs: number | null;
 }
 
-/** Rejects with an Error for people. A path that does not exist is passed on, for whoever reads it to say so. */
+/**
+ * Rejects with a user-facing Error. A path that does not exist is returned unchanged, so that the code that opens it
+ * reports the error.
+ */
 export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
   const { from, dataDirectories, environment } = search;
-  // A name stays a name, and a path that needs no expanding is shown as it was typed.
+  // A backup name is not resolved as a path, and a path that needs no expansion is shown as the user typed it.
   const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
   const given = source === resolve(typed) ? typed : source;
   const name = given.slice(given.lastIndexOf("/") + 1);
@@ -104,7 +109,10 @@ async function fetched(text: string, name: string, search: BackupSearch): Promis
   return { path, origin, timeMs };
 }
 
-/** A folder of backups would otherwise be refused as a data directory that lacks its member. */
+/**
+ * Rejects a directory of backups with a specific message. It would otherwise be reported as a data directory without
+ * `member/`.
+ */
 async function rejectBackupDirectory(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;
   const backups = await (await openDestination(resolve(path))).list().catch(() => []);
@@ -113,8 +121,8 @@ async function rejectBackupDirectory(path: string): Promise<void> {
 }
 
 /**
- * Sentences that warn of a backup which another cluster with the same id may have written; none if a member here has a record of it.
- * `origin`: as in {@link FoundBackup}. Never rejects.
+ * Returns warnings if another cluster with the same ID (a clone) may have written the backup; none if a member on this
+ * machine has a record of writing it. `origin` is as in {@link FoundBackup}. Never rejects.
  */
 export async function provenanceWarnings(
   origin: string,

@@ -1,4 +1,7 @@
-/** `quorate cluster restore`: goes back to a backup, unless that would leave two clusters that know nothing of each other. */
+/**
+ * `quorate cluster restore`: restores a cluster from a backup, unless that would leave two independent clusters (split
+ * brain).
+ */
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Copy } from "@quorate/server/recovery";
@@ -18,7 +21,8 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   await rejectSecondRecovery(site, old);
   const running = old === null ? [] : await site.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
-  // Without data this machine cannot tell the others that they are replaced.
+  // Without a cached member list this machine cannot fence the old members, so check whether any of them still connects
+  // to it.
   const caller = old === null && context.local === null ? await site.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
     throw new CommandFailure(
@@ -35,7 +39,7 @@ export async function restore(context: RecoveryContext, [given]: readonly string
 }
 
 async function readBackup({ site, values, local }: RecoveryContext, given: string): Promise<Copy> {
-  // Only here: completing a command in a shell loads this file.
+  // Imported lazily, because shell completion imports this file.
   const { provenanceWarnings, findBackup } = await import("./backup-lookup.ts");
   const search = {
     from: textOf(values, "from"),
@@ -48,13 +52,17 @@ async function readBackup({ site, values, local }: RecoveryContext, given: strin
     throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
-  // A backup of an earlier release has no settings, but its name shows that members made it, most likely where it is now.
+  // A backup from an earlier release contains no backup settings. Its name shows that it was a scheduled backup, so its
+  // current location is most likely the destination.
   const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
   const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
-/** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
+/**
+ * Returns the data of any other readable member of a local cluster. That data shows which revisions clients may have
+ * seen.
+ */
 async function otherLocalCopy({ site, local }: RecoveryContext): Promise<Copy | null> {
   for (const { dataDirectory } of local?.members.values() ?? []) {
     if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;

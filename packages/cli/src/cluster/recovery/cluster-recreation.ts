@@ -1,4 +1,7 @@
-/** What a rescue and a restore have in common: who belongs to the new cluster, the plan that is shown, and the wait until it serves. */
+/**
+ * Re-creates a cluster from one copy of the data, for both rescue and restore: chooses the new members, prints the
+ * plan, and waits until the new cluster serves.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/health";
@@ -16,7 +19,10 @@ import { memberName, NO_REPORT_ADVICE } from "./source-selection.ts";
 const SERVING_WITHIN_MS = 10 * 60_000;
 const POLL_INTERVAL_MS = 200;
 
-/** Two successors of one cluster would know nothing of each other. Rejects with {@link CommandFailure} if one runs. */
+/**
+ * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere. A second
+ * recovery would cause a split brain.
+ */
 export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | null): Promise<void> {
   const url = old === null ? null : await site.replacementClusterOf(old);
   if (url === null) return;
@@ -26,7 +32,10 @@ export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | n
   );
 }
 
-/** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link CommandFailure}. */
+/**
+ * Plans the new cluster. `read` are the other copies of the old cluster, whose revisions clients may have seen. Throws
+ * {@link CommandFailure}.
+ */
 export function planRecreation(
   { site, local, isRunning, roster: cachedMembers }: RecoveryContext,
   given: Pick<NewClusterPlan, "by" | "copy" | "old">,
@@ -34,18 +43,19 @@ export function planRecreation(
   read: readonly Copy[],
 ): NewClusterPlan {
   const { copy } = given;
-  // A learner with --observer refuses a vote, for which the new cluster would wait for ever. It follows that cluster by itself.
+  // A learner with --observer rejects promotion, so the new cluster would wait for it forever. Leave it out: it follows
+  // the new cluster automatically.
   const isObserver = ({ id }: Member): boolean =>
     running.some(({ member, report }) => member.id === id && report?.isObserver === true);
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
-  // A newer copy may know that the member here was removed.
+  // The member list of a newer copy may lack this machine's member, if that member was removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && site.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
-  // Only a member that tells the end of its log knows what a successor is.
+  // Only releases that report their last log entry can switch to a recovered cluster while running.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
     throw new CommandFailure(
@@ -54,7 +64,8 @@ export function planRecreation(
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
-    // By its old id a member finds its place in the new cluster, also if this command ends before its directory is ready.
+    // The old ID lets a member find its slot in the new cluster, even if this command exits before the member's
+    // directory is prepared.
     .map(([url, member]) => ({
       id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
       peerUrls: [url],
@@ -68,7 +79,10 @@ export function planRecreation(
   return { ...given, backups, old, own, others: read, along, revision };
 }
 
-/** Shows the plan and asks. `finalCheck` may call it off by rejecting, when everything is ready. */
+/**
+ * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs when everything is staged, and
+ * may abort by rejecting.
+ */
 export async function recreateCluster(
   context: RecoveryContext,
   recreation: NewClusterPlan,
@@ -106,7 +120,7 @@ export async function recreateCluster(
   }
   if (!(await confirmPlan(values))) return;
 
-  // The old cluster may have gone on writing while the operator was reading the plan.
+  // The old cluster may have accepted more writes while the operator was reading the plan.
   const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
@@ -150,13 +164,13 @@ export async function recreateCluster(
   printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
 }
 
-/** Has `cluster up` start the members that do not run. Rejects with {@link CommandFailure}. */
+/** Makes `cluster up` start the members that are not running. Rejects with {@link CommandFailure}. */
 async function startAll(control: ControlClient): Promise<void> {
   const failed = (await control.restartMembers(await control.exitedMembers())).find(({ isDone }) => !isDone);
   if (failed !== undefined) throw new CommandFailure(`the new cluster was begun, but ${failed.name} ${failed.text}`);
 }
 
-/** Under sudo the files may belong to another user than the one who will start the member. */
+/** Prints who owns the new files. Under sudo that may not be the user who will start the member. */
 function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext): void {
   if (owner === null || cachedMembers !== null) return;
   const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;

@@ -1,4 +1,7 @@
-/** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of each other, of intact copies and of backups. */
+/**
+ * Salvages corrupt data directories for `quorate cluster rescue`, filling the gaps from other corrupt directories,
+ * intact copies and backups.
+ */
 import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { byTime, openDestination, savedDestination } from "@quorate/server/backups";
@@ -14,14 +17,18 @@ import { findBackup } from "./backup-lookup.ts";
 import { type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
 
-/** A backup may be corrupt too, or of another cluster with the same id. */
+/** Several backups are tried, because a backup may also be corrupt, or come from another cluster with the same ID. */
 const BACKUPS_TRIED_MAX = 3;
-/** Files of another release or of another member. The attempt to open them says what is wrong, and what to do. */
+/**
+ * The error kinds for files of another release or another member. Opening the directory later reports these errors with
+ * advice.
+ */
 const ERROR_KINDS_REPORTED_ON_OPEN: readonly unknown[] = ["StorageVersion", "WalVersion", "DataDirectory"];
 
 /**
- * Verifies the directory at `path`, or else the one here. Null if its member runs, if nothing is found, or if only the attempt to open it
- * can tell more. Rejects with {@link CommandFailure} if it cannot be verified for a reason that says nothing about its data, such as permissions.
+ * Checks the data directory at `path`, or this machine's, for corruption. Resolves with null if its member is running,
+ * if no corruption is found, or if only opening it can reveal more. Rejects with {@link CommandFailure} if the check
+ * fails for a reason unrelated to the data, such as permissions.
  */
 export async function corruptDirectoryAt({ site }: RecoveryContext, path?: string): Promise<CorruptDirectory | null> {
   const directory = path ?? site.config.dataDirectory;
@@ -47,9 +54,10 @@ export async function corruptDirectoryAt({ site }: RecoveryContext, path?: strin
 }
 
 /**
- * Salvages the directories, and says how it went. `unreadPaths` are the copies that were named and could not be read.
- * `leftOut` are those of `salvaged` that have lost something, while another member's copy is as new and has lost less. Rejects with
- * {@link CommandFailure} if a snapshot among `intact` is of another history, and as {@link throwUnlessAboutCopy} does.
+ * Salvages the directories, and prints a report for each. `unreadPaths` are the named copies that could not be read.
+ * `leftOut` are the salvaged copies that have lost data while another member's copy is as new and has lost less.
+ * Rejects with {@link CommandFailure} if a snapshot in `intact` has a different history, and as
+ * {@link throwUnlessAboutCopy} does.
  */
 export async function salvageAndReport(
   context: RecoveryContext,
@@ -60,9 +68,10 @@ export async function salvageAndReport(
   const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
   const allDonors = await donorsAmong(context, corrupt, unreadPaths);
   const results = new Map<CorruptDirectory, SalvagedCopy>();
-  /** How many snapshots each salvage has had. */
+  /** The number of snapshots that were available to the last salvage of each directory. */
   const sourceCounts = new Map<CorruptDirectory, number>();
-  // A complete salvage, or a backup that one directory knows of, may have what an earlier salvage has lacked.
+  // Repeat an incomplete salvage when there are new sources: another directory's complete salvage or backup may have
+  // the missing data.
   const isDue = (directory: CorruptDirectory): boolean =>
     !sourceCounts.has(directory) ||
     (results.get(directory)?.loss !== null && sourceCounts.get(directory)! < names.size);
@@ -88,7 +97,7 @@ export async function salvageAndReport(
   return { salvaged, leftOut };
 }
 
-/** The files from which salvages may take records, by their directories. */
+/** Returns the donor files from which a salvage may take records, keyed by data directory. */
 async function donorsAmong(
   { site }: RecoveryContext,
   corrupt: readonly CorruptDirectory[],
@@ -106,13 +115,16 @@ async function donorsAmong(
   return donors;
 }
 
-/** A corrupt directory whose salvage has the other directories as donors. */
+/** A salvage of one corrupt directory, with the other directories as donors. */
 interface Attempt {
   readonly path: string;
   readonly salvage: (backupPaths: readonly string[]) => SalvagedCopy;
 }
 
-/** Null, and a line that says why, if the salvage fails. `names` has the paths of the snapshots to use. */
+/**
+ * Runs the salvage. If it fails, prints the reason and returns null. The keys of `names` are the paths of the snapshots
+ * to use.
+ */
 function salvageOrWarn(
   { path, salvage }: Attempt,
   names: ReadonlyMap<string, string>,
@@ -136,7 +148,10 @@ function salvageOrWarn(
   );
 }
 
-/** With the newest backup that fits, from where the member has made its backups. Adds that to `names`. Null if there is none. */
+/**
+ * Repeats the salvage with the newest usable backup from the member's backup destination, and adds that backup to
+ * `names`. Resolves with null if there is none.
+ */
 async function salvageWithBackup(
   { site }: RecoveryContext,
   { path: directory, salvage }: Attempt,

@@ -1,6 +1,7 @@
 /**
- * `quorate cluster merge`: lists the acknowledged writes that a data directory holds and the cluster lacks, and applies them. This file
- * finds the copy and the cluster, and ends the finding; merge-lost-writes.ts compares and applies.
+ * `quorate cluster merge`: lists the acknowledged writes that a data directory holds and the cluster lacks, and applies
+ * them. This file locates the copy and the cluster, and clears the finding afterwards; merge-lost-writes.ts compares
+ * and applies.
  */
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
@@ -77,11 +78,11 @@ Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 inva
 const RPC_TIMEOUT_MS = 10_000;
 const RELEASE = "its member moves its files to aside/, and rejoins as a new member";
 
-/** The cluster that gets the writes. */
+/** The cluster to which the writes are applied. */
 interface Target {
   readonly connection: ConnectionOptions;
   readonly report: StatusReport;
-  /** The superseded members that hold unmerged writes, the one with the most up-to-date WAL first. */
+  /** The superseded members that hold unmerged writes, ordered by most up-to-date WAL first. */
   readonly records: readonly UnmergedWrites[];
 }
 
@@ -116,14 +117,17 @@ async function targetOf(connection: ConnectionOptions): Promise<Target> {
   return { connection, report, records: records.sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry)) };
 }
 
-/** Where the cluster knows of unmerged writes, as advice; null if it knows of none. */
+/** Returns advice on which machine holds unmerged writes, or null if the cluster knows of none. */
 function locationAdvice({ records, report }: Target): string | null {
   const holder = records[0]?.peerUrl ?? divergedIn(report).map(nameOf)[0];
   if (holder === undefined) return null;
   return `run this on the machine of ${holder}, or name that member's data directory, which is in aside/ if it has rejoined`;
 }
 
-/** Ends a run that has found nothing to work on. Throws {@link CommandFailure} unless all members report that nothing is unmerged. */
+/**
+ * Finishes a run that found no data to merge. Throws {@link CommandFailure} unless all members report that nothing is
+ * unmerged.
+ */
 function finishWithoutWork(target: Target, why: string): void {
   const advice = locationAdvice(target);
   if (advice !== null) throw new CommandFailure(`${why}: ${advice}`);
@@ -153,7 +157,7 @@ async function dismissAll(target: Target, values: OptionValues): Promise<void> {
 }
 
 async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
-  // These flags are for the client port here, and nothing is asked at a peer port.
+  // In this command the TLS flags are for the client port, so they must not be used as peer credentials.
   const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined });
   try {
     const { site, roster: cachedMembers, isRunning } = context;
@@ -226,7 +230,10 @@ async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, 
   printLine(`Done: ${applied}.`);
 }
 
-/** At each member, because any may have copied the record since the report. One that had none may be of an earlier release. */
+/**
+ * Clears the record of unmerged writes on every member, because any member may have copied it since the status report.
+ * Errors are ignored for a member that had no record, which may run an earlier release.
+ */
 async function dismiss(
   { report, connection }: Target,
   { clusterId, peerUrl, leftAtMs = 0 }: UnmergedWrites,
@@ -250,7 +257,10 @@ async function dismiss(
   }
 }
 
-/** A client of one voter, so that the snapshot is as new as the read before it. The caller closes it. */
+/**
+ * Returns a client pinned to one voter, so that its snapshot is at least as new as the preceding read. The caller must
+ * close it.
+ */
 async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const [{ Cluster, readEndpoints }, { machineWorld }] = await Promise.all([
     import("@quorate/client/cluster"),

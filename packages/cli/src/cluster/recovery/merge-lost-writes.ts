@@ -1,9 +1,9 @@
 /**
- * The steps of `quorate cluster merge` for one copy:
+ * Applies the writes that one copy of the data holds and the cluster lacks, for `quorate cluster merge`:
  *
- *   save the cluster's snapshot ─▶ find the fork ─▶ compare ─▶ list ─▶ ask ─▶ apply each change if its key is still as it was
+ *   save the cluster's snapshot ─▶ find the fork ─▶ compare ─▶ list ─▶ confirm ─▶ apply each change if its key is unmodified
  *
- * It may be interrupted and run again, because a change that the cluster has is no difference.
+ * The merge is idempotent: a change that is already applied no longer shows up as a difference.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { type Cluster, methods } from "@quorate/client/cluster";
@@ -23,15 +23,15 @@ import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } f
 export interface MergeOptions extends Choices {
   readonly copy: Copy;
   readonly cluster: Cluster;
-  /** Where the cluster's snapshot is saved. The caller removes it. */
+  /** The temporary path for the cluster's snapshot. The caller removes the file. */
   readonly scratchPath: string;
-  /** Present if the cluster was rescued from the copy's. */
+  /** Present if the cluster was created by a rescue of the copy's cluster. */
   readonly rescue: RescueRevisions | undefined;
-  /** The copy has the cluster's id, so their histories may be compared. */
+  /** True if the copy has the cluster's ID, so that their histories can be compared. */
   readonly isSameCluster: boolean;
-  /** The last common revision, as the operator says. */
+  /** The last common revision according to the operator (--after-revision). */
   readonly afterRevision: number | undefined;
-  /** Is called when the plan has been shown. False: nothing is applied. */
+  /** Called after the plan has been printed. If it resolves with false, nothing is applied. */
   readonly confirmPlan: () => Promise<boolean>;
 }
 
@@ -49,11 +49,14 @@ const REASONS: Readonly<Record<Reason, string>> = {
 
 export interface MergeResult {
   readonly appliedCount: number;
-  /** For each kind of difference that is left, a clause with what the operator can do. Keys with leases do not count. */
+  /**
+   * One clause for each kind of remaining difference, with what the operator can do about it. Keys with leases are not
+   * counted.
+   */
   readonly left: readonly string[];
 }
 
-/** Resolves with null if it is not to be done. Rejects with an Error for people. */
+/** Resolves with null if the plan is not confirmed (--dry-run). Rejects with a user-facing Error. */
 export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
   const { copy, cluster, scratchPath, rescue } = options;
   const history = new HistoryReader(cluster, rangeOfPrefix(NO_BYTES));
@@ -109,7 +112,7 @@ function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | nu
   printLine(`Of ${counted(count, "change")} of keys, ${chosenCount} will be applied.`);
 }
 
-/** A value that is not applied is shown whole, so that the operator can put it by hand. */
+/** Formats one change. A value that is not applied is printed in full, so that the operator can put it by hand. */
 function lineOf({ change, key, value }: Change, reason: Reason | null, isApplied: boolean): string {
   const shown = change === "put" ? `  ${isApplied ? valuePreview(value) : displayText(value)}` : "";
   const remark = reason === null ? "" : `  (${isApplied ? "applied as the flags say" : REASONS[reason]})`;
@@ -123,7 +126,10 @@ function authText(difference: AuthDifference): string {
   return `${kind} ${displayText(name)}: ${what === "copy" || what === "cluster" ? `only in the ${what}` : `different ${what}`}`;
 }
 
-/** A transaction cannot tell a key that never existed from one that was created and deleted, so deletions are read this often. */
+/**
+ * How often the cluster's deletions are read. A transaction cannot distinguish a key that never existed from one that
+ * was created and deleted.
+ */
 const DELETIONS_EVERY_MS = 1000;
 
 async function apply(
@@ -158,7 +164,10 @@ async function apply(
   return { appliedCount, reasons };
 }
 
-/** Resolves with null if the change is applied. Rejects with StoreError. */
+/**
+ * Applies one change with a compare-and-swap. Resolves with null on success, or with the reason for skipping it.
+ * Rejects with StoreError.
+ */
 async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | null> {
   const { change, key, value, lease, clusterRevision: modRevision } = planned;
   try {

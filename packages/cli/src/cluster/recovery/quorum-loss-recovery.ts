@@ -1,8 +1,9 @@
 /**
- * `quorate cluster rescue`: goes on with the best copy that is left, unless the cluster could go on as it is.
+ * `quorate cluster rescue`: recovers from quorum loss with the best surviving copy of the data, unless the cluster can
+ * still work without a rescue.
  *
- *   it has a leader? ─▶ read the copies, salvage corrupt ones ─▶ it has a successor, or could have a majority?
- *     ─▶ a member that runs has more? ─▶ cluster-recreation.ts
+ *   is there a leader? ─▶ read the copies, salvage corrupt ones ─▶ already recovered, or is a quorum still possible?
+ *     ─▶ does a running member have newer data? ─▶ cluster-recreation.ts
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
@@ -22,11 +23,11 @@ import {
   rejectIfNewerMemberRuns,
 } from "./source-selection.ts";
 
-/** Members that have lost their majority know it after an election timeout. */
+/** Members notice that they have lost the quorum only after an election timeout. */
 const LEADERLESS_WITHIN_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
 
-/** `paths`: copies beside the data here. Rejects with {@link CommandFailure}. */
+/** `paths` are further copies of the data, in addition to this machine's. Rejects with {@link CommandFailure}. */
 export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
   const { site } = context;
   if (context.roster !== null && (await hasLeaderStill(context, context.roster))) return;
@@ -42,10 +43,10 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
       `there is no data to recover from: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
-  // Those that are left out are ranked too, so that no copy of another cluster takes their place.
+  // Excluded copies are ranked too, so that a copy from another cluster is still detected and cannot be chosen instead.
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
-  // The newest list of members, with the id of the one here.
+  // The newest member list, combined with the ID of this machine's member.
   const listed = order.find(({ roster: cachedMembers }) => cachedMembers !== null)?.roster ?? context.roster;
   const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? context.roster)?.memberId ?? 0n };
   await rejectSecondRecovery(site, old);
@@ -55,7 +56,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     );
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
-  // A member with an intact log gets a database from any other that has a whole one.
+  // A member with an intact WAL can fetch the database from any other member that has an intact one.
   const canStart = (running: readonly Sighting[]): boolean =>
     own !== null &&
     context.local === null &&
@@ -105,12 +106,13 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const newer = newerObserverText(running, best);
   if (newer !== null) printLine(newer);
   await recreateCluster(context, recreation, async () => {
-    // The operator may have thought about it for long.
+    // Check again, because the operator may have taken a long time to confirm.
     const now = old === null ? [] : await site.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     rejectIfNewerMemberRuns(now, best);
-    // Before the new cluster is in place, so that no crash leaves one whose password nobody has seen.
+    // Print the password before the new cluster is installed, so that a crash cannot leave a cluster with an unknown
+    // root password.
     if (chosen?.rootPassword) {
       printLine(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
       printLine(
@@ -121,19 +123,22 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
 }
 
 interface Copies {
-  /** That of the directory here; null if there is none. */
+  /** The copy from this machine's data directory; null if there is none. */
   readonly own: Copy | null;
   readonly copies: Copy[];
-  /** All that are made of corrupt directories. */
+  /** The copies that were salvaged from corrupt directories. */
   readonly salvaged: SalvagedCopy[];
-  /** Salvages that have lost something, while another member's copy is as new and has lost less. */
+  /**
+   * Salvaged copies that are excluded because they have lost data, while another member's copy is as new and has lost
+   * less.
+   */
   readonly leftOut: readonly Copy[];
 }
 
-/** Rejects with {@link CommandFailure}. */
+/** Reads all copies, and salvages the corrupt ones. Rejects with {@link CommandFailure}. */
 async function readCopies(context: RecoveryContext, otherPaths: readonly string[]): Promise<Copies> {
   const { site } = context;
-  // Only here: completing a command in a shell loads this file.
+  // Imported lazily, because shell completion imports this file.
   const { corruptDirectoryAt, salvageAndReport } = await import("./corruption-salvage.ts");
   const intact: Copy[] = [];
   const corrupt: CorruptDirectory[] = [];
@@ -158,8 +163,9 @@ function hasIntactDatabase({ report }: Sighting): boolean {
 }
 
 /**
- * Says so if the cluster works. Rejects with {@link CommandFailure} if it could: enough members run, or would with the one here, if that
- * `canStart`.
+ * If the cluster has a leader and a quorum, prints that and resolves with true. Rejects with {@link CommandFailure} if
+ * it could work without a rescue: a quorum is running, or would be with this machine's member, provided that `canStart`
+ * returns true.
  */
 async function hasLeaderStill(
   { site }: RecoveryContext,
@@ -201,7 +207,10 @@ async function hasLeaderStill(
   }
 }
 
-/** Throws {@link CommandFailure} if most members of a local cluster have whole data in their own directories: they are only stopped. */
+/**
+ * Throws {@link CommandFailure} if a quorum of a local cluster's members have intact data directories, and so only need
+ * to be started.
+ */
 function rejectIfStartable(
   local: NonNullable<RecoveryContext["local"]>,
   { members }: Roster,

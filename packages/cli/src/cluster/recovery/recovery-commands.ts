@@ -64,7 +64,9 @@ const RESTORE_HELP = `Usage:
     "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
 ${restOf(RESTORE_OPTIONS)}`;
 
-/** Both resolve with the exit code, and reject with {@link UsageError} or Refusal. */
+/**
+ * Like `restoreCommand`, resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}.
+ */
 export function rescueCommand(args: readonly string[]): Promise<number> {
   return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
 }
@@ -91,7 +93,8 @@ async function run(
   }
   const work = workFor(names);
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
-  // What was offered to a running member is taken back, so that it does not happen later, when nobody expects it.
+  // On a signal, withdraw the staged recovery from the running member, so that it cannot take effect unexpectedly
+  // later.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
       context.site.close();

@@ -1,4 +1,4 @@
-/** Finds the member in whose data directory `quorate cluster rescue` and `restore` work, and reads its files. */
+/** Locates the member in whose data directory `quorate cluster rescue` and `restore` work, and reads its files. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
@@ -11,18 +11,18 @@ import { type ControlClient, connectToSupervisor } from "../local/control-api.ts
 import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 
-/** Where a command works. */
+/** The member on this machine that a recovery command operates on. */
 export interface RecoveryContext {
   readonly site: RecoveryTarget;
   readonly values: OptionValues;
   readonly isRunning: boolean;
-  /** What the member here last wrote down; null if there is none. */
+  /** The cached member list of this machine's member; null if there is none. */
   readonly roster: Roster | null;
-  /** For a cluster of `cluster up`: its folder, and the data directories of all its members by their peer URLs. */
+  /** For a cluster of `cluster up`: its directory, and the data directories of all its members by peer URL. */
   readonly local: {
     readonly directory: string;
     readonly members: ReadonlyMap<string, LocalMember>;
-    /** Null if `cluster up` does not run. */
+    /** Null if `cluster up` is not running. */
     readonly control: ControlClient | null;
   } | null;
 }
@@ -32,9 +32,9 @@ interface LocalMember {
   readonly dataDirectory: string;
 }
 
-/** Close its site after use. Rejects with an Error for people. */
+/** The caller must close the returned recovery target. Rejects with a user-facing Error. */
 export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
-  // Only here: it loads the database, and completing a command in a shell loads this file.
+  // Imported lazily: this module loads the storage engine, and shell completion imports this file.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
   const tls =
@@ -45,7 +45,8 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
-  // The directory of a local cluster that does not run may be left from a trial.
+  // The directory of a local cluster is ambiguous only if that cluster is running; a stopped one may be left from an
+  // experiment.
   if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
@@ -54,7 +55,7 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   let dataDirectory = found;
   let peerUrl = textOf(values, "peer-url");
   if (local !== null) {
-    // One that runs, or else one that has data.
+    // Prefer a running member, then a member that has data.
     const members = [...local.members];
     const runs = await Promise.all(members.map(([, member]) => isRunningIn(member.dataDirectory)));
     const withData = members.find(([, member]) => existsSync(join(member.dataDirectory, "member")));
@@ -75,7 +76,7 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   return { site, values, isRunning, roster: readCachedMemberList(site.config.dataDirectory), local };
 }
 
-/** Throws PlanRefused. */
+/** Returns the local cluster in the directory `given`, or null if there is none. Throws ClusterConfigError. */
 async function localCluster(given: string | undefined): Promise<RecoveryContext["local"]> {
   if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
@@ -86,8 +87,8 @@ async function localCluster(given: string | undefined): Promise<RecoveryContext[
 }
 
 /**
- * Null, and a line that says why, if it cannot be read.
- * Rejects with {@link CommandFailure} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
+ * Reads a copy of the data. If it is unreadable, prints the reason and resolves with null. Rejects with
+ * {@link CommandFailure} if only its WAL is missing, and as {@link throwUnlessAboutCopy} does.
  */
 export function readCopyOrWarn(site: RecoveryTarget, path?: string): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
@@ -106,7 +107,10 @@ export function readCopyOrWarn(site: RecoveryTarget, path?: string): Promise<Cop
   });
 }
 
-/** Throws a bug or a lack of space. Neither is a reason to go on without a copy: the others may be older, and lack acknowledged writes. */
+/**
+ * Rethrows programming errors and out-of-space errors. Neither justifies skipping a copy, because the other copies may
+ * be older and lack acknowledged writes.
+ */
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);
   if (error instanceof TypeError || lacksSpace(error)) throw error;

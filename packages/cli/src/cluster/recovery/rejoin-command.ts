@@ -1,4 +1,7 @@
-/** `quorate cluster rejoin`: ends a split on the machine that runs a cluster of its own. The member's process does the work. */
+/**
+ * `quorate cluster rejoin`: resolves a split brain, on the machine that has formed a separate one-member cluster. The
+ * command only writes a request; the member's process performs the switch.
+ */
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
 import { directoryWithCa, directoryWithData } from "@quorate/server/local-ca";
@@ -48,7 +51,7 @@ Exit codes: 0 the member has left its cluster, or will at its next start; 1 it h
 `;
 
 const POLL_INTERVAL_MS = 100;
-/** A member looks for a request twice a second. */
+/** The member polls for a request twice a second. */
 const TAKEN_WITHIN_MS = 30_000;
 const DONE_WITHIN_MS = 300_000;
 const CAUGHT_UP_WITHIN_MS = 3_600_000;
@@ -68,10 +71,10 @@ export async function rejoinCommand(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** `text`: the join token or the peer URLs; null with --endpoints. */
+/** `text` is the join token or the peer URLs; null if --endpoints is given. */
 async function rejoin(text: string | null, values: OptionValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
-  // Only here: it loads much of the server, and completing a command in a shell loads this file.
+  // Imported lazily: this module loads much of the server, and shell completion imports this file.
   const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/server/recovery");
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
   const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
@@ -86,7 +89,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
       `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
-  // Only the member's process knows whether it has a join secret, and it checks the request again.
+  // Only the member's process knows whether it has a join secret, so it validates the request again.
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
@@ -98,7 +101,10 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   if (await confirmPlan(values)) await switchMember(directory, text);
 }
 
-/** Does the work of `cluster replace` on the other cluster, and switches the member when that cluster awaits it. */
+/**
+ * Runs `cluster replace` against the other cluster, and switches this member over once that cluster has added it as a
+ * learner.
+ */
 async function replaceAndSwitch(
   directory: string,
   own: Roster,
@@ -112,7 +118,8 @@ async function replaceAndSwitch(
   const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
   const memberStates = memberStatesIn(report);
   const memberState = memberStates.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
-  // Otherwise this may be an unrelated cluster, or one whose members have the same URLs on other machines.
+  // Without these checks, the endpoints could name an unrelated cluster, or one whose members use the same URLs on
+  // other machines.
   if (memberState === undefined)
     throw new CommandFailure(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
   if (memberState.isReachable)

@@ -1,10 +1,16 @@
-/** Says for people what is corrupt in a data directory, and what its salvage lacks. Keys and names are quoted, so they stay text. */
+/**
+ * Formats the salvage report: what is corrupt in a data directory, and which data could not be recovered. Keys and
+ * names are quoted, so they cannot inject terminal escapes.
+ */
 
 import { type Corruption, quoted } from "@quorate/platform";
 import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 
-/** Corruptions, and ranges of revisions: a dying disk has thousands. `quorate utl verify` lists all. */
+/**
+ * The most corruptions or revision ranges to list, because a failing disk produces thousands. `quorate utl verify`
+ * lists them all.
+ */
 const LISTED_MAX = 20;
 
 export function corruptionText({ path, offset, detail }: Corruption): string {
@@ -16,8 +22,9 @@ export function revisionsText({ first, last }: { readonly first: number; readonl
 }
 
 /**
- * `names`: how backups are called for people, by the paths that the copy has for them. `betterPath`: the copy that is used instead of this
- * one, whose loss is then not listed, because it is not the rescue's.
+ * Returns the report for one salvaged directory. `names` maps the paths of backups to their display names. `betterPath`
+ * is the copy that is used instead of this one, if any; this copy's losses are then not listed, because they do not
+ * affect the rescue.
  */
 export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>, betterPath?: string): string[] {
   const { path, corruptions, replayedCount, usedBackups, usedDonors, loss } = copy;
@@ -77,7 +84,10 @@ function keyLines({ keys, expiredKeys, uncertainKeys }: Loss): string[] {
   ];
 }
 
-/** One paragraph for all holes: a corrupt dictionary makes thousands. */
+/**
+ * Summarizes all gaps in the history in one paragraph, because a corrupt compression dictionary causes thousands of
+ * them.
+ */
 function holeLines(unnamed: Loss["unnamed"]): string[] {
   if (unnamed.length === 0) return [];
   const ranges: { first: number; last: number }[] = [];

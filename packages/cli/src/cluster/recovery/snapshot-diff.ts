@@ -1,6 +1,7 @@
 /**
- * Compares two snapshot files for `quorate cluster merge`: that of a copy, and that of the running cluster. lifecycle's merge-plan.ts
- * decides on each key. Memory grows with the number of keys that differ, and not with the databases.
+ * Compares two snapshot files for `quorate cluster merge`: the copy's and the running cluster's. merge-plan.ts in
+ * packages/lifecycle decides what to do with each key. Memory use grows with the number of differing keys, not with the
+ * size of the databases.
  */
 import { createHash } from "node:crypto";
 import type { KeyValue } from "@quorate/api/messages";
@@ -34,11 +35,14 @@ export interface Change extends MergeStep {
   readonly clusterRevision: number;
 }
 
-/** Bounds the memory of the digests. */
+/** Bounds the memory used for the per-revision digests. */
 const COMPARED_REVISIONS_MAX = 2_000_000;
 const DIGEST_BYTES = 6;
 
-/** The last revision that both histories have in common; null if that cannot be known. Rejects as `visitSnapshotRecords` does. */
+/**
+ * Returns the last revision that both histories share, or null if it cannot be determined. Rejects as
+ * `visitSnapshotRecords` does.
+ */
 export async function findCommonRevision({ copy, cluster }: Sides<Snapshot>): Promise<number | null> {
   const lastRevision = Math.min(copy.revision, cluster.revision);
   const oldest = lastRevision - COMPARED_REVISIONS_MAX;
@@ -60,12 +64,15 @@ type NumberedVersion = KeyVersion & { readonly position: number };
 
 type Planned = Omit<Change, "key" | "value"> & { readonly position: number | undefined; isDeletedSince: boolean };
 
-/** The changes of the copy that the cluster lacks, in the copy's order. May be iterated more than once. */
+/** The copy's changes that the cluster lacks, in the copy's revision order. May be iterated more than once. */
 export class Changes implements Iterable<Change> {
   readonly #planned = new Map<string, Planned>();
   readonly #rows = new ExternalSorter<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));
 
-  /** Call once, and `close` afterwards. Rejects as `visitSnapshotRecords` does, or with CommandError if a temporary file fails. */
+  /**
+   * Computes the changes. Call it once, and call `close` afterwards. Rejects as `visitSnapshotRecords` does, or with
+   * CommandError if a temporary file fails.
+   */
   async find(snapshots: Sides<Snapshot>, fork: Fork | null): Promise<void> {
     await visitHistories(snapshots, fork, (key, { copy, cluster }) => {
       const step = mergeStepOf(copy, cluster, fork);
@@ -83,7 +90,7 @@ export class Changes implements Iterable<Change> {
     });
   }
 
-  /** The cluster has deleted the key since its snapshot. */
+  /** Records that the cluster has deleted the key since its snapshot was taken. */
   noteDeletion(key: Uint8Array): void {
     const planned = this.#planned.get(nameOf(key));
     if (planned !== undefined) planned.isDeletedSince = true;
@@ -104,13 +111,16 @@ export class Changes implements Iterable<Change> {
 
 const POSITION_BYTES = 6;
 
-/** Visits each key of either snapshot. Its versions are {@link NumberedVersion}s, with digests in place of the values. */
+/**
+ * Calls `visitKey` for each key in either snapshot. The key's versions are {@link NumberedVersion}s, with digests
+ * instead of values.
+ */
 async function visitHistories(
   snapshots: Sides<Snapshot>,
   fork: Fork | null,
   visitKey: (key: Uint8Array, histories: Sides<KeyHistory>) => void,
 ): Promise<void> {
-  // A row's value is the record's position, and then the digest.
+  // A row's value is the record's position in the snapshot, followed by the digest of the record's value.
   const rows = new ExternalSorter<Side>((a, b) => Buffer.compare(a.key, b.key) || Buffer.compare(a.value, b.value));
   try {
     for (const side of ["copy", "cluster"] as const) {
@@ -140,7 +150,7 @@ async function visit({ path }: Snapshot, visitRecord: (record: KeyValue) => void
   await visitSnapshotRecords(path, visitRecord, () => {});
 }
 
-/** A key as a string with one character for each byte. */
+/** Converts a key to a string with one character per byte, for use in a Map. */
 function nameOf(key: Uint8Array): string {
   return Buffer.from(key).toString("latin1");
 }

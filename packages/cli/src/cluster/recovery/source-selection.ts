@@ -1,4 +1,7 @@
-/** Puts into words which copy a rescue goes on with, and what could be missing. lifecycle/src/disaster-recovery/rescue-copy.ts decides. */
+/**
+ * Explains to the user which copy of the data a rescue recovers from, and which writes could be missing. The choice
+ * itself is made in packages/lifecycle.
+ */
 import { nameOf, shortened } from "@quorate/health";
 import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { idText, type Member } from "@quorate/membership";
@@ -6,7 +9,9 @@ import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 
-/** The best first. Throws {@link CommandFailure} for a copy of another cluster than `own`. */
+/**
+ * Returns the copies, best first. Throws {@link CommandFailure} if a copy belongs to a different cluster than `own`.
+ */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   const { order, foreign } = rankCopies(copies, own);
   if (foreign === undefined) return order;
@@ -15,7 +20,10 @@ export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   );
 }
 
-/** Throws {@link CommandFailure} if a member that runs has, or may have, more than `best`. */
+/**
+ * Throws {@link CommandFailure} if a running member has, or may have, newer data than `best`, or still follows a
+ * leader.
+ */
 export function rejectIfNewerMemberRuns(running: readonly Sighting[], best: Copy): void {
   for (const { member, url, report } of running) {
     const name = `${memberName(member)} at ${url}`;
@@ -40,8 +48,9 @@ export const NO_REPORT_ADVICE: string =
   "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /**
- * `seenIds`: the members whose logs are known, from a copy or because they run. Null if all that matter are known, but not `isAllRead`:
- * a salvage has then said what is missing.
+ * Returns a sentence on whether acknowledged writes could be missing. `seenIds` are the members whose logs are known,
+ * from a copy or because they are running. Returns null if enough logs are known but `isAllRead` is false, because the
+ * salvage report has then listed the losses.
  */
 export function missingText(
   { members }: Roster,
@@ -61,8 +70,9 @@ export function missingText(
 }
 
 /**
- * Names the observer that has applied most, if that is more than `best` has; else null. Observers have only committed entries, so it holds
- * acknowledged writes that would be lost. Members know this by what the observer has said, and nobody can ask it.
+ * Returns a warning if an observer has applied more entries than `best` contains; otherwise null. Observers hold only
+ * committed entries, so that observer has acknowledged writes that would be lost. The information comes from the
+ * members' reports, because the observer cannot be queried directly.
  */
 export function newerObserverText(running: readonly Sighting[], best: Copy): string | null {
   const [newest] = running

@@ -1,12 +1,13 @@
 /**
- * The finding of `quorate cluster status` about the built-in CA's certificate that the command itself trusts. Members of earlier releases do
- * not report when their certificates become valid, and on their own machine they answer without TLS, so nothing else would show this.
+ * Checks for `quorate cluster status` that the built-in CA certificate which the command trusts is already valid.
+ * Nothing else would detect this: members of earlier releases do not report when their certificates become valid, and
+ * local connections do not use TLS.
  */
 import { readFileSync } from "node:fs";
 import { type Finding, timeText } from "@quorate/health";
 import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
-/** `caFile`: a path, or PEM; null if the command trusts the machine's CAs. */
+/** `caFile` is a path or PEM text; null if the command uses the system's trust store. */
 export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
   if (caFile === null || !isBuiltInCaFile(caFile)) return [];
   const { X509Certificate } = process.getBuiltinModule("node:crypto");

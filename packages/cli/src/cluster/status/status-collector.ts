@@ -1,12 +1,13 @@
 /**
- * Asks the members of a cluster for their state: first every given endpoint for its status and its list of members, then every
- * member that has not answered yet, at the addresses that it advertises. Calls run at the same time, each with a time limit. An
- * endpoint that does not answer is part of the result, not an error.
+ * Collects the status of a cluster's members. It first queries every given endpoint for its status and member list,
+ * then every remaining member at its advertised addresses. Calls run concurrently, each with a timeout. An unreachable
+ * endpoint is part of the result, not an error.
  *
- * A member answers these calls (Status, a serializable MemberList, and Report if it is one of Quorate) without the others, so they work in a cluster without a
- * quorum, too. Alarms are taken from Status, because listing them is a write in etcd.
+ * A member answers these calls (Status, a serializable MemberList, and Quorate's Report) locally, so they also work
+ * without a quorum. Alarms are taken from Status, because listing alarms is a write in etcd.
  *
- * Members tell of the observers. Only those among the given endpoints are asked, and one of them for the members that cannot be reached.
+ * Information about observers comes from the members. An observer is queried only if it is among the given endpoints;
+ * one such observer then relays the status of unreachable members.
  */
 import {
   type Member,
@@ -45,31 +46,37 @@ import { ownReportAt, relayFindings, withObservers } from "./status-via-observer
 export interface CollectedStatus {
   /** Null if no endpoint could list the members. */
   readonly report: StatusReport | null;
-  /** Given endpoints that did not answer, and why. */
+  /** The given endpoints that did not respond, with their errors. */
   readonly unreachable: readonly { readonly endpoint: string; readonly problem: string }[];
   /** Given endpoints that belong to another cluster. */
   readonly foreign: readonly string[];
   /** Given endpoints whose list of members differs from the report's. */
   readonly differing: readonly string[];
-  /** The log-in with which the members were listed, for the next survey. */
+  /** The auth token with which the members were listed, for reuse in the next poll. */
   readonly session?: Metadata | undefined;
 }
 
 export interface CollectOptions {
-  /** At least one. */
+  /** The endpoints to query first. Must not be empty. */
   readonly addresses: readonly Address[];
   readonly credentials: Credentials;
-  /** Time limit of each call. */
+  /** The timeout of each call. */
   readonly timeoutMs: number;
-  /** The pause before a member that seems far behind is asked again. */
+  /** The delay before a member that seems to lag far behind is queried again. */
   readonly recheckDelayMs: number;
-  /** That of an earlier survey. A log-in is an entry of the log and a password's hash, which a watch should not cost at each look. */
+  /**
+   * The auth token from an earlier poll. A login costs a Raft log entry and a password hash, which --watch should not
+   * repeat at every poll.
+   */
   readonly session?: Metadata | undefined;
-  /** An observer among the endpoints may ask for us. That is of no use to commands that go on to call the members. Default false. */
+  /**
+   * True to let an observer among the endpoints relay the status of unreachable members. That is useless for commands
+   * that go on to call those members. Default false.
+   */
   readonly relays?: boolean;
 }
 
-/** A given endpoint and its answers. */
+/** A given endpoint and its responses. */
 interface EndpointResult {
   readonly endpoint: Endpoint;
   readonly status: StatusResponse | null;
@@ -139,39 +146,48 @@ async function queryEndpoint(endpoint: Endpoint): Promise<EndpointResult> {
   return {
     endpoint,
     status: status.status === "fulfilled" ? status.value : null,
-    // A learner answers nothing but Status.
+    // A learner serves only Status, and rejects MemberList.
     members: members.status === "fulfilled" ? members.value : null,
     problem: status.status === "rejected" ? (status.reason as Error).message : null,
   };
 }
 
-/** The answer of the member that has applied the most entries: others may not know the latest change of members. */
+/**
+ * Returns the result of the member that has applied the most entries, because the others may not know the latest
+ * membership change.
+ */
 function mostUpToDate(results: readonly EndpointResult[]): EndpointResult | undefined {
   return results
     .filter((result) => result.members !== null)
     .sort((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
 }
 
-/** A listed member, and where it answered with what, or why it did not. */
+/** A member from the member list, with its Status response and the endpoint that returned it, or with the error. */
 interface MemberResult {
   readonly member: Member;
   readonly response: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
-  /** What it has told beyond its status. */
+  /** The member's self-report, which only Quorate provides. */
   readonly own?: SelfReport;
   readonly release?: string;
 }
 
-/** A member that does not know the method, or fails at it, is judged by its status. */
+/**
+ * Adds the member's self-report and release. If the Report RPC is unimplemented or fails, the diagnosis relies on
+ * Status alone.
+ */
 async function withReport(result: MemberResult): Promise<MemberResult> {
   if (!("at" in result.response)) return result;
   const { at, status } = result.response;
   const own = await ownReportAt(at);
-  // Behind a load balancer another member may have answered.
+  // Behind a load balancer, the report may come from another member.
   if (own?.id !== idText(result.member.ID)) return { ...result, release: await probeRelease(at, status.version) };
   return { ...result, own, release: reportedRelease({ report: own, etcdVersion: null }) };
 }
 
-/** An endpoint that answers and is not in the list of members is an observer, or a member that was removed. */
+/**
+ * Returns the observers among the given endpoints. An endpoint that responds but is not in the member list is an
+ * observer or a removed member.
+ */
 async function observersAmong(
   results: readonly EndpointResult[],
   members: readonly Member[],
@@ -185,14 +201,18 @@ async function observersAmong(
   );
 }
 
-/** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
+/**
+ * Returns the member's status: from a given endpoint if the member responded there, or else from its advertised
+ * addresses.
+ */
 async function queryMember(
   member: Member,
   clusterId: bigint | null,
   results: readonly EndpointResult[],
   connect: (address: Address) => Endpoint,
 ): Promise<MemberResult> {
-  // With etcd's flags a member's ID follows from its peer URL, so a member of another cluster at the same address may have it too.
+  // With etcd's flags a member's ID is derived from its peer URL, so a member of another cluster at the same address
+  // may have the same ID.
   const known = results.find(
     (result) => result.status?.header?.memberId === member.ID && clusterIdOf(result) === clusterId,
   );
@@ -202,7 +222,7 @@ async function queryMember(
   const tries = member.clientURLs.map(async (url): Promise<MemberResult> => {
     try {
       const address = parseAddress(url, false);
-      // This address was among the given ones and did not answer. The user should not wait for it twice.
+      // This address was among the given endpoints and did not respond. Do not wait for it a second time.
       const silent = results.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
       if (silent !== undefined) throw new Error(silent.problem!);
       const at = connect(address);
@@ -219,7 +239,10 @@ async function queryMember(
   return Promise.any(tries).catch(() => ({ member, response: { problem: problems.join("; ") } }));
 }
 
-/** A member that seems far behind is asked once more: in a busy cluster the indexes of any two answers differ. */
+/**
+ * Builds the report. A member that seems to lag far behind is queried once more, because in a busy cluster the indexes
+ * of any two responses differ.
+ */
 async function reportOf(
   best: EndpointResult,
   memberResults: readonly MemberResult[],
@@ -248,7 +271,10 @@ async function reportOf(
   return { ...report, later: { ...report, members: membersIn(await Promise.all(again)) } };
 }
 
-/** What members report of each other corrects what a failed call seems to show. */
+/**
+ * Converts the results, and uses the members' reports about each other to reclassify failed calls (a closed client
+ * port, a displaced member).
+ */
 function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
 }
@@ -288,7 +314,10 @@ function memberOf({ member, response, own, release = "" }: MemberResult): Member
 
 type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
 
-/** What stands in for the report of a member that gives none. Its certificate is the one that it has shown to us. */
+/**
+ * Returns substitute fields for a member without a self-report. The certificate is the one that it presented in the TLS
+ * handshake.
+ */
 function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
   return {
     version: `etcd ${version}${version === VERSIONS.etcd ? " or an earlier Quorate" : ""}`,
@@ -298,7 +327,9 @@ function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: unt
   };
 }
 
-/** These are taken from the status of every member, so that those of Quorate and of etcd mean the same. */
+/**
+ * Returns the fields that always come from the Status response, so that they mean the same for Quorate and for etcd.
+ */
 function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof FallbackFields | "id"> {
   const damage = corruptionIn(status.errors.join("\n"));
   return {
@@ -314,18 +345,21 @@ function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof Fallback
   };
 }
 
-/** Every member lists the alarms of all members, so each alarm appears several times. */
+/** Returns the distinct alarms. Every member lists the alarms of all members, so each appears several times. */
 function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
   const alarms = new Map<string, Alarm>();
   for (const error of statuses.flatMap(({ errors }) => errors)) {
-    // The text has no id if that is 0.
+    // The text omits the member ID if it is 0.
     const [, id = "0", type] = /(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/.exec(error) ?? [];
     if (type !== undefined) alarms.set(`${id} ${type}`, { memberId: idText(BigInt(id)), type });
   }
   return [...alarms.values()];
 }
 
-/** The findings about the cluster, and those about the endpoints that were given. `local`: those about files on this machine. */
+/**
+ * Returns the findings about the cluster and about the given endpoints. `local` are additional findings about files on
+ * this machine.
+ */
 export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
   if (report === null) {
@@ -354,7 +388,7 @@ function noResponseFinding({
     const advice = "That takes a majority of the members: start those that are down.";
     return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${locations}.`, advice };
   }
-  // A single member may have closed the connection because it is ending.
+  // This advice has the lowest priority, because a member that is shutting down also closes connections.
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
   if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
@@ -372,7 +406,7 @@ function endpointFindings(
     return { kind, severity: "degraded", title, advice };
   };
   return [
-    // If this is a member's own address, there is a finding about the member already.
+    // Skip a member's own address, because there is already a finding about that member.
     ...silent
       .filter(({ endpoint }) => !members.some((member) => member.endpoint === endpoint))
       .map(({ endpoint, problem }) =>

@@ -1,4 +1,4 @@
-/** `quorate cluster status`: reads the flags, and prints the survey and its diagnosis. */
+/** `quorate cluster status`: parses the flags, collects the members' status, and prints it with a diagnosis. */
 
 import {
   backupsText,
@@ -81,7 +81,8 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     });
     const { report } = seen;
     session = seen.session;
-    // A watch goes on through the others when the members that were given are down, and so must the commands that it advises.
+    // With --watch, polling continues through the other members when the given endpoints are down. The suggested
+    // commands must then use those members too.
     if (report !== null) others = othersOf(report, addresses);
     const areDown = addresses.every((each) => seen.unreachable.some(({ endpoint }) => endpoint === addressText(each)));
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
@@ -111,7 +112,7 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   return EXIT_CODES[shown.health];
 }
 
-/** Where the voters have answered that are not at one of the `given` addresses. */
+/** Returns the addresses of the responding voters that are not among the `given` addresses. */
 function othersOf({ members }: StatusReport, given: readonly Address[]): Address[] {
   return members.flatMap(({ kind, isLearner, endpoint, clientUrls, relayedFor }) => {
     if (
@@ -125,11 +126,14 @@ function othersOf({ members }: StatusReport, given: readonly Address[]): Address
   });
 }
 
-/** What has to be typed for a command of `quorate` itself, of `quorate ctl`, and of `quorate cluster`. */
+/**
+ * Builds the full command line for a suggested top-level `quorate` command, `quorate ctl` command or `quorate cluster`
+ * command.
+ */
 type CommandFormatter = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
 
 function commandFormatterFor(values: OptionValues, local: string | null): CommandFormatter {
-  // Not every command takes --data-dir, but each finds a member's certificates by the variable.
+  // Not every command accepts --data-dir, but all of them find a member's certificates through $ETCD_DATA_DIR.
   const directory = textOf(values, "data-dir");
   const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellQuote(directory)} `;
   return {
@@ -139,7 +143,10 @@ function commandFormatterFor(values: OptionValues, local: string | null): Comman
   };
 }
 
-/** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
+/**
+ * Builds a suggested `quorate cluster` command. `rescue` works on local files and accepts no endpoints. These commands
+ * never prompt for a password, so a placeholder is added.
+ */
 function suggestedClusterCommand(words: string, values: OptionValues): string {
   const flags = words === "rescue" ? [] : connectionFlags(values, null);
   const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
@@ -156,7 +163,7 @@ function text(
     const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
     const next = findings[i + 1];
     lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
-    // What helps several members is said once, after the last of them.
+    // Commands that several consecutive findings share are printed once, after the last of those findings.
     if (String(ownCommands) !== String(next?.ownCommands))
       lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
     if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);

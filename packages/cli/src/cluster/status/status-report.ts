@@ -1,25 +1,28 @@
-/** What a survey (status-collector.ts) knows of a cluster beyond what the diagnosis needs. */
+/** The types of a collected cluster status (status-collector.ts), which extend those that the diagnosis needs. */
 import type { ClusterReport, ReportedMember } from "@quorate/health";
 
 export interface StatusReport extends ClusterReport {
   readonly clusterId: string;
   /** Sorted by name. */
   readonly members: readonly MemberStatus[];
-  /** The report after a second look at those who seemed far behind; this report itself if nobody did. */
+  /** The report after rechecking the members that seemed to lag far behind; the same data if none did. */
   readonly later: ClusterReport;
 }
 
 export interface MemberStatus extends ReportedMember {
-  /** The address at which the member answered, or else the first that it advertises, or else its first peer address. */
+  /**
+   * The address at which the member responded, or else its first advertised client address, or else its first peer
+   * address.
+   */
   readonly endpoint: string;
-  /** What the member complains of, in its own words. */
+  /** The error messages from the member's Status response. */
   readonly errors: readonly string[];
-  /** The version of etcd that its status names; null without an answer. */
+  /** The etcd version in the member's Status response; null without a response. */
   readonly apiVersion: string | null;
   /** The server and its release, such as "Quorate 1.0.0" or "etcd 3.6.4"; "" without a response. */
   readonly release: string;
-  /** It has told no more than its status, as members of etcd and of earlier releases do. */
+  /** True if the member returned only its Status and no self-report, as etcd and earlier Quorate releases do. */
   readonly isStatusOnly: boolean;
-  /** Why it does not answer us, if its report has come through an observer. */
+  /** The error of the direct connection, if the member's report was relayed by an observer. */
   readonly relayedFor?: string;
 }

@@ -1,4 +1,4 @@
-/** The tables of `quorate cluster status`: one of the members, and one of the observers if there are any. */
+/** Renders the tables of `quorate cluster status`: one for the members, and one for the observers if there are any. */
 import {
   conditionText,
   entriesBehind,
@@ -32,10 +32,10 @@ const COLUMNS = [
   "ERRORS",
 ] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
-/** Beyond so many observers the table has only those in trouble, and no more of them. */
+/** With more observers than this, the table lists only unhealthy ones, up to this number. */
 const OBSERVER_ROWS_MAX = 10;
 
-/** Lines, with an empty one at the end. */
+/** Returns the lines of the tables, followed by an empty line. */
 export function tablesOf(report: StatusReport): string[] {
   const members = tableText(
     COLUMNS,
@@ -74,12 +74,17 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
   );
 }
 
-/** Names of members, users and keys are any text. None may begin a line of its own. */
+/**
+ * Escapes newlines. Names of members, users and keys are arbitrary text, and must not be able to forge an output line.
+ */
 export function printable(text: string): string {
   return text.replaceAll("\n", "\\n");
 }
 
-/** In plain text, with a frame like that of etcdctl 3.6 and before. Each column is as wide as its widest cell. */
+/**
+ * Renders a plain-text table with a border like that of etcdctl 3.6 and earlier. Each column is as wide as its widest
+ * cell.
+ */
 function tableText(columns: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = columns.map((column, i) => Math.max(column.length, ...rows.map((row) => row[i]!.length)));
   const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;

@@ -1,6 +1,6 @@
 /**
- * Completes a survey (status-collector.ts) by an observer. Its clients often cannot reach the members' client ports, while it reaches their peer
- * ports, where it gets the same reports.
+ * Fills the gaps in a collected status (status-collector.ts) through an observer. An observer's clients often cannot
+ * reach the members' client ports, but the observer reaches their peer ports, which serve the same reports.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
@@ -15,7 +15,7 @@ import type { Endpoint } from "../connection/endpoint-client.ts";
 import { reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 
-/** Null if it does not know the method, or fails at it. */
+/** Fetches the endpoint's self-report. Resolves with null if the RPC is unimplemented or fails. */
 export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
   return reportAt(endpoint, false);
 }
@@ -29,7 +29,10 @@ async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise
   }
 }
 
-/** `relay`: the observer that is asked about the members that have told us nothing; undefined: none is. */
+/**
+ * Adds the observers' information to the report. `relay` is the observer to query for members that returned no report,
+ * if any.
+ */
 export async function withObservers(
   direct: StatusReport,
   askedObservers: readonly SelfReport[],
@@ -50,7 +53,7 @@ export async function withObservers(
     alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };
-  // There is no second look through an observer.
+  // Members whose status was relayed are not rechecked for replication lag.
   const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
   const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };
   return { ...direct, ...more, members, later };

@@ -1,10 +1,13 @@
-/** `quorate cluster status --watch`: looks again and again. A terminal shows the latest look; anything else gets each change appended. */
+/**
+ * Implements `quorate cluster status --watch`, which polls the status. A terminal is redrawn with the latest result;
+ * other outputs get each change appended.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 
 export interface RenderedStatus {
-  /** Whole lines. */
+  /** The output, as complete lines. */
   readonly text: string;
-  /** Differs when the leader, the observers or the findings do, but not when only figures have moved. */
+  /** Changes when the leader, the observers or the findings change, but not when only numbers such as indexes do. */
   readonly fingerprint: string;
 }
 
@@ -14,8 +17,8 @@ const CLEAR_SCREEN = "\x1b[2J";
 const CLEAR_BELOW = "\x1b[J";
 
 /**
- * Resolves with the last look at SIGINT or SIGTERM, or when nobody reads any more. `isForPrograms`: the texts are appended as they are,
- * also on a terminal.
+ * Polls until SIGINT, SIGTERM or a closed standard output, and resolves with the last result. With `isForPrograms`, the
+ * output is appended unchanged, even on a terminal.
  */
 export async function watchStatus<MemberResult extends RenderedStatus>(
   render: () => Promise<MemberResult>,
