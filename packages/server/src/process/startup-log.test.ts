@@ -18,7 +18,7 @@ function messagesWith(flags: Readonly<Record<string, string>>): string[] {
 }
 
 test("with --address the plaintext loopback port is not called insecure", () => {
-  assert.deepEqual(messagesWith({ address: "10.0.0.1" }), [SECURE, LOOPBACK]);
+  assert.deepEqual(messagesWith({ address: "10.0.0.1" }), [LOOPBACK, SECURE]);
   assert.deepEqual(messagesWith({ address: "127.0.0.2" }), [LOOPBACK]);
 });
 

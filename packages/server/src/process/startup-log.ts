@@ -1,5 +1,5 @@
 /** The lines with which a start begins and ends. Tools wait for them, so they have etcd's words. */
-import { isTls, VERSIONS } from "@quorate/membership";
+import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
