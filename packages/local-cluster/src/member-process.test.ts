@@ -11,5 +11,5 @@ for (const [what, written, reason] of [
   ["a wrong configuration", '{"msg":"failed to verify flags","error":"too short"}', "too short"],
   ["silence", "", "it wrote nothing"],
 ] as const) {
-  test(`the reason of ${what} is found`, () => assert.equal(exitReason(written), reason));
+  test(`the exit reason of ${what} is found`, () => assert.equal(exitReason(written), reason));
 }

@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 const LINE_COUNT = 50_000;
 
-test("a long plan reaches a reader that begins late, although the process exits", async () => {
+test("a long plan is fully delivered to a slow reader before the process exits", async () => {
   const program = `
     const { flushOutput, say } = await import(${JSON.stringify(new URL("./confirmation-prompt.ts", import.meta.url))});
     for (let i = 0; i < ${LINE_COUNT}; i++) say("put a key with a value");

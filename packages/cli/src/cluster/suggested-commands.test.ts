@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ownCommand, shellQuote, suggestedCtlCommand } from "./suggested-commands.ts";
 
-/** A fresh directory; `add` puts an empty file there, or a link to `target`. */
+/** Creates a temporary directory. `add` creates an empty file in it, or a symbolic link to `target`. */
 function place(t: TestContext): { directory: string; add(path: string, target?: string): string } {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), "own-command-")));
   t.after(() => rmSync(directory, { recursive: true }));
@@ -21,7 +21,7 @@ function place(t: TestContext): { directory: string; add(path: string, target?: 
   };
 }
 
-test("in a checkout the command is npm's script, if that was used", (t) => {
+test("in a checkout, the suggested command is the npm script if the user ran that script", (t) => {
   const { directory, add } = place(t);
   const script = add("dist/quorate.js");
   const environment = { npm_lifecycle_event: "quorate", npm_package_json: join(directory, "package.json") };
@@ -32,7 +32,7 @@ test("in a checkout the command is npm's script, if that was used", (t) => {
   assert.equal(ownCommand({ script, directory, environment: elsewhere }), "node dist/quorate.js");
 });
 
-test("a command on PATH goes by its name, unless it is another installation's", (t) => {
+test("a command on PATH is suggested by name, unless it belongs to another installation", (t) => {
   const { directory, add } = place(t);
   const script = add("lib/quorate/dist/quorate.js");
   add("bin/quorate", script);
@@ -42,7 +42,7 @@ test("a command on PATH goes by its name, unless it is another installation's", 
   assert.equal(withPath(`${directory}/other:${directory}/bin`), "node lib/quorate/dist/quorate.js");
 });
 
-test("a project's dependency is run by npx, from its folders too", (t) => {
+test("a project's dependency is run with npx, also from subdirectories", (t) => {
   const { directory, add } = place(t);
   const script = add("node_modules/quorate/dist/quorate.js");
   add("node_modules/.bin/quorate", script);
@@ -50,7 +50,7 @@ test("a project's dependency is run by npx, from its folders too", (t) => {
   assert.equal(ownCommand({ script, directory: join(directory, "src"), environment }), "npx quorate");
 });
 
-test("a folder with its own Node is run by its launcher", (t) => {
+test("a standalone bundle with its own Node is run through its launcher", (t) => {
   const { directory, add } = place(t);
   const script = add("q/lib/dist/quorate.js");
   add("q/bin/quorate");
@@ -58,11 +58,11 @@ test("a folder with its own Node is run by its launcher", (t) => {
   assert.equal(ownCommand({ script, directory, environment: { PATH: join(directory, "q/bin") } }), "quorate");
 });
 
-test("a word is quoted if a shell would read it as something else", () => {
+test("a word is quoted if a shell would otherwise interpret it", () => {
   assert.deepEqual(["./a-b_c.etcd", "my data", "it's"].map(shellQuote), ["./a-b_c.etcd", "'my data'", "'it'\\''s'"]);
 });
 
-test("a command that is advised has the flags of the one that was typed, and no password", () => {
+test("a suggested command has the connection flags of the original command, without the password", () => {
   const defragment = (values: Parameters<typeof suggestedCtlCommand>[1], endpoints: string | null = null) =>
     suggestedCtlCommand("defrag --cluster", values, endpoints, "quorate");
   assert.equal(defragment({}), "quorate ctl defrag --cluster");
@@ -74,7 +74,7 @@ test("a command that is advised has the flags of the one that was typed, and no 
   );
 });
 
-test("a command that names its own endpoint gets no other, from a flag or from the variable", () => {
+test("a suggested command with its own endpoint gets no other endpoint from a flag or environment variable", () => {
   const words = "move-leader a2 --endpoints=https://a:1";
   assert.equal(suggestedCtlCommand(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
   const environment = { ETCDCTL_ENDPOINTS: "b:1" };

@@ -48,7 +48,7 @@ function report(
 const lasting = (days: number, by = root): BuiltCertificate =>
   buildCertificate({ name: "member", by, notAfter: inDays(days) });
 
-test("the table has each certificate once, and of the trusted authorities those that vouch for one", () => {
+test("the table lists each certificate once, and only those trusted CAs that have issued one", () => {
   const unused = buildCertificate({ name: "unused", extensions, notAfter: inDays(-5) });
   const before = buildCertificate({ name: "root", key: root.key, extensions, notAfter: inDays(-5) });
   const presentations = [
@@ -67,7 +67,7 @@ All are valid; the first expires in 30 days.`,
   });
 });
 
-test("whatever ends soon, has ended or was not seen is not well, and comes with what to do", () => {
+test("a certificate that expires soon, has expired or could not be retrieved is unhealthy, and comes with advice", () => {
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
   const files = [{ name: "app.crt", isClientFile: false, chain: [x509(lasting(-1))] }];
   const cases: readonly (readonly [Partial<CertificateInventory>, RegExp])[] = [
@@ -97,7 +97,7 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
   }
 });
 
-test("a certificate that is not yet valid is not well, be it a member's, a CA's or a file's", () => {
+test("a certificate that is not yet valid is unhealthy, whether it belongs to a member, a CA or a file", () => {
   const notBefore = inDays(2);
   const early = buildCertificate({ name: "member", by: root, notBefore });
   const earlyRoot = buildCertificate({ name: "root", key: root.key, extensions, notBefore });
@@ -119,7 +119,7 @@ test("a certificate that is not yet valid is not well, be it a member's, a CA's 
   assert.equal(report({ presentations, trusted: [earlyRoot, root].map(x509) }).isHealthy, true);
 });
 
-test("a file of the operator's is said to be unverified unless it has the members' CA", () => {
+test("an operator-supplied file is reported as unverified unless it shares the members' CA", () => {
   const presentations = [presented("a", lasting(99))];
   const files = (by: BuiltCertificate): CertificateFile[] => [
     { name: "app.crt", isClientFile: false, chain: [x509(lasting(99, by))] },
@@ -129,7 +129,10 @@ test("a file of the operator's is said to be unverified unless it has the member
   assert.match(report({ presentations, files: files(other) }).text, /\nOnly the dates of app.crt were checked/);
 });
 
-/** A cluster with the built-in CA, as its member shows it, and a client file of it. `earlier`: an earlier release has issued both. */
+/**
+ * Returns the certificates that a member with the built-in CA presents, and a client file of its cluster. `earlier` has
+ * both as an earlier release issued them.
+ */
 function cluster(t: TestContext, wallMs = NOW_MS) {
   const ca = new BuiltInCa(mkdtempSync(join(tmpdir(), "quorate-report-")));
   t.after(() => rmSync(ca.directory, { recursive: true }));
@@ -145,7 +148,7 @@ function cluster(t: TestContext, wallMs = NOW_MS) {
   return { ...of((pem) => pem), earlier: of((pem) => asLegacy(pem, ca)) };
 }
 
-test("a client file is good only if the cluster's CA has signed it, and its CA vouches for the members", (t) => {
+test("a client file is valid only if the cluster's CA has signed it, and its CA certificate verifies the members", (t) => {
   const [ours, theirs] = [cluster(t), cluster(t)];
   const { presentations } = ours;
   const local = { directory: "a.etcd", certificate: ours.ca };
@@ -186,7 +189,7 @@ test("a client file is good only if the cluster's CA has signed it, and its CA v
   }
 });
 
-test("after an earlier release's start with the clock ahead, each holder of its CA certificate is named with what to do", (t) => {
+test("after an earlier release started with its clock ahead, each holder of that CA certificate is listed with advice", (t) => {
   const { presentations, file, earlier } = cluster(t, NOW_MS + 3 * 86_400_000);
   assert.equal(report({ presentations, files: [file] }).isHealthy, true);
   const withEarlierCa = { ...file, chain: [file.chain[0]!, earlier.ca] };

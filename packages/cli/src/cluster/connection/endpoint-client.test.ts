@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addressText, BadAddress, parseAddress } from "./endpoint-client.ts";
 
-test("an endpoint is what etcdctl takes for one", () => {
+test("endpoints are parsed in the formats that etcdctl accepts", () => {
   const read = (text: string, isTls = false) => {
     const address = parseAddress(text, isTls);
     return `${address.isTls ? "tls " : ""}${addressText(address)}`;
@@ -14,12 +14,12 @@ test("an endpoint is what etcdctl takes for one", () => {
   assert.equal(read("a.example:1", true), "tls a.example:1");
   assert.equal(read("http://a.example:1", true), "a.example:1");
   assert.equal(read("[::1]:2379"), "[::1]:2379");
-  // URL drops a port that its scheme implies.
+  // `URL` drops a port that is the default of its scheme.
   assert.equal(read("http://a.example:80"), "a.example:80");
   assert.equal(read("https://a.example:443"), "tls a.example:443");
 });
 
-test("an invalid endpoint is refused by name", () => {
+test("an invalid endpoint is rejected with a message that quotes it", () => {
   for (const text of ["", ":", "a b", "127.0.0.1:99999", "unix:///tmp/x", "ftp://a:1"]) {
     assert.throws(() => parseAddress(text, false), BadAddress, text);
   }

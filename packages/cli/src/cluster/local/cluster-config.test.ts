@@ -23,7 +23,7 @@ function freshDirectory(t: TestContext): string {
   return directory;
 }
 
-test("without a base port the members are where etcd's examples have them", () => {
+test("without a base port, members use the ports of etcd's examples", () => {
   const { members } = newClusterConfig(3, undefined);
   assert.deepEqual(
     members.map(({ name, clientPort, peerPort }) => [name, clientPort, peerPort]),
@@ -35,7 +35,7 @@ test("without a base port the members are where etcd's examples have them", () =
   );
 });
 
-test("every port of the largest cluster is a port, and another one", () => {
+test("all ports of the largest cluster are valid and distinct", () => {
   const ports = newClusterConfig(MEMBERS_MAX, undefined).members.flatMap(({ clientPort, peerPort }) => [
     clientPort,
     peerPort,
@@ -44,13 +44,13 @@ test("every port of the largest cluster is a port, and another one", () => {
   assert.ok(ports.every((port) => port > 0 && port < 65536));
 });
 
-test("from a base port on, members take pairs", () => {
+test("with a base port, members get consecutive port pairs", () => {
   assert.equal(endpointsOf(newClusterConfig(3, 4000)), "127.0.0.1:4000,127.0.0.1:4002,127.0.0.1:4004");
   const [first, second] = newClusterConfigOnPorts([9, 8, 7, 6]).members;
   assert.deepEqual([first!.clientPort, first!.peerPort, second!.clientPort, second!.peerPort], [9, 8, 7, 6]);
 });
 
-test("a plan that was written is read again as it was", (t) => {
+test("a configuration is read back as it was written", (t) => {
   const directory = freshDirectory(t);
   assert.equal(readClusterConfig(directory), null);
   const config = { ...newClusterConfig(5, 4000), hasFormed: true };
@@ -58,13 +58,13 @@ test("a plan that was written is read again as it was", (t) => {
   assert.deepEqual(readClusterConfig(directory), config);
 });
 
-test("a directory that belongs to something else is refused", (t) => {
+test("a non-empty directory without cluster.json is rejected", (t) => {
   const directory = freshDirectory(t);
   writeFileSync(join(directory, "thesis.txt"), "");
   assert.throws(() => readClusterConfig(directory), ClusterConfigError);
 });
 
-test("a damaged plan is refused with the reason", (t) => {
+test("a corrupt cluster.json is rejected with the reason", (t) => {
   const directory = freshDirectory(t);
   writeClusterConfig(directory, newClusterConfig(1, 4000));
   for (const [content, problem] of [
@@ -80,7 +80,7 @@ test("a damaged plan is refused with the reason", (t) => {
   }
 });
 
-test("another number of members or other ports than the cluster has are refused", () => {
+test("a member count or ports that differ from the existing cluster's are rejected", () => {
   const config = newClusterConfig(3, 4000);
   const check = (memberCount?: number, basePort?: number) => checkAgainst(config, "/x", { memberCount, basePort });
   check();
@@ -90,7 +90,7 @@ test("another number of members or other ports than the cluster has are refused"
   assert.throws(() => check(3, 5000), /ports from 4000 on, not from 5000/);
 });
 
-test("a cluster starts while a majority has its data, or if it has never formed", (t) => {
+test("a cluster starts if a quorum has its data, or if it has never formed", (t) => {
   const directory = freshDirectory(t);
   const config = newClusterConfig(2, 4000);
   mkdirSync(join(directory, "m1/member"), { recursive: true });
@@ -103,7 +103,7 @@ test("a cluster starts while a majority has its data, or if it has never formed"
   checkAgainst(withMember({ ...config, hasFormed: true }, config.members[1]!, true), directory, asked);
 });
 
-test("a member that has gone leaves its name and ports, in a file that has only members as members", (t) => {
+test("a removed member's name and ports are kept as a vacancy, outside the file's member list", (t) => {
   const directory = freshDirectory(t);
   const config = newClusterConfig(3, 4000);
   writeClusterConfig(directory, withVacancy(config, config.members[0]!));

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { type ControlHandler, ControlServer, connectToSupervisor } from "./control-api.ts";
 
-test("a cluster up of an earlier release, which still runs, is understood when it starts members", async (t) => {
+test("the start response of a running cluster up from an earlier release is understood", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-control-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const earlier = {

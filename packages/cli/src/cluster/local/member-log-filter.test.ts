@@ -15,7 +15,7 @@ test("an election is shown once, by the member that was elected", () => {
   assert.equal(filtered("raft.node: cc lost leader bb at term 3"), "has lost its leader of term 3");
 });
 
-test("everyday lines and warnings that every local member logs are not shown", () => {
+test("routine log lines, and warnings that every local member logs, are hidden", () => {
   const lines = new MemberLogFilter();
   assert.equal(lines.read(line({ msg: "started stream reader with remote peer" }), 0), null);
   assert.equal(lines.read(line({ level: "warn", msg: "simple token is not cryptographically signed" }), 0), null);
@@ -39,13 +39,13 @@ test("a repeated warning is shown again after ten seconds, with its count", () =
   assert.equal(lines.read(slow, 10_000), "warning: slow (3 times)");
 });
 
-test("a line that is not a log line is shown as it is", () => {
+test("output that is not a JSON log line is shown unchanged", () => {
   const lines = new MemberLogFilter();
   assert.equal(lines.read("    at main (x.ts:1)", 0), "    at main (x.ts:1)");
   assert.equal(lines.read('{"level":"warn", torn', 0), '{"level":"warn", torn');
 });
 
-test("a member's id is learnt from its own lines", () => {
+test("a member's ID is taken from its own log lines", () => {
   const lines = new MemberLogFilter();
   assert.equal(lines.memberId, null);
   lines.read(line({ msg: "starting", "local-member-id": "aa" }), 0);

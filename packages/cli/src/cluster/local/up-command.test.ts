@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 
-test("the command warns of a debugger that the environment has opened for it", async () => {
+test("the command warns if the environment has opened a debugger port for it", async () => {
   const directory = mkdtempSync(join(tmpdir(), "up-"));
-  // A port that is taken ends the command before it starts members.
+  // A port that is in use makes the command exit before it starts any member.
   const taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
   const { port } = taken.address() as AddressInfo;

@@ -10,7 +10,7 @@ const memberState = (n: number, more = {}) => {
 const DOWN = { isReachable: false, isCaughtUp: false };
 const UNSTARTED = { ...DOWN, name: "", isLearner: true };
 
-test("a member is named by its name, id, address or URL, and a new machine gets the others' scheme", () => {
+test("a member is identified by name, ID, address or URL, and a new machine gets the existing members' URL scheme", () => {
   const memberStates = [memberState(1), memberState(2, DOWN), memberState(3)];
   for (const word of ["b", "2f", "002F", "10.0.0.2", " 10.0.0.2:2380", url(2)]) {
     assert.deepEqual(replaceChange(memberStates, word, "10.0.0.4", []), { toAdd: [url(4)], toRemove: ["2f"] }, word);
@@ -21,14 +21,14 @@ test("a member is named by its name, id, address or URL, and a new machine gets 
   assert.throws(() => replaceChange(memberStates, "x", "10.0.0.4", []), /no member "x", but a, b, c/);
 });
 
-test("a member is not replaced by another voter", () => {
+test("a member cannot be replaced by an existing voter", () => {
   assert.throws(
     () => replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", "c", []),
     /c votes already/,
   );
 });
 
-test("called again, a replacement goes on with the successor, and never replaces that", () => {
+test("a repeated replace continues with the replacement member, and never replaces that one", () => {
   const again = { toAdd: [url(2)], toRemove: [] };
   assert.deepEqual(replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", undefined, []), {
     ...again,
@@ -49,13 +49,13 @@ test("called again, a replacement goes on with the successor, and never replaces
   });
 });
 
-test("a member that answers is replaced in its place only if its data is wrong", () => {
+test("a reachable member is replaced at the same address only if its data is corrupt", () => {
   assert.deepEqual(replaceChange([memberState(1), memberState(2), memberState(3)], "b", undefined, ["2f"]).toRemove, [
     "2f",
   ]);
 });
 
-test("those that are not named go, however the list is written", () => {
+test("resize removes the members that are not named, however the list is written", () => {
   const memberStates = [memberState(1), memberState(2), memberState(3)];
   const change = { toAdd: [url(1), url(3), url(5)], toRemove: ["2f"] };
   assert.deepEqual(resizeChange(memberStates, ["a", "10.0.0.3", "10.0.0.5"]), change);

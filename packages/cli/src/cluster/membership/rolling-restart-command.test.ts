@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { StatusReport } from "../status/status-report.ts";
 import { commandFor, rollOrder } from "./rolling-restart-command.ts";
 
-test("members that are down come first, and the leader last", () => {
+test("members that are down are restarted first, and the leader last", () => {
   const members = ["a", "b", "c"].map((id) => ({ id, kind: "reported", report: { id, leader: "b", term: 2 } }));
   const order = (report: unknown) => rollOrder(members, report as StatusReport).map(({ id }) => id);
   assert.deepEqual(order({ members }), ["a", "c", "b"]);
@@ -14,7 +14,7 @@ test("members that are down come first, and the leader last", () => {
   ]);
 });
 
-test("what the cluster says of a member stays one word of the command", () => {
+test("a member's name or host is substituted as a single shell word", () => {
   const member = { id: "1f", name: "a; rm -rf 'x'", peerUrls: ["https://[2001:db8::1]:2380"] };
   assert.equal(
     commandFor("ssh {host} restart {name} {id} {other}", member),

@@ -22,7 +22,7 @@ function find(given: string, search: Partial<BackupSearch> = {}): Promise<FoundB
   });
 }
 
-test("a name is found by --from, by the variable of --backup-to, or by what a member here has noted", async () => {
+test("a backup name is found through --from, $ETCD_BACKUP_TO, or the destination recorded by a local member", async () => {
   const path = join(directory, NAME);
   const searches = [
     { from: directory },
@@ -33,7 +33,7 @@ test("a name is found by --from, by the variable of --backup-to, or by what a me
     assert.deepEqual(await find(NAME, search), { path, origin: path, timeMs: Date.UTC(2026, 0, 1) });
 });
 
-test("a name that is nowhere is refused with where it was looked for", async () => {
+test("an unknown backup name is rejected with the destinations that were searched", async () => {
   await assert.rejects(find(NAME), /no member here has --backup-to\. --from names another backup destination/);
   await assert.rejects(
     find(NAME.replace("rev1", "rev2"), { dataDirectories: [directory] }),
@@ -41,13 +41,13 @@ test("a name that is nowhere is refused with where it was looked for", async () 
   );
 });
 
-test("a whole place is refused with the command that lists it", async () => {
+test("a whole backup destination is rejected with the command that lists its backups", async () => {
   await assert.rejects(find(directory), /holds backups, of which one has to be named: "quorate backup list /);
   const environment = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_ENDPOINT_URL: "http://127.0.0.1:1" };
   await assert.rejects(find("s3://vault/a/", { environment }), /"quorate backup list s3:\/\/vault\/a" shows them/);
 });
 
-test("the path, --from and the variable are expanded or rejected as --backup-to is", async () => {
+test("the path, --from and $ETCD_BACKUP_TO are expanded or rejected in the same way as --backup-to", async () => {
   const environment = { HOME: directory };
   const found = [
     await find(`~/${NAME}`, { environment }),

@@ -26,7 +26,7 @@ const copy = (path: string, term: number, index: number, more: Partial<Copy> = {
   };
 };
 
-test("a later term goes before a longer log, whose last writes nobody may have acknowledged", () => {
+test("a later term outranks a longer log, whose last writes may never have been acknowledged", () => {
   const copies = [copy("deposed", 2, 900), copy("older", 3, 50), copy("newest", 3, 60)];
   assert.deepEqual(
     ranked(copies, copies[0]!).map(({ path }) => path),
@@ -34,7 +34,7 @@ test("a later term goes before a longer log, whose last writes nobody may have a
   );
 });
 
-test("a copy of another cluster is not compared", () => {
+test("a copy from another cluster is rejected instead of ranked", () => {
   const own = copy("own", 1, 1);
   assert.throws(
     () => ranked([own, copy("x", 9, 9, { roster: cachedMembers(3, 8n) })], own),
@@ -46,7 +46,7 @@ test("a copy of another cluster is not compared", () => {
   );
 });
 
-test("a backup from before a restore is not taken for newer, although its log was longer", () => {
+test("a backup from before a restore does not count as newer, although its log was longer", () => {
   const backup = copy("backup", 4, 48, { roster: null });
   const restored = copy("own", 2, 17, { revision: 1_000_000_051 });
   for (const own of [restored, { ...restored, revision: 20, foundedAs: "8" }]) {
@@ -56,7 +56,7 @@ test("a backup from before a restore is not taken for newer, although its log wa
   assert.equal(ranked([behind, backup], behind)[0], backup);
 });
 
-test("no copy is taken while a member runs that has more, may have more, or follows a leader", () => {
+test("no copy is chosen while a running member has newer data, may have newer data, or follows a leader", () => {
   const best = copy("own", 3, 60);
   const running = (report: object | null) => [{ member: member(2), url: "http://b:2380", report } as Sighting];
   rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 60 } }), best);
@@ -72,7 +72,7 @@ test("no copy is taken while a member runs that has more, may have more, or foll
   );
 });
 
-test("something could be missing exactly if those that were not read are a majority", () => {
+test("writes could be missing exactly if the members whose data was not read form a quorum", () => {
   const best = copy("own", 3, 60);
   assert.match(missingText(cachedMembers(3), [1n], best)!, /^What b and c acknowledged .* after revision 60/);
   assert.match(missingText(cachedMembers(5), [1n, 2n], best)!, /could be missing/);
@@ -86,7 +86,7 @@ test("something could be missing exactly if those that were not read are a major
   }
 });
 
-test("an observer that has applied more than the best copy holds is named", () => {
+test("an observer that has applied more entries than the best copy contains is reported", () => {
   const listed = [
     { name: "near", appliedIndex: 50 },
     { name: "far", appliedIndex: 60 },

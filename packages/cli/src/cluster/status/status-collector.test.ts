@@ -18,19 +18,19 @@ const NO_FILES = { certFile: null, keyFile: null, caFile: null };
 const CREDENTIALS = { tls: new ClientTls({ ...NO_FILES, checksServer: true, wallMs: Date.now }), user: undefined };
 const CLUSTER_ID = 7n;
 
-/** What a member would answer; a function is asked anew for each call. Undefined: refused. */
+/** The responses of a mock member. Each function is called again for every RPC; an undefined one rejects the RPC. */
 interface Played {
   id: bigint;
   clusterId?: bigint;
   status?: (call: number) => Init<StatusResponse> | "silence";
   members?: () => readonly Init<Member>[];
-  /** With this, calls need the last of the tokens; a log-in adds one. */
+  /** If set, calls must carry the last of these auth tokens, and each login appends a new one. */
   tokens?: string[];
   /** The paths of further methods, which always fail. */
   failingMethods?: readonly string[];
 }
 
-/** A member that answers Status and MemberList as it is told; resolves with its port. */
+/** Starts a mock member that serves Status and MemberList as configured, and resolves with its port. */
 async function play(t: TestContext, member: Played): Promise<number> {
   const header = { clusterId: member.clusterId ?? CLUSTER_ID, memberId: member.id };
   let statusCalls = 0;
@@ -92,11 +92,11 @@ function listed(ID: bigint, port: number, rest: Init<Member> = {}): Init<Member>
   return { ID, name: `m${ID}`, clientURLs: [`http://127.0.0.1:${port}`], ...rest };
 }
 
-test("one endpoint is enough to find the others", async (t) => {
+test("one endpoint is enough to discover the other members", async (t) => {
   const second = await play(t, { id: 2n, status: () => ({ leader: 1n, raftIndex: 5, raftAppliedIndex: 5 }) });
   const members: Init<Member>[] = [listed(2n, second)];
   const first = await play(t, { id: 1n, status: () => ({ leader: 1n, raftIndex: 9 }), members: () => members });
-  // Advertised where nobody can go from here; it answered at the endpoint that was given.
+  // This member advertises an unreachable address, but responds at the given endpoint.
   members.push(listed(1n, 1));
   const report = (await ask([first])).report!;
   assert.deepEqual(
@@ -109,7 +109,7 @@ test("one endpoint is enough to find the others", async (t) => {
   assert.equal(report.clusterId, CLUSTER_ID.toString(16));
 });
 
-test("the list of the member that has applied the most entries counts, and endpoints that differ are named", async (t) => {
+test("the member list of the most up-to-date member is used, and endpoints with a different list are reported", async (t) => {
   const old = await play(t, { id: 1n, status: () => ({ raftAppliedIndex: 5 }), members: () => [listed(1n, 1)] });
   const members: Init<Member>[] = [listed(1n, old)];
   const recent = await play(t, { id: 2n, status: () => ({ raftAppliedIndex: 6 }), members: () => members });
@@ -119,7 +119,7 @@ test("the list of the member that has applied the most entries counts, and endpo
   assert.equal(seen.report!.members.length, 2);
 });
 
-test("the next survey keeps the log-in, and makes a new one when that has ended", async (t) => {
+test("the next poll reuses the auth token, and logs in again when the token has expired", async (t) => {
   const [members, tokens]: [Init<Member>[], string[]] = [[], []];
   const port = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members, tokens });
   members.push(listed(1n, port));
@@ -130,7 +130,7 @@ test("the next survey keeps the log-in, and makes a new one when that has ended"
   assert.deepEqual([(await ask([port], { credentials, session })).unreachable, tokens.length], [[], 3]);
 });
 
-test("an endpoint of another cluster is left out and named", async (t) => {
+test("an endpoint of another cluster is excluded and reported", async (t) => {
   const members: Init<Member>[] = [];
   const own = await play(t, { id: 1n, status: () => ({ raftAppliedIndex: 9 }), members: () => members });
   members.push(listed(1n, own));
@@ -141,7 +141,7 @@ test("an endpoint of another cluster is left out and named", async (t) => {
   assert.equal(seen.report!.members.length, 1);
 });
 
-test("a member that is behind twice is left behind; one that has moved on is not", async (t) => {
+test("a member counts as lagging only if it has not caught up at the recheck", async (t) => {
   const slow = (later: number) => (call: number) => ({ leader: 1n, raftAppliedIndex: call === 0 ? 1000 : later });
   const stuck = await play(t, { id: 2n, status: slow(4999) });
   const busy = await play(t, { id: 3n, status: slow(5000) });
@@ -162,7 +162,7 @@ test("a member that is behind twice is left behind; one that has moved on is not
   assert.match(titles.join(" "), /^m2 was 4,000 entries behind [^.]*\. The cluster has no safety margin: without m2,/);
 });
 
-test("a member that does not answer in time is asked only once, and named with the reason", async (t) => {
+test("a member that times out is queried only once, and reported with the error", async (t) => {
   let calls = 0;
   const silent = await play(t, {
     id: 2n,
@@ -181,7 +181,7 @@ test("a member that does not answer in time is asked only once, and named with t
   assert.equal(calls, 1);
 });
 
-test("an address that another member answers is no answer of this one", async (t) => {
+test("a response from a different member at a member's address does not count as that member's", async (t) => {
   const members: Init<Member>[] = [];
   const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
   const impostor = await play(t, { id: 9n, status: () => ({}) });
@@ -190,7 +190,7 @@ test("an address that another member answers is no answer of this one", async (t
   assert.match(seen.report!.members[1]!.problem!, /is answered by member 9/);
 });
 
-test("a member that never started is not asked, and a lone learner cannot say who is there", async (t) => {
+test("a member that never started is not queried, and a learner alone cannot provide the member list", async (t) => {
   const members: Init<Member>[] = [{ ID: 2n, peerURLs: ["http://127.0.0.1:1"] }];
   const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
   members.push(listed(1n, first));
@@ -202,8 +202,8 @@ test("a member that never started is not asked, and a lone learner cannot say wh
   assert.match(diagnoseStatus(seen, Date.now()).findings[0]!.advice!, /learner/);
 });
 
-test("an alarm that every member tells counts once, and names its member", async (t) => {
-  // Go's protobuf prints one or two spaces, by chance, and leaves out an id that is 0.
+test("an alarm that every member reports counts once, and names the affected member", async (t) => {
+  // Go's protobuf randomly prints one or two spaces, and omits an ID that is 0.
   const reported = (errors: readonly string[]) => () => ({ leader: 1n, errors });
   const members: Init<Member>[] = [];
   const first = await play(t, {
@@ -219,7 +219,7 @@ test("an alarm that every member tells counts once, and names its member", async
   ]);
 });
 
-test("endpoints that are silent, or of another cluster, or know other members, are findings", async (t) => {
+test("endpoints that are unreachable, belong to another cluster, or have a different member list produce findings", async (t) => {
   const members: Init<Member>[] = [];
   const first = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members });
   members.push(listed(1n, first), listed(2n, 2));
@@ -227,7 +227,7 @@ test("endpoints that are silent, or of another cluster, or know other members, a
   const { findings } = diagnoseStatus(
     {
       ...seen,
-      // The second is m2's own address: told as m2's silence.
+      // The second endpoint is m2's own address, so it is reported as m2 being unreachable.
       unreachable: [
         { endpoint: "other:1", problem: "x" },
         { endpoint: "127.0.0.1:2", problem: "x" },
@@ -243,7 +243,7 @@ test("endpoints that are silent, or of another cluster, or know other members, a
   );
 });
 
-test("if no endpoint lists the members, the finding says whether they are down or refuse us, and what to do", () => {
+test("if no endpoint lists the members, the finding says whether they are down or reject the client, and what to do", () => {
   const cases: readonly (readonly [problem: string, health: string, advice: RegExp])[] = [
     ["connect ECONNREFUSED", "down", /^$/],
     [LOGIN_TIMED_OUT, "down", /takes a majority/],

@@ -4,7 +4,7 @@ import type { SeenObserver, SelfReport } from "@quorate/health";
 import type { MemberStatus } from "./status-report.ts";
 import { tablesOf } from "./status-tables.ts";
 
-/** The lines below the table of the members, for a leader whose observers have been silent for these times. */
+/** Returns the lines below the member table, for a leader whose observers were last heard from this long ago. */
 function linesFor(silencesMs: readonly number[]): string[] {
   const listed = silencesMs.map((silentMs, i): SeenObserver => {
     const state = { source: "a", appliedIndex: 90, entriesBehind: 0, behindMs: 0, isFetching: false, unreached: [] };
@@ -32,7 +32,7 @@ test("a cluster without observers has no second table", () => {
   assert.deepEqual(linesFor([]), []);
 });
 
-test("of many observers only those in trouble have rows, and a line counts all", () => {
+test("with many observers, only unhealthy ones have rows, and a summary line counts all", () => {
   assert.deepEqual(linesFor([...Array<number>(40).fill(0), 5000]), [
     "| OBSERVER | ID  | ENDPOINT | VERSION | FOLLOWS | APPLIED | LAG | STATE  |",
     "| o40      | b40 |          | 1.0.0   |         | 90      | 10  | silent |",
