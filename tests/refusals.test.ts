@@ -70,11 +70,12 @@ describe("the process", () => {
   }
 
   /** The start was refused: exit 1, and the reason in the field `error` of the last line. */
-  function reasonOf(end: CommandEnd, message = "discovery failed"): string {
+  function reasonOf(end: CommandEnd, message?: string): string {
     assert.equal(end.code, 1, end.stderr);
     const line = JSON.parse(end.stderr.trimEnd().split("\n").at(-1)!) as { msg: string; error: string; level: string };
-    assert.equal(line.msg, message);
-    assert.equal(line.level, message === "discovery failed" ? "fatal" : "warn");
+    if (message === undefined) assert.match(line.msg, /^cannot start: /);
+    else assert.equal(line.msg, message);
+    assert.equal(line.level, message === undefined ? "fatal" : "warn");
     assert.ok(!line.error.includes("\n"), "one line");
     return line.error;
   }

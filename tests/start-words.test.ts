@@ -25,7 +25,7 @@ describe("a refused start", () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  /** The line before etcd's last one. */
+  /** Returns the message of the last log line of a start that fails. */
   async function wordsOf(clientUrl: string, ...more: string[]): Promise<string> {
     const peer = `http://127.0.0.1:${await freePort()}`;
     const { code, stderr } = await runQuorate([
@@ -40,9 +40,13 @@ describe("a refused start", () => {
     ]);
     assert.equal(code, 1, stderr);
     const lines = stderr.trimEnd().split("\n");
-    assert.equal(JSON.parse(lines.at(-1)!).msg, "discovery failed");
-    return (JSON.parse(lines.at(-2)!) as { msg: string }).msg;
+    return (JSON.parse(lines.at(-1)!) as { msg: string }).msg;
   }
+
+  it("ends with etcd's line only if the bootstrap failed", async () => {
+    const url = `http://127.0.0.1:${await freePort()}`;
+    assert.equal(await wordsOf(url, "--name=not-in-the-initial-cluster"), "discovery failed");
+  });
 
   it("names the process that holds a port", async () => {
     const url = `http://127.0.0.1:${takenPort}`;

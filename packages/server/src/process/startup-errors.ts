@@ -1,9 +1,10 @@
 /**
- * Logs why a member does not start. The last line is etcd's, because tools wait for it; it says "discovery failed" whatever the
- * reason was. The line before it tells the operator what is wrong and what to do.
+ * Logs why a member cannot start: a line "cannot start: …" with the cause and what the operator can do about it. That line is the last,
+ * unless bootstrapping from etcd's flags failed. etcd's "discovery failed" follows then, because tools wait for it.
  */
 import { networkInterfaces } from "node:os";
 import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/advice";
+import { BootstrapError } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
@@ -18,8 +19,11 @@ export function logStartupError(error: unknown, config: Config, log: ZapLog): vo
     log.warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
     return;
   }
-  log.error(`cannot start: ${explain(error, config)}`);
-  log.fatal("discovery failed", { error });
+  const explanation = `cannot start: ${explain(error, config)}`;
+  if (error instanceof BootstrapError && config.builtInCa === null && !config.observes) {
+    log.error(explanation);
+    log.fatal("discovery failed", { error });
+  } else log.fatal(explanation, { error });
 }
 
 /** One line that says what is wrong, and what can be done about it if that is known. */

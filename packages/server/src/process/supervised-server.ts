@@ -4,7 +4,7 @@
  */
 import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
-import { BootstrapError, MemberHalted, type Platform } from "@quorate/member";
+import { MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { adoptStaged, buildFollower, stage, writeMarker } from "../data-directory/staging-and-quarantine.ts";
@@ -90,7 +90,7 @@ export class SupervisedServer implements Host {
     if (exit.kind === "superseded") return { ...exit, text: `${exit.text}; ${rejoinAdvice(this.#config, exit.kind)}` };
     const { error, cause } = exit;
     const advice = `${error.message}; ${rejoinAdvice(this.#config, cause)}`;
-    throw new BootstrapError(error.message, { cause: error, advice });
+    throw Object.assign(new Error(error.message, { cause: error }), { advice });
   }
 
   /**
