@@ -8,8 +8,8 @@ const LINE_COUNT = 50_000;
 
 test("a long plan is fully delivered to a slow reader before the process exits", async () => {
   const program = `
-    const { flushOutput, say } = await import(${JSON.stringify(new URL("./confirmation-prompt.ts", import.meta.url))});
-    for (let i = 0; i < ${LINE_COUNT}; i++) say("put a key with a value");
+    const { flushOutput, printLine } = await import(${JSON.stringify(new URL("./confirmation-prompt.ts", import.meta.url))});
+    for (let i = 0; i < ${LINE_COUNT}; i++) printLine("put a key with a value");
     process.stderr.write("said");
     await flushOutput();
     process.exit();`;

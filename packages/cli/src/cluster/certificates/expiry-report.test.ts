@@ -58,10 +58,10 @@ test("the table lists each certificate once, and only those trusted CAs that hav
   ];
   assert.deepEqual(report({ presentations, trusted: [unused, before, root].map(x509) }), {
     isHealthy: true,
-    text: `CERTIFICATE OF    SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
-a                 clients   2030-01-31 00:00 UTC  30         you
-a                 members   no TLS
-CA "root"            2032-09-27 00:00 UTC  1000       you
+    text: `CERTIFICATE OF  SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
+a               clients   2030-01-31 00:00 UTC  30         you
+a               members   no TLS
+CA "root"                 2032-09-27 00:00 UTC  1000       you
 
 All are valid; the first expires in 30 days.`,
   });

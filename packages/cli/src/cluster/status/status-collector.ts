@@ -392,7 +392,7 @@ function noResponseFinding({
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
   if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
-  const title = `Every endpoint is unreachable or rejects this client: ${locations}.`;
+  const title = `No endpoint accepts this client: ${locations}.`;
   return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
 }
 

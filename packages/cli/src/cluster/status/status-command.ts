@@ -43,8 +43,9 @@ const HELP = `Usage:
 
   quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
-    members that are down or behind, slow disks, certificates that end within 30 days, clocks that differ, slow networks,
-    alarms, a full database, memory, descriptors, clients that ask too much, backups, observers.
+    members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
+    alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers.
+    QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
 
 Flags:
 ${optionsText(STATUS_OPTIONS)}
