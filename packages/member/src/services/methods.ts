@@ -1,6 +1,6 @@
 /**
- * Puts all services of a member together: every gRPC method that it answers, by path. Any other path gets the status
- * Unimplemented, which is how clients find out that a server is older than a method.
+ * Assembles all gRPC methods of a member, by path. Any other path gets the status Unimplemented, from which clients
+ * learn that the server is too old for a method.
  */
 import { KEY_VERSIONS } from "@quorate/api";
 import type { Method } from "@quorate/rpc";
@@ -28,18 +28,21 @@ import { watchMethods } from "./watch/watch.ts";
 
 /** What the services need besides the member. */
 export interface ServiceOptions extends AdmissionOptions {
-  /** Default: the member makes no backups. */
+  /** Lists the backups at the backup destination. Absent if the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
-  /** Default: the member records no unmerged writes. */
+  /** Dismisses records of unmerged writes. Absent if the member keeps no such records. */
   readonly dismissUnmerged?: DismissUnmerged;
   readonly leaderLink: LeaderLink;
-  /** Gives the process's part of the member's report. Default: nothing. */
+  /** Supplies the process-level fields of the member's health report. By default there are none. */
   readonly ofProcess?: () => ProcessReport;
-  /** Asks all members for their reports, on behalf of a client that cannot reach them. Default: nobody is asked. */
+  /**
+   * Collects the health reports of all members for a client that cannot reach them. If absent, only this member's
+   * report is returned.
+   */
   readonly collectClusterReport?: CollectClusterReport;
 }
 
-/** All methods, with the checks of interceptors/admission.ts around them. */
+/** Returns all gRPC methods, wrapped in the interceptors of interceptors/admission.ts. */
 export function allMethods(member: MemberView, options: ServiceOptions): [string, Method][] {
   const health = new Health(member.options.log);
   const services: [string, Method][] = [
@@ -57,7 +60,8 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...spaceMethods(member),
     ...trafficMethods(member),
   ];
-  // Locks and elections call the other services through the same checks, but are not counted as clients.
+  // Locks and elections call the other services through the same interceptors, but these inner calls are not counted as
+  // client requests.
   const local = new LocalMethods(withInterceptors(member, INNER, services), member.options.timers);
   return withInterceptors(member, options, [...services, ...lockMethods(local), ...electionMethods(local)]);
 }
@@ -68,10 +72,11 @@ const PUT = "/etcdserverpb.KV/Put";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 
 /**
- * Methods for the gateway alone, which are not served to clients. One is not part of etcd's API. The others take the place of
- * those with the same path, and so are counted and traced as these: a Put whose answer tells more, and two that learners serve as
- * well. Authenticate is for the console and for serializable reads of keys by their URLs. RangeStream is for the lists among these;
- * the gateway opens it only after a Range that a learner has admitted.
+ * Returns the methods that only the HTTP gateway may call. One, the list of a key's versions, is not part of etcd's
+ * API. The others replace the public methods with the same path, and are counted and traced as those: a Put that
+ * reports whether it created the key, and two methods that learners also serve. Authenticate is needed for the console
+ * and for serializable reads by URL. RangeStream is needed for lists by URL; the gateway opens it only after the
+ * learner has admitted a Range.
  */
 export function gatewayMethods(member: MemberView, options: AdmissionOptions = UNCOUNTED): [string, Method][] {
   const writes = new KvWrites(member, new KvReads(member));

@@ -1,15 +1,14 @@
 /**
- * The service etcdserverpb.Auth. All of its operations go through the log, even those that only read, so that an
- * answer reflects everything that was asked for before. Whether an operation is refused is decided when it is
- * applied (state-machine/auth-applier.ts).
+ * Implements the etcdserverpb.Auth service. All operations go through the Raft log, even reads, so that a response
+ * reflects all earlier requests. An operation is accepted or rejected when it is applied (state/auth-applier.ts).
  *
- *   Authenticate   read round ─▶ password checked, off the loop ─▶ log ─▶ auth revision still the one it was checked at?
- *                                        ▲                                   │ yes: token      │ no
- *                                        └───────────────────────────────────┴─────────────────┘
+ *   Authenticate   ReadIndex ─▶ check the password in a worker ─▶ Raft log ─▶ auth revision unchanged since the check?
+ *                                        ▲                                      │ yes: token      │ no
+ *                                        └──────────────────────────────────────┴─────────────────┘
  *
  * Passwords are hashed and checked before anything is proposed, because applying an entry must not wait for bcrypt. A
- * plain password exists only in its request and in the thread that hashes it. It is never written to the log on disk,
- * which gets hashes, and for a log-in only the user's name.
+ * plaintext password exists only in its request and in the worker thread that hashes it. The WAL gets only hashes, and
+ * for a login only the user's name.
  */
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import {
@@ -111,7 +110,7 @@ export function authMethods(member: MemberView): [string, Method][] {
 }
 
 type WithHeader = { readonly header: unknown };
-/** Makes the fields of an answer besides its header. */
+/** Builds the fields of a response, other than its header, from the outcome of the applied entry. */
 type ResponseFields<Response> = (outcome: ApplyResult) => Omit<Init<Response>, "header">;
 
 const NO_FIELDS = (): object => ({});
@@ -122,7 +121,7 @@ function pathOf(method: string): string {
   return `/etcdserverpb.Auth/${method}`;
 }
 
-/** A method whose request is proposed as it is. */
+/** Creates a method that proposes its request unchanged. */
 function operation<Request extends object, Response extends WithHeader>(
   member: MemberView,
   method: string,
@@ -137,8 +136,8 @@ function operation<Request extends object, Response extends WithHeader>(
 }
 
 /**
- * A method that answers with a list, in the given field of its answer. A long list is
- * encoded in slices, over many turns.
+ * Creates a method that responds with a list in the given field. A long list is encoded in time slices, over many
+ * event-loop turns.
  */
 function listing<Request extends object, Response extends WithHeader>(
   member: MemberView,
@@ -184,12 +183,16 @@ function addUser(member: MemberView, call: ServerCall, { name, password, options
     const request = { name, options, hashedPassword };
     operate(member, call, RaftOp.AuthUserAdd, AuthUserAddRequest, request, AuthUserAddResponse, NO_FIELDS);
   };
-  // An empty password gets no hash, so that nobody can log in. With the hash of the empty password everybody could.
+  // An empty password is stored without a hash, which disables login. With a hash of the empty password, anyone could
+  // log in.
   if (options?.noPassword === true || password === "") add("");
   else hash(member, call, password, add);
 }
 
-/** Proposes a new password. Without one, a hash made by the client is taken; without that, too, the user cannot log in. */
+/**
+ * Proposes a new password. If it is empty, the client's `hashedPassword` is used; if that is empty too, the user cannot
+ * log in.
+ */
 function changePassword(
   member: MemberView,
   call: ServerCall,
@@ -210,7 +213,7 @@ function changePassword(
   else hash(member, call, password, change);
 }
 
-/** Hashes a password. `done` gets the hash in the form that the log holds: bcrypt's text in base64. */
+/** Hashes a password. `done` gets the hash as the Raft log stores it: the bcrypt string in base64. */
 function hash(member: MemberView, call: ServerCall, password: string, done: (hashedPassword: string) => void): void {
   member.options.passwords.hash(password, call, (result) => {
     if (!call.isOpen) return;
@@ -220,19 +223,24 @@ function hash(member: MemberView, call: ServerCall, password: string, done: (has
   });
 }
 
-/** Refused before it is proposed: an etcd member would apply such a name, and our database has no room for it as a key. */
+/**
+ * True if a name is too long for a key of Quorate's database. It must be rejected before it is proposed, because an
+ * etcd member would apply it.
+ */
 function isNameTooLong(name: string): boolean {
   return Buffer.byteLength(name) > NAME_BYTES_MAX;
 }
 
-/** The most characters of a user's name in a log line. */
+/** A user name is truncated to this many characters in log output. */
 const LOGGED_NAME_MAX = 128;
 
-/** One log-in. It may wait for long, so it keeps only the beginnings of a huge name and password. */
+/**
+ * One Authenticate request. It may be queued for a long time, so it truncates a huge name or password to save memory.
+ */
 class LoginAttempt {
   readonly #member: MemberView;
   readonly #call: ServerCall;
-  /** Cut so that a name that is too long stays too long. */
+  /** Truncated to one character above the limit, so that a name that is too long is still detected. */
   readonly #user: string;
   readonly #password: string;
 
@@ -252,9 +260,9 @@ class LoginAttempt {
     const { auth } = this.#member.state;
     const stored = auth.passwordOf(user);
     if (typeof stored === "string" && stored !== "AuthFailed") return this.#reject(stored);
-    // Refused even if the stored hash is that of the empty password, or everybody could log in as this user.
+    // Reject an empty password even if it matches the stored hash; otherwise anyone could log in as this user.
     if (isEmptyForBcrypt(password)) return this.#reject("AuthFailed");
-    // Nobody learns from the time that it takes whether there is such a user.
+    // Check unknown users against a decoy hash, so that response times do not reveal which users exist.
     const hash = typeof stored === "string" ? decoyHash(auth, user) : stored.hash;
     this.#member.options.passwords.verify({ user, hash, password, call }, (outcome) => {
       if (!call.isOpen) return;
@@ -269,7 +277,7 @@ class LoginAttempt {
     const request = { name: this.#user, simpleToken: tokens.nonce() };
     proposeFor(this.#member, this.#call, RaftOp.Authenticate, InternalAuthenticateRequest, request, ({ login }) => {
       if (checked.revision === this.#member.state.auth.revision) this.#issue(login!);
-      // In the next turn, because entries are being applied now.
+      // Retry in the next event-loop turn, because entries are being applied right now.
       else this.#member.options.timers.nextTurn(() => this.#checkAgain());
     });
   }

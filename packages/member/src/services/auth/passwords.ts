@@ -1,5 +1,6 @@
 /**
- * Passwords, as far as a member deals with them: they are hashed and checked by a {@link PasswordHasher}, which the server gives it.
+ * Password helpers of the Auth service. Hashing and verification are done by a {@link PasswordHasher} that the server
+ * provides.
  */
 
 import { createHmac } from "node:crypto";
@@ -7,37 +8,39 @@ import type { ErrorKind } from "@quorate/api";
 import { type AuthStore, ROOT } from "@quorate/auth";
 import { NO_BYTES } from "@quorate/platform";
 
-/**
- * What hashes and checks passwords for a member, in threads of its own (server/src/auth/passwords.ts). Tests use plain ones.
- */
+/** Hashes and verifies passwords in worker threads (server/src/auth/passwords.ts). Tests use a simple stand-in. */
 export interface PasswordHasher {
-  /** Hashes a password. Calls `done` once, with the hash as bcrypt writes it, in ASCII, which is transferred. */
+  /** Hashes a password. Calls `done` once with the bcrypt string in ASCII; the receiver owns the buffer. */
   hash(password: string, call: PasswordCall, done: (result: Uint8Array | PasswordFailure) => void): void;
-  /** Checks a password. Calls `done` once, and at once if the answer is known. */
+  /** Verifies a password. Calls `done` once, synchronously if the result is already known. */
   verify(check: PasswordCheck, done: (outcome: "right" | "wrong" | PasswordFailure) => void): void;
-  /** Forgets the passwords remembered for a user that was deleted or has a new one. */
+  /** Drops the cached verification results of a user who was deleted or has a new password. */
   dropUser(user: string): void;
 }
 
 /**
- * - `TooManyRequests`: the queues are full, all together or this user's, and this request was
- *   drawn to leave (responses/fair-queue.ts).
- * - `Timeout`: bcrypt took too long, or its thread was lost.
+ * Why a password could not be hashed or verified:
+ * - `TooManyRequests`: the queue is full, overall or for this user, and this request was evicted
+ *   (responses/fair-queue.ts).
+ * - `Timeout`: bcrypt took too long, or its worker thread died.
  * - `PasswordTooLong`: the password to be hashed has more than 72 bytes.
  * - `Stopped`: the server is stopping.
  */
 export type PasswordFailure = Extract<ErrorKind, "TooManyRequests" | "Timeout" | "PasswordTooLong" | "Stopped">;
 
-/** The call that needs the password hashed or checked. If it has ended before its turn comes, the work is dropped. */
+/** The call that needs a password hashed or verified. If the call ends while it is queued, the work is skipped. */
 export interface PasswordCall {
   readonly isOpen: boolean;
-  /** The connection it came by. */
+  /** The connection on which the call arrived. */
   readonly connection: object;
 }
 
 export interface PasswordCheck {
   readonly user: string;
-  /** The stored hash. If it is empty or no bcrypt hash, every password is wrong, which takes as long as with a new hash. */
+  /**
+   * The stored hash. If it is empty or not a bcrypt hash, every password is rejected, after the same delay as for a
+   * newly made hash.
+   */
   readonly hash: Uint8Array;
   readonly password: string;
   readonly call: PasswordCall;
@@ -47,37 +50,35 @@ export interface PasswordCheck {
 export const BCRYPT_INPUT_BYTES = 72;
 
 /**
- * Cuts passwords to the part that bcrypt uses: the first 72 bytes. (A shorter password is followed by a NUL, and
- * repeated until there are 72.) So a huge password costs no more memory while it waits to be checked.
- *
- * A password cut to 73 characters, which hold at least the 72 bytes that bcrypt uses.
+ * Truncates a password to 73 characters, which contain at least the 72 bytes that bcrypt uses. (bcrypt appends a NUL to
+ * a shorter password and repeats it up to 72 bytes.) So a huge password takes no extra memory while it is queued.
  */
 export function truncatedForBcrypt(password: string): string {
   return truncated(password, BCRYPT_INPUT_BYTES + 1);
 }
 
-/** Whether bcrypt takes the password for the empty one, as it does if all it sees are NULs. */
+/** True if bcrypt treats the password as empty, which it does if all the bytes that it uses are NULs. */
 export function isEmptyForBcrypt(password: string): boolean {
   return /^(?:\0{72}|\0*$)/.test(password);
 }
 
-/** A copy of the text's first characters. A slice would keep the memory of the whole text. */
+/** Returns a copy of the text's first characters. A V8 string slice would keep the whole text in memory. */
 export function truncated(text: string, characters: number): string {
   return text.length <= characters ? text : Buffer.from(text.slice(0, characters)).toString();
 }
 
-/** Salt and result of a hash in bcrypt's alphabet. */
+/** A salt and checksum in bcrypt's alphabet that no password matches. */
 const UNMATCHABLE_HASH = ".".repeat(22 + 31);
 
 /**
- * Stands for the password of a name that nobody has. Checking a password takes a tenth of a second, and whoever is refused sooner
- * would learn which names exist. So a made-up name is checked against a hash that no password fits.
+ * Returns a decoy hash for a user name that does not exist, to prevent user enumeration by timing: verifying a password
+ * takes about 100 ms, so a faster rejection would reveal which names exist. No password matches the decoy.
  *
- * Users may have hashes of several costs, after a change of --bcrypt-cost. A made-up name gets one of these costs, each as often
- * as users have it, and always the same: on every member, because the choice depends on root's hash, which all members have and
- * no stranger knows.
+ * After a change of --bcrypt-cost, users have hashes of different costs. An unknown name gets one of these costs, with
+ * the same distribution as real users. The choice is the same on every attempt and every member, because it is keyed by
+ * root's hash, which all members have and attackers do not know.
  *
- * Returns a hash in bcrypt's form; empty if no user has a password.
+ * The result is in bcrypt's format, or empty if no user has a password.
  */
 export function decoyHash(auth: Pick<AuthStore, "hashKinds" | "passwordHashOf">, name: string): Uint8Array {
   const { hashKinds } = auth;

@@ -1,6 +1,6 @@
 /**
- * The methods of etcdserverpb.Cluster: listing the members and changing them. As in etcd, headers have no revision in this
- * service, and a change has no time limit but the deadline of its call.
+ * Implements the etcdserverpb.Cluster service: listing and changing members. As in etcd, its response headers have no
+ * revision, and a change has no timeout other than the call's deadline.
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
@@ -59,7 +59,7 @@ export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [str
       reconfiguration.remove(ID, call, respondRemoved);
     }),
     unary("/etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, (call, { ID, peerURLs }) => {
-      // etcd takes anything here, and then every member ends when it has to connect to a malformed URL.
+      // etcd does not validate these URLs, and every member then crashes when it dials a malformed one.
       if (peerUrlsOf(peerURLs) === null) return failWith(call, "MemberBadUrls");
       const respondUpdated = changed(call, (members) =>
         respond(call, MemberUpdateResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
@@ -76,7 +76,10 @@ export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [str
   ];
 }
 
-/** Promotes a learner, here if this member leads. Otherwise the leader is asked until it has done so or refused. */
+/**
+ * Promotes a learner. A follower forwards the request to the leader, and retries until the leader accepts or rejects
+ * it.
+ */
 function promote(
   member: MemberView,
   reconfiguration: Reconfiguration,
@@ -128,7 +131,7 @@ function listMembers(member: MemberView, call: ServerCall): void {
   });
 }
 
-/** Answers a call with the outcome of a change. */
+/** Returns a callback that responds to `call` with the outcome of a membership change. */
 function changed(call: ServerCall, respondWithMembers: (members: readonly ClusterMember[]) => void): ChangeDone {
   return (members, error) => {
     if (error === null) respondWithMembers(members);
@@ -146,7 +149,7 @@ function messageOf({ id, name, peerUrls, clientUrls, isLearner }: ClusterMember)
   return { ID: id, name, peerURLs: peerUrls, clientURLs: clientUrls, isLearner };
 }
 
-/** The peer URLs, trimmed and sorted as etcd keeps them; null if there are none or one is malformed. */
+/** Returns the peer URLs trimmed and sorted, as etcd stores them; null if there are none or one is malformed. */
 function peerUrlsOf(given: readonly string[]): string[] | null {
   try {
     const urls = given.map((each) => parseUrl(each.trim()).text).sort();
@@ -162,25 +165,28 @@ type ServedMember = Pick<
   "appliedIndexWaiters" | "consensus" | "counters" | "id" | "network" | "options" | "proposals" | "state"
 >;
 
-/** Called once, with the members after the change, ascending by id, or with the error that prevented it. */
+/** Called once, with the members after the change (sorted by ID) or with the error that prevented it. */
 type ChangeDone = (members: readonly ClusterMember[], error: ErrorKind | null) => void;
 
-/** Called once, like {@link ChangeDone}, after a promotion. "NotLeader": ask the leader, for only it knows whether a learner is ready. */
+/**
+ * Like {@link ChangeDone}, for a promotion. "NotLeader" means forward to the leader, which alone knows whether a
+ * learner has caught up.
+ */
 type PromoteDone = (members: readonly ClusterMember[], error: ErrorKind | "NotLeader" | null) => void;
 
 /**
- * Changes the membership of the cluster: checks what must hold before a change, then proposes it. The Cluster service uses it,
- * and so do the promotions that other members forward to the leader.
+ * Changes the cluster's membership: checks the preconditions, then proposes the change. It serves the Cluster service,
+ * and the promotions that followers forward to the leader.
  *
- *   add, remove ──▶ strict check ─────────────────────────────────┬─▶ log ─▶ applied, or refused by every member alike
- *   promote ──▶ leads? ─▶ applied ≥ committed ─▶ ready? ─▶ strict ─┤
- *   update ────────────────────────────────────────────────────────┘
+ *   add, remove ──▶ strict check ──────────────────────────────────┬─▶ Raft log ─▶ applied, or rejected on every member
+ *   promote ──▶ leader? ─▶ applied ≥ committed ─▶ ready? ─▶ strict ─┤
+ *   update ─────────────────────────────────────────────────────────┘
  *
- * A change waits as long as its caller does. It may still take effect long after the caller was told that it timed out.
+ * A change waits as long as its caller does. It can still take effect long after the caller got a timeout.
  */
 export class Reconfiguration {
   readonly #member: ServedMember;
-  /** The flag --strict-reconfig-check: refuse changes that could cost the cluster its quorum. */
+  /** The flag --strict-reconfig-check: reject changes that could cause quorum loss. */
   readonly #isStrict: boolean;
 
   constructor(member: ServedMember) {
@@ -188,7 +194,10 @@ export class Reconfiguration {
     this.#isStrict = member.options.strictReconfigCheck;
   }
 
-  /** Adds a member. Here and below the wait ends early if `call` does; null for a change that another member forwards. */
+  /**
+   * Adds a member. Here and below, the wait stops early if `call` ends; `call` is null for a change forwarded by
+   * another member.
+   */
   add(added: ClusterMember, call: ServerCall | null, done: ChangeDone): void {
     const rejection = this.#isStrict ? checkAdd(this.#conditions(), added.isLearner) : null;
     if (rejection === null) this.#propose({ kind: "add", member: added }, call, done);
@@ -205,7 +214,7 @@ export class Reconfiguration {
     this.#propose({ kind: "updatePeerUrls", id, peerUrls }, call, done);
   }
 
-  /** Makes a learner a voter. */
+  /** Promotes a learner to a voter. */
   promote(id: bigint, call: ServerCall | null, promoted: PromoteDone): void {
     const member = this.#member;
     const done: PromoteDone = (members, error) => {
@@ -223,7 +232,7 @@ export class Reconfiguration {
     });
   }
 
-  /** Counts the promotions that this member has decided as the leader. */
+  /** Updates the promotion metrics, for promotions that this member accepted or rejected as the leader. */
   #countPromotion(error: Parameters<PromoteDone>[1]): void {
     const { counters } = this.#member;
     if (error === null) counters.learnersPromoted++;
@@ -233,12 +242,15 @@ export class Reconfiguration {
     }
   }
 
-  /** A cluster needs a voter. etcd without strict checks lets the last one be removed, and can never start again. */
+  /**
+   * True if `id` is the only voter. Without strict checks, etcd allows removing it, and the cluster can never start
+   * again.
+   */
   #isLastVoter(id: bigint): boolean {
     return this.#member.state.membership.voters().every((each) => each.id === id);
   }
 
-  /** Why the learner can't be promoted yet; null if it can. */
+  /** Returns the reason why the learner cannot be promoted yet, or null. */
   #notReady(id: bigint): ErrorKind | null {
     const { progress } = this.#member.consensus;
     const { network, id: ownId } = this.#member;
@@ -246,14 +258,14 @@ export class Reconfiguration {
     const learner = progress.find((each) => each.id === id);
     return checkReady({
       match: learner?.match ?? null,
-      // A leader that is being removed is no longer in its own configuration. It promotes no learner.
+      // A leader that is being removed is no longer in its own Raft configuration, and must not promote a learner.
       leaderMatch: own?.match ?? Number.POSITIVE_INFINITY,
       isLearner: learner?.isLearner ?? false,
       isConnected: network.activeSinceMs(id) !== null,
     });
   }
 
-  /** All members, with how long this one has been connected to each. */
+  /** Returns all members, each with how long this member has been connected to it. */
   #conditions(): MemberConnectivity[] {
     const { membership } = this.#member.state;
     const { network, options, id: ownId } = this.#member;

@@ -1,7 +1,7 @@
 /**
- * The leader carries out a change of members by itself, by the same plan as the commands (health/src/membership-plan.ts): for a machine that has
- * come by an invitation, which nobody has to watch. It keeps no state, so whoever wants the change asks until it is made, and after an
- * election asks the next leader.
+ * Lets the leader carry out a membership change unattended, such as for a machine that joined with a join token. It
+ * follows the same plan as the CLI (health/src/membership-plan.ts). It is stateless: the requester polls until the
+ * change is done, and polls the new leader after an election.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { type Change, FAR_BEHIND_ENTRIES, type MemberState, nextStep, stepText } from "@quorate/health";
@@ -11,12 +11,15 @@ import { Reconfiguration } from "./cluster.ts";
 
 export type MembershipChangeOutcome =
   | { readonly kind: "done" }
-  /** Only the leader knows how far the others are. */
+  /** Only the leader knows the other members' replication progress. */
   | { readonly kind: "not leader" }
-  /** `why`: for people. */
+  /** `why` is a human-readable explanation. */
   | { readonly kind: "not yet"; readonly why: string };
 
-/** Takes all steps that need no waiting, and calls back once. Learners are added by the caller, who knows their ids. */
+/**
+ * Performs all steps that need no waiting, then calls `done` once. The caller adds learners itself, because it knows
+ * their IDs.
+ */
 export function advanceMembershipChange(
   member: MemberView,
   change: Change,
@@ -27,7 +30,7 @@ export function advanceMembershipChange(
   const resume = (_members: unknown, error: ErrorKind | "NotLeader" | null): void => {
     if (error === "NotLeader") done({ kind: "not leader" });
     else if (error !== null) done({ kind: "not yet", why: ERRORS[error].message });
-    // Not now: the entry is still being applied.
+    // Continue in the next event-loop turn, because the entry is still being applied.
     else member.options.timers.nextTurn(() => advanceMembershipChange(member, change, done));
   };
   switch (step.kind) {

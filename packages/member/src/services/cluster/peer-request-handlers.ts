@@ -1,6 +1,6 @@
 /**
- * Answers the requests of other members that are not messages of raft: those that a follower passes on to the leader
- * (peers/peer-requests.ts), and those for versions, members, hashes and the database. server/src/peers/peer-handler.ts speaks HTTP around it.
+ * Handles peer requests other than Raft messages: requests that a follower forwards to the leader, and requests for
+ * versions, members, hashes and the database. The HTTP layer around them is in packages/server/src/peers.
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
@@ -27,7 +27,10 @@ import { type ProcessReport, selfReportOf } from "../maintenance/health-report.t
 import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
-/** `ofProcess` gives the process's part of this member's report. Default: nothing. */
+/**
+ * Creates the handlers. `ofProcess` supplies the process-level fields of this member's health report; by default there
+ * are none.
+ */
 export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
   const reconfiguration = new Reconfiguration(member);
   return {
@@ -53,8 +56,8 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
 }
 
 /**
- * Checks that the client who asked the other member for a promotion is an administrator. The request therefore carries that
- * client's token; otherwise no promotion through a follower could succeed while auth is on.
+ * Checks that the client whose promotion request was forwarded is an administrator. The forwarded request carries the
+ * client's token for this; otherwise no promotion through a follower could succeed while auth is on.
  */
 function authorizePromotion(
   member: MemberView,
@@ -96,13 +99,13 @@ function respondHashKv(member: MemberView, revision: number, done: (outcome: Has
 }
 
 /**
- * Renews a lease for a client of another member. Even a known lease is renewed only when everything committed is applied, its
- * revocation perhaps, because the other member checks nothing itself. But it does not wait for an entry that takes many turns:
- * the lease might not last as long.
+ * Renews a lease for a keep-alive forwarded by a follower. The follower checks nothing itself, so even a known lease is
+ * renewed only after all committed entries are applied: one of them may revoke it. The renewal does not wait for an
+ * entry that takes many event-loop turns to apply, which could outlast the lease.
  */
 function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {
-    // The member that asks has checked the permission.
+    // The forwarding member has already checked the permission.
     refusal: () => null,
     renewed: (ttlSeconds) => done(ttlSeconds === 0 ? { kind: "not found" } : { kind: "renewed", ttlSeconds }),
     notPrimary: () => done(failed("NotPrimaryLessor")),
@@ -128,7 +131,7 @@ function respondTimeToLive(
   });
 }
 
-/** Says whether a downgrade is under way. A server of the next lower version asks before it joins. */
+/** Reports whether a downgrade is in progress. A server of the next lower version requests this before it joins. */
 function respondDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
   member.consensus.read({
     readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
@@ -140,7 +143,7 @@ function respondDatabase(member: MemberView, request: DatabaseRequest, done: (ou
   const { memberId, leastIndex, form } = request;
   const { corruption: damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });
-  // One that --force-new-cluster has left behind has the same cluster id, and another history.
+  // A member removed by --force-new-cluster has the same cluster ID but a diverged history, so it gets no database.
   if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the requesting member was removed" });
   const isUnknown = memberId !== NO_NODE && membership.member(memberId) === undefined;
   const isBehind = member.consensus.appliedIndex < leastIndex || isUnknown;

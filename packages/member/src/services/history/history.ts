@@ -1,4 +1,7 @@
-/** The methods of quorate.History: the stamps of revisions, the revisions of a time, and those of a key. Values come from etcd's methods. */
+/**
+ * Implements the quorate.History service: revision metadata (Stamps), the revision at a given time (Moment), and the
+ * versions of a key (Versions). Values are read with etcd's own methods.
+ */
 import {
   MomentRequest,
   MomentResponse,
@@ -24,7 +27,7 @@ export function historyMethods(member: Deps): [string, Method][] {
     if (revisions.length > STAMPS_MAX) {
       call.fail(StatusCode.InvalidArgument, `${revisions.length} revisions in one request; the limit is ${STAMPS_MAX}`);
     } else if (revisions.every((revision) => revision <= member.state.store.revision)) {
-      // A stamp never changes, so this needs no majority.
+      // The metadata of an existing revision never changes, so no linearizable read is needed.
       respondStamps(member, call, revisions);
     } else {
       afterRead(member, call, () => respondStamps(member, call, revisions));
@@ -41,7 +44,7 @@ export function historyMethods(member: Deps): [string, Method][] {
       }),
     ),
     unary("/quorate.History/Versions", VersionsRequest, (call, request) => {
-      // The request's bytes are borrowed.
+      // Copy the key: the request buffer is only valid until the handler returns.
       const key = Buffer.from(request.key);
       if (key.length === 0) failWith(call, "EmptyKey");
       else afterRead(member, call, () => respondVersions(member, call, { ...request, key }));
@@ -49,7 +52,7 @@ export function historyMethods(member: Deps): [string, Method][] {
   ];
 }
 
-/** A watch of the key would tell the same, after reading the whole history, so the same permission is needed. */
+/** Lists the versions of a key. It requires the same permission as a watch, which would reveal the same information. */
 function respondVersions(member: Deps, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
   const { auth, store } = member.state;
   const rejection = checkWatch(auth, call, key, NO_BYTES);
@@ -61,7 +64,9 @@ function respondVersions(member: Deps, call: ServerCall, { key, revision, limit 
   respond(call, VersionsResponse, { header: headerOf(member), ...found });
 }
 
-/** Every user may know when the store was written to. The names and addresses of other users are for root. */
+/**
+ * Returns revision metadata. Every user may see the timestamps; only root sees the names and addresses of other users.
+ */
 function respondStamps(member: Deps, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;
   const caller = callerOf(call);

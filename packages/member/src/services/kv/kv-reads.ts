@@ -1,15 +1,16 @@
 /**
- * Answers reads of keys from this member's store: ranges, transactions that change nothing, and a key's history.
+ * Serves reads from this member's store: ranges, read-only transactions, and the versions of a key.
  *
- *   valid? ─┬─ serializable, or may be answered now ─┬─▶ time left in this turn? ─▶ may the caller read? ─▶ store ─▶ answer
- *           └─ otherwise after a read round ─────────┘     └─ no: when its turn comes
+ *   validate ─┬─ serializable, or no ReadIndex needed ─┬─▶ time left in this turn? ─▶ authorize ─▶ store ─▶ respond
+ *             └─ otherwise after a ReadIndex round ────┘     └─ no: wait in the request scheduler
  *
- * The bytes of a request are borrowed until its handler returns, so a read that has to wait keeps a copy ({@link WaitingRead}).
- * All reads share the time of a turn (responses/request-scheduler.ts), except small reads of a single key. A read that takes more
- * than a slice continues in later turns (responses/large-response.ts). An answer too large for a buffer is sent piece by piece, as
- * fast as the client takes it (responses/chunked-response.ts). A read of one key that the disk has to bring waits for it in another thread.
+ * The request buffer is only valid until the handler returns, so a read that has to wait keeps a copy
+ * ({@link WaitingRead}). All reads except small single-key reads share the time budget of an event-loop turn
+ * (responses/request-scheduler.ts). A read that takes more than one time slice continues in later turns
+ * (responses/large-response.ts). A response too large for a buffer is sent in chunks, with backpressure from the client
+ * (responses/chunked-response.ts). A single-key read that needs disk I/O waits for another thread to fetch the record.
  *
- * Hot: bench/range.ts.
+ * Hot path: bench/range.ts.
  */
 import {
   checkRangeStreamView,
@@ -51,7 +52,10 @@ type ServedMember = Pick<
   | "state"
 >;
 
-/** Copying a value of this size takes longer than finding it, so such a read waits for time in a turn. */
+/**
+ * Copying a value of this size takes longer than the lookup, so such a read counts against the time budget of the
+ * event-loop turn.
+ */
 const LARGE_RECORD_BYTES = 16 * 1024;
 
 export class KvReads {
@@ -99,7 +103,7 @@ export class KvReads {
     }
   }
 
-  /** Answers `txn`, which only reads and was decoded from `buffer[start, end)`. */
+  /** Serves the read-only transaction `txn`, which was decoded from `buffer[start, end)`. */
   txn(call: ServerCall, txn: TxnRequest, buffer: Uint8Array, start: number, end: number): void {
     const { requestScheduler } = this.#member;
     call.isRead = true;
@@ -137,7 +141,10 @@ export class KvReads {
     return new WaitingRead(this.#member, this.#authenticator, call, Buffer.from(buffer.subarray(start, end)), answer);
   }
 
-  /** While storage waits for its disk, a read of one key waits in its place, so that others go on. True if this one does. */
+  /**
+   * While storage reads are waiting for the disk, fetches a single key asynchronously so that other requests are not
+   * blocked. Returns true if this read was deferred.
+   */
   #isFetching(call: ServerCall, view: RangeView, buffer: Uint8Array, start: number, end: number): boolean {
     const { backend, store, auth } = this.#member.state;
     if (!isPlainGet(view) || view.revision !== 0 || !backend.storage.shouldFetch()) return false;
@@ -166,7 +173,7 @@ export class KvReads {
 
   #serveRange(call: ServerCall, view: RangeView): boolean {
     const isGet = isPlainGet(view);
-    // A read of an old revision goes back through all changes of the key since then, which may be many.
+    // A read at an old revision walks back through all later changes of the key, which can be slow.
     const isQuick = isGet && view.revision === 0 && this.#member.state.auth.hasCachedPermissions(callerOf(call));
     if (!isQuick && !this.#member.requestScheduler.mayBegin()) return false;
     const rejection = checkRead(this.#member.state.auth, call, view);
@@ -197,7 +204,10 @@ export class KvReads {
     }
   }
 
-  /** Continues a scan in later turns. Its time is measured from the second slice on, waits between slices included. */
+  /**
+   * Continues a scan in later event-loop turns. Its latency is measured from the second slice on, including the waits
+   * between slices.
+   */
   #serveScanLater(call: ServerCall, scan: RangeScan): void {
     const { counters, options } = this.#member;
     const startedMs = options.clock.monotonicMs();
@@ -207,7 +217,10 @@ export class KvReads {
     });
   }
 
-  /** Reads a single key. Returns false, without an answer, if its value is large and this turn has no time left. Hot. */
+  /**
+   * Reads a single key. Returns false without responding if the value is large and this turn's time budget is used up.
+   * Hot path.
+   */
   #serveGet(call: ServerCall, view: RangeView): boolean {
     const { store } = this.#member.state;
     const { counters } = this.#member;
@@ -240,7 +253,7 @@ export class KvReads {
       respondTxn(this.#member, call, read.result, read.readRevision);
       return;
     }
-    // The request's bytes are borrowed for this turn only: the read begins anew, with a copy of them.
+    // The request buffer is only valid during this turn, so restart the read on a copy of the request.
     read.supersede();
     const request = Buffer.from(buffer.subarray(start, end));
     const again = store.startReadTxn(decodeTxnRequest(request, 0, request.length).txn);
@@ -248,7 +261,7 @@ export class KvReads {
   }
 }
 
-/** True if the request asks for a single key, with no filter and no option that changes the answer. */
+/** True if the request is for a single key, with no filter and no option that changes the response. */
 function isPlainGet(view: RangeView): boolean {
   return (
     view.rangeEndStart === view.rangeEndEnd &&
@@ -261,7 +274,7 @@ function isPlainGet(view: RangeView): boolean {
   );
 }
 
-/** The request in the form that the store takes. `key` and `rangeEnd` are borrowed from the view. */
+/** Converts the view to the store's RangeRequest. `key` and `rangeEnd` point into the view's buffer. */
 function requestOf(view: RangeView): RangeRequest {
   return {
     key: view.buffer.subarray(view.keyStart, view.keyEnd),
@@ -280,15 +293,16 @@ function requestOf(view: RangeView): RangeRequest {
   };
 }
 
-/** Answers the read whose bytes are `request`. Returns false, having done nothing, if this turn has no time left for it. */
+/** Serves the encoded read `request`. Returns false, having done nothing, if this turn's time budget is used up. */
 type ReadHandler = (call: ServerCall, request: Uint8Array) => boolean;
 
 /**
- * A read that can't be answered in the turn in which it came, because a read round has to confirm it first, because other
- * requests have used the turn's time up, or both. It keeps a copy of its request, and lets go of it as soon as the call ends.
+ * A read that cannot be served in the event-loop turn in which it arrived, because it needs a ReadIndex round, because
+ * other requests have used up the turn's time budget, or both. It keeps a copy of the request, and drops the copy as
+ * soon as the call ends.
  *
  *   consensus.read ── readReady ──┐
- *   requestTurns.wait ── turnCame ┴─▶ who calls? ─▶ answer ── no time left in this turn ─▶ requestTurns.wait
+ *   requestScheduler.wait ── run ─┴─▶ authenticate ─▶ serve ── no time left in this turn ─▶ requestScheduler.wait
  *
  * The caller's token is checked again after the wait: it may have expired, and permissions may have changed.
  */
@@ -299,7 +313,7 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
   readonly #respond: ReadHandler;
   #request: Buffer;
 
-  /** `request` is kept, so it must not be borrowed. */
+  /** `request` is retained, so the caller must pass a copy. */
   constructor(
     member: Pick<MemberView, "requestScheduler">,
     authenticator: Authenticator,
@@ -353,12 +367,12 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
 }
 
 /**
- * Tells the gateway which versions of a key are kept, for the key's history. etcd's API has no request for that: a watch from the
- * compacted revision on would bring the same, but reads everything that was ever written since.
+ * Returns an internal method with which the HTTP gateway lists the retained versions of a key. etcd's API has no such
+ * request: a watch from the compact revision would return the same, but would read every write since then.
  *
- * The method has Range's messages and passes Range's checks. `revision` is the newest to look at, and `limit` counts versions. Each
- * is a KeyValue with revisions and version alone; version 0 is a deletion. It is answered from this member's state, without a read
- * round, and is not served to clients.
+ * The method uses Range's messages and Range's checks. `revision` is the newest revision to consider, and `limit`
+ * counts versions. Each version is a KeyValue with only the revisions and the version set; version 0 marks a deletion.
+ * It is a serializable read of this member's state, and is not exposed to clients.
  */
 export function keyVersions(member: ServedMember): Method {
   const authenticator = new Authenticator(member);

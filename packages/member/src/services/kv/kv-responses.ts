@@ -1,6 +1,6 @@
 /**
- * Writes the answers to ranges, transactions and deletions. The store keeps records as encoded KeyValues, so their bytes are copied
- * into the answer as they are. Large answers are sent in pieces (responses/large-response.ts).
+ * Encodes the responses to Range, Txn and DeleteRange. The store keeps records as encoded KeyValue messages, so their
+ * bytes are copied into the response unchanged. Large responses are sent in chunks (responses/large-response.ts).
  */
 import {
   beginResponseOp,
@@ -22,10 +22,10 @@ import { respondWith, responseWriter } from "../../responses/respond.ts";
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">;
 
-/** Tag of the field `kvs` of a RangeResponse. */
+/** The protobuf tag of `RangeResponse.kvs`. */
 export const KVS = 0x12;
 
-/** Answers with the result of a range: at once if it is small, otherwise step by step. */
+/** Responds with the result of a range: immediately if it is small, otherwise in time slices. */
 export function respondRange(
   member: Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">,
   call: ServerCall,
@@ -57,11 +57,14 @@ function writeRange(writer: Writer, { records, more, count }: RangeResult): void
   writeRangeTail(writer, more, count);
 }
 
-/** Tags of the fields `prev_kv` of a PutResponse and `prev_kvs` of a DeleteRangeResponse. */
+/** The protobuf tags of `PutResponse.prev_kv` and `DeleteRangeResponse.prev_kvs`. */
 const PUT_PREV_KV = 0x12;
 const DELETE_PREV_KVS = 0x1a;
 
-/** Answers a transaction. All its records can be read at `revision` or later. Large answers are sent in pieces. */
+/**
+ * Responds to a transaction, in chunks if the response is large. All its records must be readable at `revision` or
+ * later.
+ */
 export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
   chargeTxn(member, call, result);
   respondRecords(member, call, recordsOf(result), revision, (writer) => {
@@ -71,12 +74,12 @@ export function respondTxn(member: ServedMember, call: ServerCall, result: TxnRe
   });
 }
 
-/** Answers a transaction that was applied in this turn. */
+/** Responds to a transaction that was applied in this event-loop turn. */
 export function respondAppliedTxn(member: ServedMember, call: ServerCall, result: TxnResult): void {
   respondTxn(member, call, result, readableNow(member, oldestRevisionOf(result)));
 }
 
-/** Answers a deletion that was applied in this turn, at `revision`. */
+/** Responds to a DeleteRange that was applied at `revision` in this event-loop turn. */
 export function respondDeleted(
   member: ServedMember,
   call: ServerCall,
@@ -93,12 +96,15 @@ export function respondDeleted(
   });
 }
 
-/** `revision`, or the compacted revision if that is higher: an entry finds nothing that can't be read there. */
+/**
+ * Returns `revision`, or the compact revision if that is higher: every record that a just-applied entry returned is
+ * still readable there.
+ */
 function readableNow(member: ServedMember, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);
 }
 
-/** Tells the record of traffic how many keys the operations have changed and gone through. */
+/** Adds the keys that a transaction changed and scanned to the client's traffic accounting. */
 function chargeTxn({ options: { traffic } }: ServedMember, call: ServerCall, { responses }: TxnResult): void {
   if (traffic === undefined) return;
   let changes = 0;
@@ -117,7 +123,7 @@ function chargeTxn({ options: { traffic } }: ServedMember, call: ServerCall, { r
   traffic.charge(call, "scannedKeys", scannedKeys);
 }
 
-/** All lists of records in the answer, those of nested transactions included. */
+/** Returns all record lists in a transaction's result, including those of nested transactions. */
 function recordsOf(result: TxnResult): RecordList[] {
   const lists: RecordList[] = [];
   for (const { responses } of withNested(result)) {
@@ -129,7 +135,10 @@ function recordsOf(result: TxnResult): RecordList[] {
   return lists;
 }
 
-/** The oldest revision that the records are read at. Those that the transaction replaced are read at the revision before it. */
+/**
+ * Returns the oldest revision at which any record of the result is read. Records that the transaction replaced are read
+ * at the preceding revision.
+ */
 function oldestRevisionOf(result: TxnResult): number {
   let oldest = result.revision - 1;
   for (const { revision, responses } of withNested(result)) {
@@ -141,7 +150,10 @@ function oldestRevisionOf(result: TxnResult): number {
   return oldest;
 }
 
-/** The results of a transaction and of all transactions nested in it. Not recursive: they may be nested deeper than the stack. */
+/**
+ * Flattens a transaction's result and all nested results. It avoids recursion, because deep nesting could overflow the
+ * stack.
+ */
 function withNested(result: TxnResult): readonly TxnResult[] {
   const results = [result];
   for (const { responses } of results) {
@@ -150,7 +162,7 @@ function withNested(result: TxnResult): readonly TxnResult[] {
   return results;
 }
 
-/** The place in an outer answer where writing continues after a nested answer, which began at byte `start`. */
+/** The position in an outer TxnResponse where encoding resumes after a nested response, which began at byte `start`. */
 interface OuterResponse {
   readonly ops: readonly OpResult[];
   readonly at: number;
@@ -172,7 +184,7 @@ function writeOps(writer: Writer, responses: readonly OpResult[]): void {
       writeOp(writer, op);
     } else {
       outer.push({ ops, at, start: beginResponseOp(writer, ResponseOpTag.Txn) });
-      // etcd gives a nested answer an empty header.
+      // etcd gives a nested TxnResponse an empty header.
       writeInnerHeader(writer, 0);
       writeSucceeded(writer, op.responseTxn.succeeded);
       ops = op.responseTxn.responses;

@@ -1,13 +1,14 @@
 /**
- * The methods of etcdserverpb.KV. Writes are turned into proposals here, and their clients are answered once the entries are applied.
- * kv-reads.ts answers ranges and transactions that change nothing.
+ * Implements the etcdserverpb.KV service. Writes become Raft proposals here, and get their response once the entry is
+ * applied. kv-reads.ts serves ranges and read-only transactions.
  *
- *   room in the database? ─▶ valid? ─▶ proposal ··· entry applied ─▶ answer
+ *   within the quota? ─▶ validate ─▶ propose ··· entry applied ─▶ respond
  *
- * The bytes of a request are borrowed until its handler returns; its log entry holds a copy. Bytes that are not in canonical form
- * are encoded anew for the log, because members of other versions might read them differently.
+ * The request buffer is only valid until the handler returns; the log entry holds a copy. A request that is not in
+ * canonical protobuf form is re-encoded for the Raft log, because members of other versions might decode it
+ * differently.
  *
- * Hot: bench/put.ts. A put allocates nothing but its entry and its Pending.
+ * Hot path: bench/put.ts. A put allocates only its log entry and its pending proposal.
  */
 
 import {
@@ -78,7 +79,10 @@ type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" 
 /** etcd's estimate of what a put adds to the database besides its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
 
-/** The keys under which a transaction is counted: those of its first operation, or else of its first comparison. */
+/**
+ * Returns the keys to which traffic accounting attributes a transaction: those of its first operation, or else of its
+ * first comparison.
+ */
 function firstKeysOf(txn: TxnRequest): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } | undefined {
   const op = txn.success[0] ?? txn.failure[0];
   return op === undefined || op.kind === "txn" || op.kind === "none" ? txn.compare[0] : op.request;
@@ -95,7 +99,7 @@ export class KvWrites {
   readonly #txnHandler: ProposalHandler;
   readonly #compactHandler: ProposalHandler;
 
-  /** `reads` answers the transactions that change nothing. */
+  /** `reads` serves the read-only transactions. */
   constructor(member: ServedMember, reads: Pick<KvReads, "txn">) {
     this.#member = member;
     this.#reads = reads;
@@ -112,8 +116,9 @@ export class KvWrites {
   }
 
   /**
-   * A put for the gateway, which would otherwise have to ask whether the key was there. If there was none, the answer has a
-   * `prev_kv` of version 0, as deletions have it. Those who may not read the key are not told.
+   * A put for the HTTP gateway that also reports whether it created the key, which saves the gateway a separate read.
+   * If the key is new, the response has a `prev_kv` of version 0, like a tombstone. Callers without read permission on
+   * the key do not get this information.
    */
   putReportingCreation(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     this.#put(call, buffer, start, end, this.#reportingPutHandler);
@@ -233,7 +238,7 @@ export class KvWrites {
     respondWith(call, writer);
   }
 
-  /** Called before the next entry is applied, so the key is as this put has left it. */
+  /** Runs before the next entry is applied, so the index shows the key as this put left it. */
   #reportingPutApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     if (!call.isOpen) return;
@@ -281,7 +286,7 @@ export class KvWrites {
     }
   }
 
-  /** A client that asked for `physical` is answered when all compactions queued so far have deleted their records durably. */
+  /** With `physical`, responds only after all compactions queued so far have durably deleted their records. */
   #compactApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     const answer = (error: ErrorKind | null): void => {
@@ -298,7 +303,7 @@ export class KvWrites {
       );
       respondWith(call, responseWriter);
     };
-    // `outcome` is borrowed, and holds another entry's result by the time the compaction has ended.
+    // `outcome` is reused, and holds another entry's result by the time the compaction finishes.
     const { error } = outcome;
     const isPhysical = pending.detail === true;
     if (isPhysical && (error === null || error === "Compacted")) {

@@ -1,10 +1,12 @@
 /**
- * KV.RangeStream (etcd 3.7) answers a range in chunks, each a RangeStreamResponse {range_response=1}. The first chunk has few
- * keys, so that something arrives at once; the size of later ones approaches that of the largest request. All chunks are read at
- * one pinned revision. Only the last has `responseHeader`, `more` and `count`, so a client that merges all messages gets Range's answer.
+ * Implements KV.RangeStream (etcd 3.7), which returns a range in chunks, each a RangeStreamResponse {range_response=1}.
+ * The first chunk has few keys, to keep the time to first byte low; later chunks approach the maximum request size. All
+ * chunks are read at one pinned revision. Only the last has `header`, `more` and `count`, so merging all messages
+ * yields Range's response.
  *
- * If permissions change under way, the stream ends. One that asks for it by the metadata "hasrights" is reviewed instead
- * (interceptors/permission-recheck.ts), and ends only if its caller may not read the rest any more.
+ * If permissions change during the stream, the stream fails. With the metadata "hasrights" its permissions are
+ * rechecked instead (interceptors/permission-recheck.ts), and it fails only if the caller may no longer read the
+ * remaining keys.
  *
  *     part of the range ─▶ scan, in slices if it takes long ─▶ chunks ─▶ the client reads ─▶ next part, after the last key
  */
@@ -33,12 +35,15 @@ type ServedMember = Pick<
   "flush" | "responseHeader" | "longReads" | "options" | "permissionRecheck" | "state"
 >;
 
-/** Tag of the field `range_response`. */
+/** The protobuf tag of the field `range_response`. */
 const RANGE_RESPONSE = 0x0a;
-/** A chunk is put together within one turn, so it does not grow with a higher limit for requests. */
+/** A chunk is built within one event-loop turn, so its size is capped even if the request size limit is higher. */
 const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Begins to answer. Throws CompactedError or FutureRevisionError before anything is sent. `request` is borrowed until return. */
+/**
+ * Starts the stream. Throws CompactedError or FutureRevisionError before anything is sent. `request` only needs to be
+ * valid during this call.
+ */
 export function streamRange(member: ServedMember, call: ServerCall, request: RangeRequest): void {
   const stream = new RangeStream(member, call, request);
   call.owner = stream;
@@ -49,34 +54,37 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   readonly #member: ServedMember;
   readonly #call: ServerCall;
   #request: RangeRequest;
-  /** See {@link isUnsplittable}. */
+  /** True if the range must be read in a single scan; see {@link isUnsplittable}. */
   readonly #isUnsplittable: boolean;
   /** How many more keys the client's limit allows; Infinity without a limit. */
   #left: number;
-  /** Keys in the next chunk, at most. */
+  /** The maximum number of keys in the next chunk. */
   #chunkLimit = RANGE_STREAM_FIRST_LIMIT;
   readonly #chunkBytes: number;
-  /** The scan for the next part, while it takes several slices. */
+  /** The scan for the next part of the range, while that scan spans several time slices. */
   #scan: RangeScan | null = null;
-  /** The part that is being sent; `#nextRecord` of its records have been sent. */
+  /** The part of the range that is being sent. Its first `#nextRecord` records have been sent. */
   #part: RangeResult | null = null;
   #nextRecord = 0;
-  /** How many more records may be copied in this turn; see {@link copyingCost}. */
+  /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
-  /** The stream waits for its next slice among the long reads. */
+  /** True while the stream is queued in LongReads for its next time slice. */
   #isWaiting = false;
-  /** Keys in the parts that were sent before this one. */
+  /** The number of keys in the parts that were already sent. */
   #sentBefore = 0;
   readonly #pin: ReadPin;
-  /** Auth revision at which the caller was allowed to read. A later one ends the stream. null: auth was off, or `#caller` counts. */
+  /**
+   * The auth revision at which the read was authorized; any later revision fails the stream. Null if auth was off, or
+   * if `#caller` is rechecked instead.
+   */
   readonly #authRevision: number | null;
-  /** null: the stream is not reviewed. */
+  /** The caller whose permissions are rechecked after auth changes; null if the client did not request that. */
   readonly #caller: StreamCaller | null;
-  /** Rights have changed, and the stream has not been reviewed since. */
+  /** True while the stream is paused because permissions changed and have not been rechecked yet. */
   #isHeld = false;
-  /** It could have gone on while it was held. */
+  /** True if `pump` was called while the stream was paused for a permission recheck. */
   #isDue = false;
-  /** The store's revision when the stream began. The header shows it, whatever revision was asked for. */
+  /** The store's revision when the stream began. The response header shows it, whichever revision was requested. */
   readonly #revision: number;
 
   constructor(member: ServedMember, call: ServerCall, request: RangeRequest) {
@@ -155,7 +163,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     else this.#fail(reason === "stopped" ? "Stopped" : "TooManyRequests");
   }
 
-  /** Sends chunks until the client has to read first, this turn's share is used up, or the stream has ended. */
+  /** Sends chunks until backpressure applies, this turn's budget is used up, or the stream ends. */
   pump(): void {
     this.#isDue = this.#isHeld;
     if (this.#isHeld) return;
@@ -191,7 +199,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#nextRecord = 0;
   }
 
-  /** Returns false if the stream has ended or the client has to read before more is sent. */
+  /** Sends one chunk. Returns false if the stream has ended or must wait for the client to read. */
   #sendChunk(part: RangeResult): boolean {
     const { records, more, count } = part;
     const from = this.#nextRecord;
@@ -203,10 +211,10 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     const start = writer.begin(RANGE_RESPONSE);
     if (isLast) this.#member.responseHeader.write(writer, this.#revision, this.#member.state.appliedTerm);
     writeSomeRecords(writer, KVS, records, from, to);
-    // Each part counts from its own first key to the end of the range.
+    // Each part's `count` covers the keys from its own first key to the end of the range.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
     writer.finish(start);
-    // The last part has counted the rest of the range, also where a limit has kept it from being sent.
+    // The last part's scan counted the rest of the range, including keys that the limit kept from being sent.
     const scannedKeys = isLast ? Math.max(count, records.length) - from : to - from;
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayContinue = sendWith(this.#call, writer);
@@ -227,7 +235,9 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     return mayContinue;
   }
 
-  /** End of the chunk that begins at `from`: limited by keys and by bytes, but one record at least. */
+  /**
+   * Returns the end index of the chunk that begins at `from`: limited by key count and bytes, but at least one record.
+   */
   #endOfChunk(records: RecordList, from: number): number {
     const stop = Math.min(records.length, from + this.#chunkLimit);
     let sizeBytes = 0;
@@ -236,13 +246,13 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     return to;
   }
 
-  /** Brings the size of the next chunks closer to `#chunkBytes`. */
+  /** Adjusts the key limit so that the size of later chunks approaches `#chunkBytes`. */
   #adapt(sizeBytes: number): void {
     if (sizeBytes < this.#chunkBytes / 2) this.#chunkLimit = Math.min(this.#chunkLimit * 2, TURN_RECORDS);
     else if (sizeBytes > this.#chunkBytes * 2) this.#chunkLimit = Math.max(1, this.#chunkLimit >> 1);
   }
 
-  /** Why the stream can't continue: its store was replaced, or permissions have changed. null if it can. */
+  /** Returns the error that stops the stream (a snapshot replaced the store, or permissions changed), or null. */
   #refusal(): ErrorKind | null {
     if (this.#pin.isReplaced) return "LeaderChanged";
     return this.#authRevision !== null && this.#authRevision !== this.#member.state.auth.revision
@@ -267,14 +277,15 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
 }
 
 /**
- * True if one scan has to find everything: a count, a single key, or an order other than by key. Such a range can't be split, for
- * the next part begins after the last key of the one before. etcd splits it all the same, and loses keys and repeats others.
+ * True if the range must be read in a single scan: a count, a single key, or a sort order other than by key. Such a
+ * range cannot be split, because each part starts after the last key of the previous part. etcd splits it anyway, and
+ * then skips some keys and repeats others.
  */
 function isUnsplittable({ countOnly, rangeEnd, sortTarget }: RangeRequest): boolean {
   return countOnly || rangeEnd.length === 0 || sortTarget !== SortTarget.KEY;
 }
 
-/** The smallest key after the last one of a part: that key with a zero byte behind it. */
+/** Returns the smallest key after the last key of `records`: that key with a zero byte appended. */
 function afterLastKey(records: RecordList): Uint8Array {
   const record = records.toBytes(records.length - 1);
   const view = new KeyValueView();

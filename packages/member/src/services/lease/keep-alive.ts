@@ -1,11 +1,11 @@
 /**
- * Lease.LeaseKeepAlive: a stream of requests, each of which renews a lease. Nearly all renewals wait for nothing: {@link renewNow} is
- * the hot path (bench/lease.ts) and allocates nothing. The others, and those that another member passes on, are each a
- * {@link LeaseRenewal}.
+ * Implements Lease.LeaseKeepAlive, a stream of lease renewal requests. Almost all renewals complete synchronously:
+ * {@link renewNow} is the hot path (bench/lease.ts) and allocates nothing. A renewal that has to wait, or that a
+ * follower forwarded, is a {@link LeaseRenewal}.
  *
- *   message ─▶ KeepAliveStream ─┬─ renewNow ──────────────────────────────────────────┬─▶ answer
- *                               ├─ this member leads, and has to wait ─▶ LeaseRenewal ─┤
- *                               └─ another one leads ─▶ LeaderInquiry ─────────────────┘
+ *   message ─▶ KeepAliveStream ─┬─ renewNow ──────────────────────────────────┬─▶ response
+ *                               ├─ leader, but has to wait ─▶ LeaseRenewal ───┤
+ *                               └─ follower ─▶ forward to the leader ─────────┘
  */
 import { type ErrorKind, LeaseKeepAliveView, RaftOp, writeLeaseKeepAliveResponse } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
@@ -26,29 +26,30 @@ import type { PendingProposal, ProposalHandler } from "../../proposals/pending-p
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { checkLease } from "../../state-machine/key-permissions.ts";
 
-/** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */
+/** The stream is paused while this many renewals are queued: enough to fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
 
 /**
- * One stream of Lease.LeaseKeepAlive. It handles its requests strictly in order. While one waits, for the revoke of a lease past
- * its time or for the leader, those behind it on the stream wait too, and the next request to the leader takes them along. They also
- * wait while the client does not read its answers. When many wait, the stream is paused, so flow control slows the client down.
+ * One LeaseKeepAlive stream. It handles requests strictly in order. While one request waits (for the leader, or for an
+ * expired lease to be revoked), later requests are queued, and the next request to the leader includes them as a batch.
+ * Requests are also queued while the client is not reading responses. When the queue is long, the stream is paused, so
+ * that flow control slows the client down.
  *
- * Hot: bench/lease.ts.
+ * Hot path: bench/lease.ts.
  */
 export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListener {
   readonly #member: MemberView;
   readonly #leaderLink: LeaderLink;
   readonly #call: ServerCall;
   readonly #view = new LeaseKeepAliveView();
-  /** A request waits for the outcome of `#work`. Those behind it wait in the queue. */
+  /** True while a request waits for the outcome of `#work`. Later requests are queued. */
   #isBusy = false;
   #work: { abandon(): void } | null = null;
-  /** The lease of the request that waits. */
+  /** The lease ID of the request in progress. */
   #id = 0n;
-  /** The store's revision before the renewal was tried. The answer's header shows it. */
+  /** The store's revision before the renewal was attempted. The response header shows it. */
   #revision = 0;
-  /** The client has to read before more requests are answered. */
+  /** True if the client must read its responses before more requests are handled. */
   #isBackpressured = false;
   readonly #waiting = new WaitingRenewals();
   #isPaused = false;
@@ -87,7 +88,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#drainQueue();
   }
 
-  /** Drops everything that waits, because the client has gone or the stream has failed. */
+  /** Drops all pending renewals, because the client disconnected or the stream failed. */
   cancelled(): void {
     this.#work?.abandon();
     this.#work = null;
@@ -108,7 +109,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     return this.#refusalOf(this.#id);
   }
 
-  /** Asks the leader. If this member has become the leader, the renewal begins anew. */
+  /** Forwards the renewal to the leader. If this member becomes the leader meanwhile, the renewal restarts locally. */
   notPrimary(): void {
     const rejection = this.refusal();
     if (rejection !== null) return this.failed(rejection);
@@ -131,17 +132,17 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     failWith(this.#call, error);
   }
 
-  /** The lease of the request that waits, and those behind it as far as the caller may renew them. */
+  /** Returns the lease ID in progress and the queued IDs, up to the first lease that the caller may not renew. */
   #idsToForward(): bigint[] {
     const further = this.#waiting.first(RENEWALS_PER_REQUEST_MAX - 1);
     const rejectedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
     return [this.#id, ...(rejectedAt < 0 ? further : further.slice(0, rejectedAt))];
   }
 
-  /** Renews a lease at once if nothing has to be waited for. */
+  /** Renews a lease synchronously if possible, and otherwise starts an asynchronous renewal. */
   #renew(id: bigint): void {
     const { revision } = this.#member.state.store;
-    // A caller that is refused now may be allowed by entries that are committed and not applied, so it is checked again later.
+    // Committed but unapplied entries may grant the missing permission, so a rejected caller is checked again later.
     const isRejected = this.#refusalOf(id) !== null;
     const ttlSeconds = isRejected ? null : renewNow(this.#member, id, !this.#member.options.fastLeaseKeepAlive);
     if (ttlSeconds !== null) {
@@ -154,7 +155,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#beginRenewal();
   }
 
-  /** Why the caller may not renew this lease; null if it may. */
+  /** Returns the auth error that prevents the caller from renewing this lease, or null. */
   #refusalOf(id: bigint): ErrorKind | null {
     if (!this.#member.state.auth.isEnabled) return null;
     if (hasInvalidToken(this.#call)) return "InvalidAuthToken";
@@ -168,7 +169,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     renewal.begin();
   }
 
-  /** Handles the requests that waited. A renewal that ends at once calls this method again, hence `#isDraining`. */
+  /** Handles the queued requests. A renewal that completes synchronously re-enters this method, hence `#isDraining`. */
   #drainQueue(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -202,15 +203,15 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
 }
 
 const FIRST_BYTES = 64;
-/** Bytes that have been taken are dropped when they are half of all, and at least this many. */
+/** Consumed bytes are discarded once they make up half of the buffer and number at least this many. */
 const TAKEN_BYTES_MIN = 1024;
 
-/** Shared by all queues: each use ends within one call. */
+/** Shared by all queues, which is safe because every use is synchronous. */
 const reader: Reader = new Reader();
 
 /**
- * Queues the leases whose renewal waits on one keep-alive stream. A client may send thousands of requests before it reads an
- * answer, on thousands of streams, so the ids are kept encoded, in a few bytes each.
+ * The queue of lease IDs whose renewal is pending on one keep-alive stream. A client may send thousands of requests
+ * before it reads a response, on thousands of streams, so the IDs are stored as varints to save memory.
  */
 export class WaitingRenewals {
   count = 0;
@@ -223,14 +224,14 @@ export class WaitingRenewals {
     this.count++;
   }
 
-  /** The first ids, which stay in the queue. */
+  /** Returns up to `countMax` IDs from the front of the queue without removing them. */
   first(countMax: number): bigint[] {
     if (this.#ids === null) return [];
     reader.reset(this.#ids.buffer, this.#takenBytes, this.#ids.position);
     return Array.from({ length: Math.min(this.count, countMax) }, () => reader.int64Big());
   }
 
-  /** Takes the first id. Call only if `count` is above 0. */
+  /** Removes and returns the first ID. The queue must not be empty. */
   take(): bigint {
     const ids = this.#ids!;
     reader.reset(ids.buffer, this.#takenBytes, ids.position);
@@ -259,8 +260,8 @@ type ServedMember = Pick<
 >;
 
 /**
- * Renews a lease if that needs no wait. Returns its TTL in seconds, 0 for an unknown lease, or null if it has to wait: then begin
- * a {@link LeaseRenewal}. See there for `waitsForApplied`.
+ * Renews a lease if that is possible without waiting. Returns its TTL in seconds, 0 for an unknown lease, or null if
+ * the caller must start a {@link LeaseRenewal}, which also explains `waitsForApplied`.
  */
 function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
   if (!member.leaderLease.mayRenew()) return null;
@@ -274,43 +275,49 @@ function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): n
   return ttlSeconds === Renewal.NotFound && member.consensus.mayReadNow ? 0 : null;
 }
 
-/** Decides who may renew, and is told once how the renewal ended. */
+/** Authorizes a renewal and receives its outcome, exactly once. */
 interface RenewalListener {
-  /** Why the caller may not renew the lease in its current state; null if it may. */
+  /** Returns the auth error that prevents the caller from renewing the lease in its current state, or null. */
   refusal(): ErrorKind | null;
-  /** The lease was renewed. 0 if there is no such lease. */
+  /** Called with the lease's new TTL, or with 0 if the lease does not exist. */
   renewed(ttlSeconds: number): void;
-  /** This member does not lead, or not any more. */
+  /** Called if this member is not, or is no longer, the leader. */
   notPrimary(): void;
   failed(error: ErrorKind): void;
 }
 
 /**
- * Renews a lease on the leader, for a keep-alive of a client or of another member.
+ * Renews a lease on the leader, for a client's keep-alive or one forwarded by a follower.
  *
- *   confirmed just now? ─▶ lease known, or everything committed applied ─▶ renew ─┬─ granted TTL, or 0: not there
- *        │ no: a round                                                ▲           ├─ past its time: wait for its revoke
- *        └─▶ "not a primary lessor"                                   └ checkpoint ┘
+ *   leadership confirmed? ─▶ lease known, or all committed entries applied ─▶ renew ─┬─ granted TTL, or 0: not found
+ *        │ no: ask a quorum                                               ▲           ├─ expired: wait for its revoke
+ *        └─▶ "not a primary lessor"                                       └ checkpoint ┘
  *
  * Invariants:
- *  - a leader that may have been replaced tells no client that its lease lives: the new leader may have ended it;
- *  - after every wait the lease is looked up again, because it may have been revoked meanwhile;
- *  - a lease is called unknown only after a round, and when everything committed is applied: its grant may be among that, or a
- *    successor may have made it;
- *  - a known lease never waits for an entry that takes many turns to apply, which may take longer than the lease lasts;
- *  - the caller's permission is checked again after every wait.
+ * - a leader that may have been deposed never reports a lease as alive: the new leader may have revoked it;
+ * - the lease is looked up again after every wait, because it may have been revoked meanwhile;
+ * - a lease is reported missing only after a quorum has confirmed leadership and all committed entries are applied: its
+ *   grant may be among those entries, or a newer leader may have granted it;
+ * - renewing a known lease never waits for an entry that takes many event-loop turns to apply, which could outlast the
+ *   lease;
+ * - the caller's permission is checked again after every wait.
  *
- * Nearly all renewals wait for nothing: {@link renewNow} is the hot path (bench/lease.ts) and allocates nothing.
+ * Almost all renewals complete synchronously: {@link renewNow} is the hot path (bench/lease.ts) and allocates nothing.
  */
 export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   readonly #member: ServedMember;
   readonly #id: bigint;
-  /** Waits until everything committed is applied also if the lease is known, but never for an entry that takes many turns. */
+  /**
+   * If true, even a known lease waits until all committed entries are applied, except for an entry that takes many
+   * turns to apply.
+   */
   readonly #waitsForApplied: boolean;
   readonly #owner: RenewalListener;
-  /** The lessor that tells this renewal when the lease is revoked; null while it does not wait for that. */
+  /** The lessor that will notify this renewal when the expired lease is revoked; null unless it is waiting for that. */
   #awaiting: Lessor | null = null;
-  /** Tells the lessor that this renewal's entry, which clears a checkpoint, is applied; null until it has proposed one. */
+  /**
+   * Notifies the lessor that this renewal's checkpoint-clearing entry was applied; null until that entry is proposed.
+   */
   #cleared: (() => void) | null = null;
   #isOver = false;
 
@@ -321,7 +328,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     this.#owner = owner;
   }
 
-  /** Begins the renewal. The owner may be told of its end before this returns. */
+  /** Starts the renewal. The listener may be called before this method returns. */
   begin(): void {
     const member = this.#member;
     if (!member.consensus.isLeader) return this.#end(() => this.#owner.notPrimary());
@@ -350,7 +357,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     });
   }
 
-  /** Ends the renewal. The owner is told nothing. */
+  /** Cancels the renewal without notifying the listener. */
   abandon(): void {
     this.#isOver = true;
     this.#awaiting?.forgetWaiter(this.#id, this);
@@ -369,7 +376,10 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     if (!this.#isOver) this.#renew();
   }
 
-  /** Without the checkpoint a next leader would end the lease early, so the renewal fails. etcd answers that it was renewed. */
+  /**
+   * Fails the renewal if the checkpoint could not be cleared, because the next leader would expire the lease early.
+   * etcd reports success in this case.
+   */
   failed(_pending: PendingProposal, error: ErrorKind): void {
     this.#fail(error);
   }

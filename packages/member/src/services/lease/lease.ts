@@ -1,6 +1,6 @@
 /**
- * The methods of etcdserverpb.Lease. Grants and revokes go through the log. The time that leases have left is known to the leader
- * alone, so keep-alives (keep-alive.ts) and times to live are its to answer, and a follower asks it for its clients.
+ * Implements the etcdserverpb.Lease service. Grants and revokes go through the Raft log. Only the leader knows the
+ * remaining TTL of a lease, so followers forward keep-alives (keep-alive.ts) and TimeToLive requests to it.
  */
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import {
@@ -67,7 +67,10 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
   ];
 }
 
-/** Lists very many leases in slices, in no particular order. Sorting them by expiry could not be spread over several turns. */
+/**
+ * Lists a very large number of leases in time slices, unsorted: sorting by expiry could not be spread over several
+ * event-loop turns.
+ */
 function listLeases(member: MemberView, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });
   respondList(member, call, head, member.state.lessor.ids(), (writer, ID) => {
@@ -77,17 +80,16 @@ function listLeases(member: MemberView, call: ServerCall): void {
   });
 }
 
-/** Tag of the field `keys` of a LeaseTimeToLiveResponse. */
+/** The protobuf tag of `LeaseTimeToLiveResponse.keys`. */
 const LEASE_KEYS = 0x2a;
 
 /**
- * Answers Lease.LeaseTimeToLive. Only the leader knows how long a lease still has, so a follower asks it. The lease's keys are
- * the same on every member; very many of them are listed by the member that was asked, in slices.
+ * Implements Lease.LeaseTimeToLive: responds with the remaining TTL of lease `ID`, and with its keys if `withKeys`.
+ * Only the leader knows the remaining TTL, so a follower forwards the request. The keys are the same on every member,
+ * so a very long key list is produced locally, in time slices.
  *
- *   may the caller read the keys? ─▶ this member leads? ─┬─ yes ─▶ leaseTimeOf ───┬─▶ time, and the keys if asked for
- *                                                        └─ no ──▶ ask the leader ┘
- *
- * Answers with the time that lease `ID` has left, and with its keys if `withKeys`.
+ *   may the caller read the keys? ─▶ is this the leader? ─┬─ yes ─▶ leaseTimeOf ─────────┬─▶ TTL, and the keys if requested
+ *                                                         └─ no ──▶ forward to the leader ┘
  */
 function respondTimeToLive(
   member: MemberView,
@@ -98,7 +100,8 @@ function respondTimeToLive(
 ): void {
   const caller = callerOf(call);
   const { revision: authRevision } = member.state.auth;
-  // Very many keys are not sent between members. This one lists them, and checks the caller's permission for each as it does.
+  // A very long key list is not transferred between members. This member lists the keys itself, and authorizes each key
+  // while listing.
   const isLong = withKeys && member.state.lessor.keyCount(ID) > LIST_ITEMS_PER_SLICE;
   const rejection = withKeys && !isLong ? checkLease(member.state, caller, ID, Access.Read) : null;
   if (rejection !== null) return failWith(call, rejection);
@@ -106,7 +109,7 @@ function respondTimeToLive(
     const { auth } = member.state;
     if (withKeys && auth.isEnabled) {
       if (auth.revision !== authRevision) return failWith(call, "AuthOldRevision");
-      // The lease may have got more keys since the first check. etcd would show them.
+      // Keys may have been attached since the first permission check. etcd would reveal them.
       const hidden = checkKeys(auth, caller, keys, Access.Read);
       if (hidden !== null) return failWith(call, hidden);
     }
@@ -133,7 +136,7 @@ function respondTimeToLive(
       const { ttlSeconds, grantedTtlSeconds, keys } = outcome;
       if (!isLong) respondWithTtl(ttlSeconds, grantedTtlSeconds, keys);
       else {
-        // The next entry may be applied in part, and may have detached half of the keys already: wait for its end.
+        // A partly applied entry may have detached only some of the keys, so wait until it is fully applied.
         const list = (): void => {
           if (member.state.store.isWriting) afterRead(member, call, list);
           else listKeys(member, call, ID, ttlSeconds, grantedTtlSeconds);
@@ -146,7 +149,7 @@ function respondTimeToLive(
   }).begin();
 }
 
-/** Answers with very many keys, in slices. */
+/** Responds with a very long key list, encoded in time slices. */
 function listKeys(member: MemberView, call: ServerCall, ID: bigint, TTL: number, grantedTTL: number): void {
   const head = LeaseTimeToLiveResponse.encode({ header: headerOf(member), ID, TTL, grantedTTL });
   const isAdmin = member.state.auth.authorizeAdmin(callerOf(call)) === null;
@@ -162,10 +165,10 @@ interface LeaseTime extends LeaseTimeToLive {
 }
 
 /**
- * Finds out on the leader how long a lease still has. The answer comes only after the member has made sure that it still leads,
- * and has applied everything committed so far: a deposed leader's clock says nothing about leases.
+ * Looks up the remaining TTL of a lease on the leader. It first confirms leadership and waits until all committed
+ * entries are applied, because a deposed leader's lease timers are meaningless.
  *
- * Call on a member that leads. Calls back once: with the lease, with null if it does not exist, or with an error.
+ * Must be called on the leader. Calls `done` once: with the lease, with null if it does not exist, or with an error.
  */
 export function leaseTimeOf(
   member: Pick<MemberView, "appliedIndexWaiters" | "leaderLease" | "state">,
@@ -174,10 +177,11 @@ export function leaseTimeOf(
 ): void {
   const applied = (error: ErrorKind | null): void => {
     if (error !== null) return done(null, error);
-    // The next entry is applied in part, and may have detached half of the lease's keys already.
+    // A partly applied entry may have detached only some of the lease's keys, so wait for it.
     if (member.state.store.isWriting) return member.appliedIndexWaiters.whenApplied(applied);
     const time = member.state.lessor.timeToLive(id);
-    // Until a new leader has applied the first entry of its term, it knows neither everything committed nor how long leases have.
+    // Until a new leader has applied the first entry of its term, it knows neither all committed entries nor the
+    // leases' remaining TTLs.
     if (!member.state.lessor.isPrimary) return done(null, "LeaderChanged");
     done(time === null ? null : { ...time, remainingSeconds: time.remainingSeconds! }, null);
   };
@@ -185,7 +189,7 @@ export function leaseTimeOf(
     if (isLeader) member.appliedIndexWaiters.whenApplied(applied);
     else done(null, "LeaderChanged");
   };
-  // A lease that is unknown here may have been granted by a successor of which this member has not heard.
+  // A lease that is unknown here may have been granted by a newer leader, so check with a quorum.
   if (member.state.lessor.exists(id)) member.leaderLease.confirm(confirmed);
   else member.leaderLease.confirmWithQuorum(confirmed);
 }

@@ -1,8 +1,9 @@
 /**
- * The methods of v3electionpb.Election. The session whose key is the oldest under the election's name is the leader, and the
- * value of that key is what it proclaims.
+ * Implements the v3electionpb.Election service. The session with the oldest key under the election's name is the
+ * leader, and that key's value is the proclaimed value.
  *
- * A leader may go on acting before it notices that it has lost the election: see the note in lock.ts.
+ * An elected client may keep acting before it notices that it has lost the election: see the note on fencing in
+ * lock.ts.
  */
 import { ERRORS, EventType, FilterType } from "@quorate/api";
 import {
@@ -62,7 +63,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // etcd grants a lease here too if the request names none, but never uses it.
+    // etcd also grants a lease here if the request has none, but never uses it.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       const { key, rev } = leader;
@@ -75,7 +76,10 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
   ];
 }
 
-/** If the session is in the queue already with another value, the new one is proclaimed before the wait goes on. */
+/**
+ * Implements Election.Campaign. If the session is already queued with another value, the new value is proclaimed before
+ * the wait continues.
+ */
 function campaign(methods: LocalMethods, call: ServerCall, { name, lease, value }: CampaignRequest): void {
   new LockQueueWait(
     methods,
@@ -92,7 +96,7 @@ function campaign(methods: LocalMethods, call: ServerCall, { name, lease, value 
   ).begin();
 }
 
-/** Changes the value of a leader's key, if the key is still the one created at `createRevision`. */
+/** Updates the value of a leader's key, provided that the key's create revision is still `createRevision`. */
 function proclaim(
   methods: LocalMethods,
   call: ServerCall,
@@ -111,20 +115,20 @@ function proclaim(
 }
 
 /**
- * Answers Election.Observe: tells a client the current leader, then everything that it proclaims, and when it is gone the next
- * leader.
+ * Implements Election.Observe: streams the current leader, each value that it proclaims, and the next leader after its
+ * key is deleted.
  *
- *   look ─┬─ a leader ──────────────────▶ told ─▶ follow its key ── deleted ─▶ look
- *         └─ none ─▶ await the first put ─▶ told ─┘
+ *   find leader ─┬─ a leader ─────────────────────▶ send ─▶ watch its key ── deleted ─▶ find leader
+ *                └─ none ─▶ wait for the first put ─▶ send ─┘
  *
- * While a client does not read, the watch is paused, and the watch hub keeps its place in history: nothing piles up here. If a
- * compaction passes that place, the observation begins anew with the current leader.
+ * While the client is not reading, the watch is paused and the watch hub keeps its position in the history, so nothing
+ * is buffered here. If that position is compacted, the stream restarts with the current leader.
  */
 class ElectionObserver implements CallOwner {
   readonly #methods: LocalMethods;
   readonly #call: ServerCall;
   readonly #name: Uint8Array;
-  /** The read or the watch under way. */
+  /** The in-process Range or Watch call in progress. */
   #inner: LocalCall | null = null;
   #isBackpressured = false;
 

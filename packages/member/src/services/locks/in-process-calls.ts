@@ -1,7 +1,7 @@
 /**
- * Lets a service call other services of its own member on behalf of a client's call. Locks and elections are made of
- * transactions, ranges, watches and leases. Their calls go through the same checks as a client's own calls
- * (interceptors/admission.ts).
+ * Lets a gRPC service call other services of the same member in-process, on behalf of a client's call. Locks and
+ * elections are built from transactions, ranges, watches and leases this way. The inner calls pass the same
+ * interceptors as a client's own calls (interceptors/admission.ts).
  *
  *   client's call ─▶ lock.ts ─▶ LocalMethods ─▶ checks ─▶ the method
  *                       ▲                                    │ respond, send, fail
@@ -25,7 +25,7 @@ import {
 } from "@quorate/rpc";
 import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
 
-/** A unary method, by its path, with the types of its messages. */
+/** Describes a unary method: its gRPC path and its message types. */
 export interface LocalMethod<Request extends object, Response extends object> {
   readonly path: string;
   readonly request: MessageType<Request>;
@@ -37,14 +37,20 @@ export class LocalMethods {
   readonly #timers: Timers;
   readonly #observation: CallTracing | null;
 
-  /** `methods` have the checks around them already. `observation`: for calls that count like those of clients. */
+  /**
+   * `methods` must already be wrapped in the interceptors. Pass `observation` to count and trace the calls like client
+   * calls.
+   */
   constructor(methods: readonly (readonly [string, Method])[], timers: Timers, observation: CallTracing | null = null) {
     this.#methods = new Map(methods);
     this.#timers = timers;
     this.#observation = observation;
   }
 
-  /** Calls a unary method for `outer`. Calls back once with the outcome, in a later turn, unless the call is abandoned. */
+  /**
+   * Calls a unary method on behalf of `outer`. Calls `done` once, in a later event-loop turn, unless the call is
+   * abandoned.
+   */
   unary<Request extends object, Response extends object>(
     outer: CallOrigin,
     { path, request: requestType, response: responseType }: LocalMethod<Request, Response>,
@@ -67,7 +73,10 @@ export class LocalMethods {
     return call;
   }
 
-  /** Opens a stream for `outer` and sends its first messages. A method that streams only its answer takes a single one. */
+  /**
+   * Opens a stream on behalf of `outer` and sends its first requests. A server-streaming method takes exactly one
+   * request.
+   */
   open<Request extends object>(
     outer: CallOrigin,
     path: string,
@@ -91,9 +100,9 @@ export class LocalMethods {
 }
 
 /**
- * Ends a client's call with the failure of an inner one. etcd's lock and election services pass on the text and lose the code,
- * except where the client itself cancelled the call or its deadline passed. A damaged database, for which etcd has no error,
- * keeps its code too.
+ * Fails a client's call with the error of an inner call. Like etcd's lock and election services, it keeps the message
+ * but drops the status code, unless the client cancelled the call or its deadline passed. Database corruption, for
+ * which etcd has no error, also keeps its code.
  */
 export function failOuter(outer: ServerCall, { code, message }: LocalFailure): void {
   if (code === StatusCode.DataLoss && corruptionIn(message) !== undefined) return outer.fail(code, message);
@@ -101,40 +110,44 @@ export function failOuter(outer: ServerCall, { code, message }: LocalFailure): v
   outer.fail(ERRORS.ElectionNoLeader.code, message);
 }
 
-/** Errors that keep their code. */
+/** The errors whose status code is passed on to the client. */
 const KEPT: readonly ErrorKind[] = ["ContextCanceled", "ContextDeadlineExceeded"];
 
-/** The status an inner call ended with. */
+/** The gRPC status with which an inner call failed. */
 export interface LocalFailure {
   readonly code: number;
   readonly message: string;
 }
 
-/** What a call takes over from the client's request that it is made for. */
+/** The properties that an inner call inherits from the client's call. */
 type CallOrigin = Pick<
   ServerCall,
   "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
 
-/** Gets the answers of a call that a service has made. */
+/** Receives the responses of an in-process call. */
 interface LocalCaller {
-  /** `send` returns false while this many bytes wait. Default: as many as on a connection. */
+  /** `send` returns false while this many bytes are queued. Defaults to the high-water mark of a network stream. */
   readonly highWaterBytes?: number;
-  /** The call fails when the member has lost the leader for a while. Default: it goes on, and may go silent. */
+  /**
+   * If true, the call fails when the member has had no leader for a while. By default it stays open and may receive
+   * nothing.
+   */
   readonly requiresLeader?: boolean;
   /**
-   * The call fails when its client may no longer see what it asks for. Its failure, for whatever reason, then comes at once, also
-   * while the call is paused: messages that have not been received are dropped. Default: what the service does by itself.
+   * If true, the call fails when the client loses permission to read the requested keys. Any failure is then delivered
+   * immediately, even while the call is paused, and undelivered messages are dropped. By default the service's normal
+   * behavior applies.
    */
   readonly requiresPermissions?: boolean;
-  /** Called with each message, whole. The caller may keep it. */
+  /** Called with each complete response message. The receiver may retain the buffer. */
   received(message: Buffer): void;
-  /** Called last, with null if the call ended without an error. */
+  /** Called last, with null if the call succeeded. */
   ended(failure: LocalFailure | null): void;
 }
 
-/** Reports inner calls to the hooks that count and trace clients' calls. */
+/** The hooks that count and trace client calls, for reporting in-process calls as well. */
 interface CallTracing {
   readonly hooks: RpcHooks;
   readonly clock: Clock;
@@ -143,40 +156,40 @@ interface CallTracing {
 const HIGH_WATER_BYTES = DEFAULT_LIMITS.streamHighWaterBytes;
 const PIECE_BYTES = 64 * 1024;
 /**
- * Not passed on: the client's own call was checked for a leader. As in etcd, a watch made for it goes on without one, unless its
- * caller asks for more.
+ * This metadata is not inherited: the client's own call was already checked for a leader. As in etcd, an inner watch
+ * continues without a leader unless `requiresLeader` is set.
  */
 const REQUIRE_LEADER = "hasleader";
 
 /**
- * A call that one service of a member makes to another, as the service that answers it sees it. It carries the metadata, the
- * connection and the deadline of the client's call that it is made for, so that whatever is decided by these (which user calls,
- * what a learner serves) is decided alike for both.
+ * The server side of an in-process call from one service to another. It inherits the metadata, connection and deadline
+ * of the client's call, so that decisions based on them (the caller's identity, what a learner serves) are the same for
+ * both calls.
  *
- *   respond, send, fail ─▶ messages wait here ── next turn ─▶ LocalCaller.received, ended
+ *   respond, send, fail ─▶ messages are queued here ── next turn ─▶ LocalCaller.received, ended
  *
- * Messages arrive in a turn of their own, never inside the call that sends them: services answer in the middle of applying an
- * entry, where nothing new may be begun.
+ * Messages are delivered in a later event-loop turn, never synchronously: services respond while an entry is being
+ * applied, when no new request may start.
  *
- * The caller may abandon the call, as it does when the client's call is cancelled. A call that must be completed nevertheless,
- * such as one that gives up a place in a queue, is simply not abandoned.
+ * The caller may abandon the call, as it does when the client's call is cancelled. A call that must complete anyway,
+ * such as one that deletes a key from a lock queue, is simply not abandoned.
  */
 export class LocalCall implements ServerCall, ObservedCall {
   readonly path: string;
   readonly connection: ServerPeer;
-  /** The deadline of the client's call. When it passes, that call ends, and its service abandons this one. */
+  /** The deadline of the client's call. When it passes, that call fails, and its service abandons this inner call. */
   readonly deadlineMs: number;
   owner: CallOwner | null = null;
   state: unknown = undefined;
   usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
-  /** 0 if nobody is told of the call. */
+  /** The monotonic time at which the call started; 0 if the call is not traced. */
   readonly openedMs: number;
   receivedBytes = 0;
   sentBytes = 0;
   trace: unknown = undefined;
-  /** Takes the caller's messages once {@link open} was called. */
+  /** Receives the caller's stream messages after {@link open} was called. */
   inbox: Inbox | null = null;
   readonly #hooks: RpcHooks | null;
   readonly #outer: CallOrigin;
@@ -211,19 +224,19 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#hooks?.callStarted?.(this);
   }
 
-  /** Opens the call at a method that takes a stream of messages. */
+  /** Starts the call on a client-streaming method. */
   open(method: Extract<Method, { readonly kind: "stream" }>): void {
     this.inbox = new Inbox(this, null);
     this.inbox.open(method);
   }
 
-  /** The next message for the service, which the caller hands to it. */
+  /** Counts a request message that the caller is about to pass to the service. */
   sending(message: Uint8Array): void {
     this.receivedBytes += message.length;
     this.#hooks?.messageReceived?.(this.path, message.length, this, message, 0);
   }
 
-  /** Gives the call up. The service is told that its client has gone; the caller is told nothing any more. */
+  /** Cancels the call. The service sees a client cancellation; the caller gets no further callbacks. */
   abandon(): void {
     if (this.#isAbandoned) return;
     const wasOpen = this.isOpen;
@@ -236,7 +249,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.owner?.cancelled(this, "cancelled");
   }
 
-  /** Keeps messages back, so that the service slows down as for a client that does not read. */
+  /** Stops delivering messages, so that the service gets backpressure as from a client that does not read. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -293,7 +306,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.resume();
   }
 
-  /** Reads the whole body at once, as far as its source has it: there is no slow client to wait for. */
+  /** Reads as much of the response body as its source has available: there is no slow client to wait for. */
   resume(): void {
     const body = this.#body;
     while (body !== null && this.#body === body && body.leftBytes > 0) {
@@ -307,7 +320,10 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#queue(Buffer.concat(body.pieces));
   }
 
-  /** On a connection this resets the call in a way that makes clients ask again. The error here has the same meaning. */
+  /**
+   * Aborts the response. On a network connection this resets the stream so that clients retry; the error used here is
+   * also retryable.
+   */
   cutOff(): void {
     if (this.#body === null) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
     this.#releaseBody();
@@ -358,7 +374,9 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.end();
   }
 
-  /** Nothing to do: the service that made this call holds the slot of the client's call until everything it began has ended. */
+  /**
+   * No-op: the calling service holds the concurrency slot of the client's call until all its inner calls have finished.
+   */
   holdSlot(): void {}
   releaseSlot(): void {}
 

@@ -1,26 +1,26 @@
 /**
- * Puts a client's key into the queue of keys under a name, and waits until it is the oldest. Locks and campaigns both wait like
- * this, and differ only in their answer.
+ * Adds a client's key to the queue of keys under a name, and waits until it is the oldest. Lock and Campaign both use
+ * this, and differ only in their response.
  *
- *   session ─▶ enter ─┬─ first ──────────────────────────────────▶ reached
- *              (txn)  └─ not first ─▶ look ── nobody before ─────▶ reached
- *                                      │  ▲ └─ own key is gone ──▶ expired
+ *   session ─▶ enter ─┬─ first ───────────────────────────────────▶ acquired
+ *              (txn)  └─ not first ─▶ check ── no older key ──────▶ acquired
+ *                                      │  ▲ └─ own key is gone ───▶ expired
  *                                      ▼  │
  *                                     watch
- *   cancelled or failed in the queue ─▶ leave: the own key is deleted
+ *   cancelled or failed while queued ─▶ leave: the client's key is deleted
  *
- * A session's key is `<name>/<its lease in hex>`, as in etcd. Among the keys under a name the one with the smallest create revision
- * belongs to the owner. A waiter watches the key just before its own, so that the end of one owner wakes one waiter and not all. It
- * also watches its own key, so that it learns at once that its session has expired.
+ * A session's key is `<name>/<its lease in hex>`, as in etcd. The key with the smallest create revision under a name
+ * belongs to the holder. Each waiter watches only the key just before its own, so a release wakes one waiter and causes
+ * no thundering herd. A waiter also watches its own key, to learn immediately that its session has expired.
  *
  * Invariants:
- *  - a client that has waited becomes the owner only by `look`, which reads its own key and the one before it at one revision,
- *    linearizably. Otherwise it could own a lock although its lease has expired while it waited;
- *  - a key is deleted only by a transaction that compares its create revision. Otherwise a client that leaves late could delete a
- *    newer place of the same session;
- *  - the client's call holds its slot until its place is kept or given up, also when the client has long gone. So no key that
- *    nobody waits with stays in the queue, and clients that come and go can't start more work than their connection may have
- *    calls.
+ * - a client that has waited acquires the lock only in `#checkPosition`, which reads its own key and the preceding key
+ *   linearizably at one revision. Otherwise it could acquire a lock although its lease expired while it waited;
+ * - a key is deleted only by a transaction that compares its create revision. Otherwise a client that leaves late could
+ *   delete a newer key of the same session;
+ * - the client's call holds its concurrency slot until the lock is acquired or the key is deleted, even after the
+ *   client has disconnected. So no orphaned key stays in the queue, and a client that keeps cancelling cannot start
+ *   more work than its connection's limit on concurrent calls.
  */
 import {
   CompareResult,
@@ -55,28 +55,30 @@ import {
   type LocalMethods,
 } from "./in-process-calls.ts";
 
-/** A session's place in the queue. */
+/** A session's key in the lock queue. */
 interface QueuePosition {
   readonly key: Buffer;
   readonly createRevision: number;
   readonly lease: bigint;
-  /** Header of the transaction that entered the key or found it. */
+  /** The response header of the transaction that created or found the key. */
   readonly header: ResponseHeader;
 }
 
 interface QueueEntry {
   readonly name: Uint8Array;
-  /** 0 for a new one. */
+  /** The session's lease ID; 0 to grant a new lease. */
   readonly lease: bigint;
   readonly value: Uint8Array;
-  /** The error if the key is gone before it is the oldest. */
+  /** The error to return if the key is deleted before it becomes the oldest. */
   readonly expired: ErrorKind;
 }
 
 interface LockQueueListener {
-  /** Called once, at the end, when the key is the oldest. `header` belongs to the read or the transaction that showed it. */
+  /** Called once, when the key has become the oldest. `header` is from the transaction that established this. */
   acquired(position: QueuePosition, header: ResponseHeader): void;
-  /** Called if the session was in the queue already, with this key. The wait continues when the owner calls `resume`, once. */
+  /**
+   * Called if the session's key was already in the queue. The wait continues when the listener calls `resume`, once.
+   */
   alreadyQueued?(position: QueuePosition, kv: KeyValue, resume: (failure: LocalFailure | null) => void): void;
 }
 
@@ -85,13 +87,13 @@ export class LockQueueWait implements CallOwner {
   readonly #call: ServerCall;
   readonly #entry: QueueEntry;
   readonly #owner: LockQueueListener;
-  /** null until the key is in the queue. */
+  /** Null until the key is in the queue. */
   #position: QueuePosition | null = null;
-  /** Giving up deletes the key, because this call has made it or waits with it. */
+  /** True if this call created the key or is waiting on it, and must therefore delete it when it leaves the queue. */
   #isOurs = false;
   #isEntering = false;
   #isOver = false;
-  /** The call under way, if it may be abandoned at any time. */
+  /** The inner call in progress, if it is safe to abandon at any time. */
   #inner: LocalCall | null = null;
 
   constructor(methods: LocalMethods, call: ServerCall, entry: QueueEntry, owner: LockQueueListener) {
@@ -111,7 +113,10 @@ export class LockQueueWait implements CallOwner {
     });
   }
 
-  /** Lets a transaction end that may have put the key already, because the key must then be deleted. */
+  /**
+   * Leaves the queue. A transaction that may have created the key is allowed to finish first, so that the key can be
+   * deleted.
+   */
   cancelled(): void {
     this.#inner?.abandon();
     this.#inner = null;
@@ -146,7 +151,7 @@ export class LockQueueWait implements CallOwner {
       this.#leaveQueue();
       return;
     }
-    // The range comes after the put in the transaction, so it finds at least this key.
+    // The range follows the put in the transaction, so it finds at least this key.
     const isFirst = response.responses[1]!.responseRange!.kvs[0]?.createRevision === createRevision;
     const resume = (failure: LocalFailure | null): void => {
       if (this.#isOver) return;
@@ -226,7 +231,7 @@ export class LockQueueWait implements CallOwner {
     this.#leaveQueue();
   }
 
-  /** Leaves the queue. If the deletion fails, the key goes with its lease. */
+  /** Deletes the client's key from the queue. If the deletion fails, the key disappears when its lease expires. */
   #leaveQueue(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -241,7 +246,7 @@ export class LockQueueWait implements CallOwner {
   }
 }
 
-/** As in etcd. */
+/** The TTL of a session lease that the server grants, as in etcd. */
 const SESSION_TTL_SECONDS = 60;
 
 const LEASE_GRANT: LocalMethod<LeaseGrantRequest, LeaseGrantResponse> = {
@@ -251,11 +256,11 @@ const LEASE_GRANT: LocalMethod<LeaseGrantRequest, LeaseGrantResponse> = {
 };
 
 /**
- * Finds the lease that a lock or a campaign depends on: the one in the request, or a new one of a minute. The member does not
- * keep it alive, the client has to. (etcd begins to keep it alive and stops before the first request is due.)
+ * Provides the lease for a lock or campaign: the lease in the request, or a new 60-second lease. The client must keep
+ * it alive; the member does not. (etcd starts a keep-alive loop, but stops it before the first renewal is due.)
  *
- * Calls back with the lease: at once with `lease`, unless that is 0; then with a new one as soon as it is granted. Returns the
- * call that grants it; null if there is none.
+ * Calls `done` synchronously with `lease` unless that is 0, and otherwise with the new lease once it is granted.
+ * Returns the LeaseGrant call, or null if none was needed.
  */
 export function openSession(
   methods: LocalMethods,
@@ -284,22 +289,25 @@ export const RANGE: LocalMethod<RangeRequest, RangeResponse> = {
   response: RangeResponse,
 };
 
-/** A session's key. A negative lease is written as Go prints it: a sign and the digits of the absolute value. */
+/**
+ * Returns a session's key. A negative lease ID is formatted as Go does: a minus sign and the digits of the absolute
+ * value.
+ */
 function keyOf(name: Uint8Array, lease: bigint): Buffer {
   return Buffer.concat([name, Buffer.from(`/${lease.toString(16)}`)]);
 }
 
-/** The range of all keys that begin with the name and a slash. */
+/** Returns the range of all keys with the prefix `<name>/`. */
 export function rangeUnder(name: Uint8Array): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   return { key: Buffer.concat([name, SLASH]), rangeEnd: Buffer.concat([name, AFTER_SLASH]) };
 }
 
-/** Finds the owner's key. */
+/** Returns a Range request for the holder's key, which is the oldest key under the name. */
 export function firstUnder(name: Uint8Array): Init<RangeRequest> {
   return { ...rangeUnder(name), sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.CREATE, limit: 1 };
 }
 
-/** Finds the last key that was created before a revision. */
+/** Returns a Range request for the newest key under the name that was created before `createRevision`. */
 function lastUnderBefore(name: Uint8Array, createRevision: number): Init<RangeRequest> {
   return {
     ...rangeUnder(name),
@@ -311,7 +319,7 @@ function lastUnderBefore(name: Uint8Array, createRevision: number): Init<RangeRe
   };
 }
 
-/** A comparison that holds if the key was created at this revision; 0 if the key must not exist. */
+/** Returns a comparison that succeeds if the key was created at this revision; 0 means that the key must not exist. */
 export function isCreatedAt(key: Uint8Array, createRevision: number): Init<Compare> {
   return { result: CompareResult.EQUAL, target: CompareTarget.CREATE, key, createRevision };
 }

@@ -1,8 +1,9 @@
 /**
- * The methods of v3lockpb.Lock. The session whose key is the oldest under the lock's name holds the lock.
+ * Implements the v3lockpb.Lock service. The session with the oldest key under the lock's name holds the lock.
  *
- * A lock does not protect anything by itself: a holder that was paused may go on after its lease has expired. To guard data with
- * a lock, compare the create revision of the lock's key in every transaction that writes the data (docs/guides/distributed-locks.md).
+ * A lock alone does not guarantee mutual exclusion: a paused holder may resume after its lease has expired. To protect
+ * data, use the create revision of the lock's key as a fencing token in every transaction that writes the data
+ * (docs/locks.md).
  */
 import {
   DeleteRangeRequest,

@@ -1,4 +1,7 @@
-/** Backups.BackupList: what the place of this member's --backup-to holds. The server looks, because a member knows no files. */
+/**
+ * Implements Backups.BackupList: lists the backups at this member's --backup-to destination. The server supplies the
+ * listing, because the member package does no I/O.
+ */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
 import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
@@ -6,10 +9,10 @@ import type { MemberView } from "../../member-view.ts";
 
 export type BackupListing = Omit<BackupListResponse, "header">;
 
-/** Calls `done` once, in a later turn. */
+/** Lists the backups. Calls `done` once, in a later event-loop turn. */
 export type ListBackups = (done: (listing: BackupListing) => void) => void;
 
-/** Without `list` the member makes no backups. */
+/** Creates the BackupList method. Without `list` the member makes no backups, and the response is empty. */
 export function backupListMethod(
   member: Pick<MemberView, "flush" | "id" | "state">,
   list?: ListBackups,

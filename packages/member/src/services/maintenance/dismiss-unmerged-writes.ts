@@ -1,10 +1,16 @@
-/** Diagnosis.DismissUnmerged: this member stops reporting an old cluster's writes. The server keeps that record, because it is a file. */
+/**
+ * Implements Diagnosis.DismissUnmerged, after which this member stops reporting an old cluster's unmerged writes. The
+ * server keeps these records, because they are stored in a file.
+ */
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
 import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
-/** Drops the records of the cluster `clusterId` (hexadecimal) up to `revision`: that of `peerUrl`, or all if it is empty; likewise `leftAtMs` or 0. */
+/**
+ * Drops the unmerged-write records of cluster `clusterId` (hexadecimal) up to `revision`. `peerUrl` and `leftAtMs`
+ * narrow the selection; "" and 0 match all records.
+ */
 export type DismissUnmerged = (clusterId: string, revision: number, peerUrl: string, leftAtMs: number) => void;
 
 export function dismissUnmergedMethod(

@@ -1,7 +1,7 @@
 /**
- * The methods of grpc.health.v1.Health. The only service name is "", for the whole member. It is SERVING from the start, unless
- * {@link Health.pause} ends that for a while. A watch tells the status at once and whenever it changes. A watch of an
- * unknown name tells SERVICE_UNKNOWN and stays open, as the protocol demands.
+ * Implements the grpc.health.v1.Health service. The only service name is "", for the whole member. Its status is
+ * SERVING from the start, except while {@link Health.pause} is in effect. A Watch sends the status immediately and on
+ * every change. A Watch of an unknown name sends SERVICE_UNKNOWN and stays open, as the protocol requires.
  */
 import { ServingStatus } from "@quorate/api";
 import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
@@ -10,9 +10,9 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { respond, unary } from "../../interceptors/unary-method.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 
-/** The status of the member, and the watches that are told when it changes. */
+/** The member's gRPC serving status, and the Watch streams to notify when it changes. */
 export class Health {
-  /** A ServingStatus. */
+  /** A value of ServingStatus. */
   status: number = ServingStatus.SERVING;
   readonly #log: Log;
   readonly #watchers = new Set<ServerCall>();
@@ -22,7 +22,7 @@ export class Health {
     this.#log = log;
   }
 
-  /** Says that the member stops serving, for this reason; null: that it serves again. */
+  /** Sets the status to NOT_SERVING for the given reason, or back to SERVING if `reason` is null. */
   pause(reason: string | null): void {
     const status = reason === null ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
     if (status === this.status) return;
@@ -32,7 +32,7 @@ export class Health {
     for (const call of this.#watchers) sendStatus(call, status);
   }
 
-  /** Tells the status on a stream, now and whenever it changes. */
+  /** Sends the status on a stream, now and on every change. */
   watch(call: ServerCall): void {
     call.owner = this.#owner;
     this.#watchers.add(call);

@@ -1,6 +1,7 @@
 /**
- * What a member says of itself for the diagnosis (packages/health): to `quorate cluster status` by the method quorate.Diagnosis/Report,
- * and to other members at its peer port. A report is made anew for each question, so every part of it has to be cheap.
+ * Builds a member's health report for the diagnosis (packages/health). `quorate cluster status` gets it from
+ * quorate.Diagnosis/Report, and other members from the peer port. The report is rebuilt for every request, so every
+ * field must be cheap to compute.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type ClusterReport, corruptionIn, reportText, type SelfReport } from "@quorate/health";
@@ -12,10 +13,10 @@ import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-me
 import type { MemberView } from "../../member-view.ts";
 import { observerReportOf } from "../../observer/health-reports.ts";
 
-/** The fields that only the process around a member knows, such as its certificates and its memory. */
+/** The report fields that only the server process knows, such as its certificates and memory use. */
 export type ProcessReport = Partial<SelfReport>;
 
-/** Calls back once, and later. */
+/** Collects the health reports of all members. Calls `done` once, asynchronously. */
 export type CollectClusterReport = (done: (report: ClusterReport) => void) => void;
 
 export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
@@ -56,7 +57,10 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   };
 }
 
-/** A caller that may ask for the status gets the report, also without a leader. Without `collectClusterReport` it is always the member's own. */
+/**
+ * Implements Diagnosis/Report. It needs the same permission as Status, and works without a leader. Without
+ * `collectClusterReport` it always returns this member's own report.
+ */
 export function reportMethod(
   member: MemberView,
   ofProcess: () => ProcessReport = () => ({}),

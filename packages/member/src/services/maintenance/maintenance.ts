@@ -1,6 +1,6 @@
 /**
- * The methods of etcdserverpb.Maintenance: status, alarms, hashes, defragmentation, handing over leadership and downgrades. Snapshots
- * have a file of their own (snapshot.ts).
+ * Implements the etcdserverpb.Maintenance service: status, alarms, hashes, defragmentation, leadership transfer and
+ * downgrades. Snapshot is in snapshot.ts.
  */
 import { AlarmType, DowngradeAction, type ErrorKind, RaftOp } from "@quorate/api";
 import {
@@ -73,7 +73,7 @@ function respondStatus(member: MemberView, call: ServerCall): void {
   const { downgradeTarget } = member.state.membership;
   const errors: string[] = member.consensus.leader === NO_NODE ? ["etcdserver: no leader"] : [];
   for (const { memberId, alarm } of member.state.alarms.list(AlarmType.NONE)) {
-    // Protobuf's text form, which leaves out what is zero.
+    // Matches the protobuf text format, which omits zero values.
     const whose = memberId === 0n ? "" : `memberID:${memberId} `;
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }
@@ -111,7 +111,7 @@ function respondHash(member: MemberView, call: ServerCall): void {
   });
 }
 
-/** Hands leadership over. Only the leader accepts the call. Like etcd's, the answer has no header. */
+/** Transfers leadership. Only the leader accepts the call. As in etcd, the response has no header. */
 function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): void {
   if (!member.consensus.isLeader) return failWith(call, "NotLeader");
   const target = member.state.membership.member(targetId);
@@ -123,7 +123,7 @@ function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): voi
     "transferee-member-id": idText(targetId),
   };
   log.info("leadership transfer starting", fields);
-  // Without a deadline on the call etcd would wait for ever.
+  // Apply the request timeout as well: etcd would wait forever if the call has no deadline.
   const limitMs = Math.min(member.requestTimeoutMs, call.deadlineMs - clock.monotonicMs());
   member.leadership.transfer(targetId, limitMs, (error) => {
     if (error === null) {
@@ -136,7 +136,7 @@ function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): voi
   });
 }
 
-/** Defragments the database while reads and writes go on. Like etcd's, the answer has no header. */
+/** Defragments the database while reads and writes continue. As in etcd, the response has no header. */
 function defragment(member: MemberView, call: ServerCall, health: Health): void {
   const { counters, options } = member;
   const startedMs = options.clock.monotonicMs();
@@ -155,13 +155,13 @@ function defragment(member: MemberView, call: ServerCall, health: Health): void 
 type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals" | "requestScheduler" | "state">;
 
 /**
- * Maintenance.Downgrade: checks whether the cluster can be downgraded to a version, begins that, or cancels it. The call only
- * puts the decision into the log. The leader then lowers the cluster's version (leader/leader-tasks.ts), every member's
- * database follows, and the operator restarts the members with the older server.
+ * Implements Maintenance.Downgrade: validates, enables or cancels a downgrade. The call only replicates the decision
+ * through the Raft log. The leader then lowers the cluster version, every member's storage version follows, and the
+ * operator restarts the members with the older server.
  *
- *   VALIDATE   well-formed? ─▶ cluster version known? ─▶ read round ─▶ one minor version lower? none under way? ─▶ answer
- *   ENABLE     the same checks                                                                          ─▶ log ─▶ answer
- *   CANCEL     read round ─▶ one under way? ─▶ log ─▶ answer. Like etcd, it answers without an error also if there was none
+ *   VALIDATE   well-formed? ─▶ cluster version known? ─▶ ReadIndex ─▶ one minor version lower? none in progress? ─▶ respond
+ *   ENABLE     the same checks ─▶ Raft log ─▶ respond
+ *   CANCEL     ReadIndex ─▶ one in progress? ─▶ Raft log ─▶ respond. As in etcd, it also succeeds if there was none
  */
 function downgradeMethod(member: ServedMember): [string, Method] {
   return unary("/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, (call, { action, version }) => {
@@ -178,7 +178,7 @@ function downgradeMethod(member: ServedMember): [string, Method] {
   });
 }
 
-/** Calls `valid` if the cluster can be downgraded to the version in `text`. Ends the call with an error otherwise. */
+/** Calls `valid` if the cluster can be downgraded to the version in `text`. Otherwise fails the call. */
 function validate(member: ServedMember, call: ServerCall, text: string, valid: (target: Version) => void): void {
   const target = parseDowngradeTarget(text);
   if (target === null) return failWith(call, "WrongDowngradeVersionFormat");
@@ -224,7 +224,7 @@ function propose(member: ServedMember, call: ServerCall, target: string | null, 
   member.proposals.propose(RaftOp.DowngradeInfoSet, bytes, 0, bytes.length, handler, call, null);
 }
 
-/** Answers with the version that the cluster runs at, as "major.minor". */
+/** Responds with the current cluster version, as "major.minor". */
 function respondDowngrade(member: ServedMember, call: ServerCall): void {
   const version = clusterVersionOf(member);
   const text = version === null ? "" : `${version.major}.${version.minor}`;

@@ -1,4 +1,4 @@
-/** What a member says of its own condition: to the HTTP endpoints (health, version, metrics). */
+/** Adapts a member's state for the HTTP endpoints /health, /version and /metrics. */
 
 import { AlarmType, ERRORS } from "@quorate/api";
 import { VERSIONS } from "@quorate/membership";
@@ -6,22 +6,24 @@ import { NO_NODE } from "@quorate/raft";
 import type { ReadWaiter } from "../../consensus/read-index-batcher.ts";
 import type { MemberView } from "../../member-view.ts";
 
-/** What the endpoints need to know of the member. */
+/** The member state that the HTTP health, version and metrics endpoints read. */
 export interface MemberStatus {
   readonly versions: { readonly etcd: string; readonly own: string };
-  /** null until the cluster has decided on one. */
+  /** Returns the cluster version; null until the cluster has decided on one. */
   clusterVersion(): string | null;
   storageVersion(): string | null;
-  /** Tells `done` whether a leader is known, after an election that may be under way. */
+  /** Calls `done` with whether a leader is known, after waiting for an election in progress. */
   hasLeader(done: (isKnown: boolean) => void): void;
-  /** It is a learner that refuses most calls. */
+  /** True if the member is a learner that rejects most requests. */
   isLearner(): boolean;
-  /** Types of the alarms raised anywhere in the cluster. */
+  /** Returns the types of all active alarms in the cluster. */
   alarms(): readonly ("NOSPACE" | "CORRUPT")[];
-  /** Reads one key, linearizably or from this member alone. `done` gets null if that worked, else the error. */
+  /**
+   * Performs a serializable or linearizable test read. Calls `done` with null on success, or with the error message.
+   */
   probeRead(isSerializable: boolean, done: (problem: string | null) => void): void;
   metricsText(): string;
-  /** Counts a finished health check in the metrics. `name` is the check's, "" for /health as a whole. */
+  /** Counts a finished health check in the metrics. `name` is the name of the check, or "" for /health as a whole. */
   checked(kind: "health" | "livez" | "readyz", name: string, isOk: boolean): void;
 }
 
@@ -29,9 +31,9 @@ export function memberStatusOf(
   member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits" | "options" | "state" | "upstream">,
   metrics: { render(): string } & Pick<MemberStatus, "checked">,
 ): MemberStatus {
-  /** Rendered once for all requests of a turn: over HTTP/2 a client may send a thousand. */
+  /** Cached for one event-loop turn, because an HTTP/2 client can send a thousand requests at once. */
   let metricsText: string | null = null;
-  // A load balancer should not have to wait to hear that an observer is cut off.
+  // A partitioned observer fails its health checks immediately, so that a load balancer does not have to wait.
   const isPartitioned = (): boolean => member.upstream?.sourceId === NO_NODE;
   return {
     ...versionsOf(member),
@@ -44,7 +46,7 @@ export function memberStatusOf(
       member.state.alarms
         .list(AlarmType.NONE)
         .map((each) => (each.alarm === AlarmType.CORRUPT ? "CORRUPT" : "NOSPACE")),
-    // A local read cannot fail here: the state is in this process.
+    // A serializable read cannot fail here, because the state is in this process.
     probeRead: (isSerializable, done) => {
       if (isSerializable) done(null);
       else if (isPartitioned()) done("this observer follows no member");
@@ -63,7 +65,7 @@ export function memberStatusOf(
   };
 }
 
-/** Makes a linearizable read. If a change of leader fails it, it is made once more when the next leader is known. */
+/** Performs a linearizable read. If it fails because the leader changed, retries once when the new leader is known. */
 function readAcrossElection(
   { consensus, leaderWaits }: Pick<MemberView, "consensus" | "leaderWaits">,
   done: (problem: string | null) => void,
@@ -78,7 +80,7 @@ function readAcrossElection(
   });
 }
 
-/** The answers to `/version`, which both the client port and the peer port serve. */
+/** Returns the versions for `/version`, which both the client port and the peer port serve. */
 export function versionsOf(
   member: Pick<MemberView, "consensus" | "isLearner" | "options" | "state">,
 ): Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion"> {
@@ -89,7 +91,7 @@ export function versionsOf(
   };
 }
 
-/** The body of /version on the client port and the peer port: etcd's three keys, and our own version. */
+/** Returns the JSON body of `/version`: etcd's three keys, plus Quorate's own version. */
 export function versionBody(status: Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion">): string {
   return JSON.stringify({
     etcdserver: status.versions.etcd,

@@ -1,12 +1,12 @@
 /**
- * Maintenance.Snapshot: sends the database in the format of etcd's file, followed by the file's SHA-256. Clients save both, one
- * behind the other. The size of such a file tells a restore that the digest is there.
+ * Implements Maintenance.Snapshot: streams the database in etcd's file format, followed by the file's SHA-256. Clients
+ * append the digest to the file. A restore detects the digest from the file's size.
  *
  *   SnapshotResponse {remaining_bytes, blob of 32 KiB, version} ... {remaining_bytes 0, blob} {remaining_bytes 0, digest}
  *
- * The file is written first (snapshots/client-snapshots.ts), so its size is known for the first message. Then each turn of the
- * loop reads, hashes and sends one piece, and none while the client has not taken the previous ones. So a put waits for a
- * fraction of a millisecond at most, and one piece is in memory besides those that the connection still has to send.
+ * The file is written first (snapshots/client-snapshots.ts), so its size is known for the first message. Then each
+ * event-loop turn reads, hashes and sends one chunk, unless the client applies backpressure. So a put is delayed by a
+ * fraction of a millisecond at most, and only one chunk is in memory besides those in the connection's send queue.
  */
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
@@ -19,7 +19,7 @@ import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../..
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "clientSnapshots" | "counters" | "flush" | "isStopping" | "options">;
 
-/** Size of a piece, as in etcd. */
+/** The size of a snapshot chunk, as in etcd. */
 export const SNAPSHOT_BLOB_BYTES: number = 32 * 1024;
 
 export function snapshotMethod(member: ServedMember): [string, Method] {
@@ -45,7 +45,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
   readonly #snapshot: ClientSnapshot;
   readonly #digest = createHash("sha256");
   readonly #startedMs: number;
-  /** What the file holds; null until it is written. */
+  /** The size and storage version of the snapshot file; null until the file is written. */
   #cut: SnapshotInfo | null = null;
   #blob = Buffer.alloc(0);
   #sentBytes = 0;
@@ -78,7 +78,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     this.#next();
   }
 
-  /** Reads and sends the next piece, or the digest after the last one. */
+  /** Reads and sends the next chunk, or the digest after the last chunk. */
   #next(): void {
     const leftBytes = this.#cut!.sizeBytes - this.#sentBytes;
     if (leftBytes === 0) return this.#end();
@@ -121,7 +121,8 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     this.#snapshot.release();
     const { code } = error as { code?: string };
     this.#member.options.log.warn("failed to send a database snapshot to a client", { error });
-    // Storage has given the file up: the member stops, or a snapshot from the leader replaces the database.
+    // Storage cancelled the file, because the member is stopping or a snapshot from the leader is replacing the
+    // database.
     if (code === "ECANCELED") failWith(this.#call, this.#member.isStopping ? "Stopped" : "LeaderChanged");
     else if (error instanceof SnapshotGivenUp) this.#call.fail(StatusCode.Unavailable, `etcdserver: ${error.message}`);
     else if (error.cause instanceof StorageCorruptError) failCorrupt(this.#call, error.cause);

@@ -1,4 +1,4 @@
-/** The methods of quorate.Space: how full this member's database is, and which prefixes fill it. */
+/** Implements the quorate.Space service: this member's database usage, in total and by key prefix. */
 import {
   type Init,
   SpaceByPrefixRequest,
@@ -27,7 +27,7 @@ export function spaceMethods(member: Deps): [string, Method][] {
     ),
     unary("/quorate.Space/SpaceByPrefix", SpaceByPrefixRequest, (call, request) => {
       const prefix = Buffer.from(request.prefix);
-      // `quorate space free` shows this answer as what it would delete, so it must not be stale.
+      // `quorate space free` shows this response as what it would delete, so the read must be linearizable.
       afterRead(member, call, () => measurePrefix(member, call, prefix, Math.max(1, request.sinceMs)));
     }),
   ];
@@ -56,14 +56,17 @@ function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeM
   });
 }
 
-/** The state from which growth since a time is measured: the one at that time, or the oldest that is kept. */
+/**
+ * Returns the baseline for measuring growth since `timeMs`: the revision at that time, or the oldest revision not yet
+ * compacted.
+ */
 function baselineOf({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
   const { store, backend } = state;
   const timeOf = (revision: number): number => backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
   const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);
   const sinceRevision = Math.max(revisionThen, store.compactRevision);
   if (sinceRevision > revisionThen) return { sinceRevision, sinceMs: timeOf(sinceRevision) };
-  // A revision without a time may have come before that moment as well as after it.
+  // A revision without a timestamp could be older or newer than `timeMs`.
   const isKnown = sinceRevision === store.revision || timeOf(sinceRevision + 1) > 0;
   return { sinceRevision, sinceMs: isKnown ? timeMs : 0 };
 }

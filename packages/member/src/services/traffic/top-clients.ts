@@ -1,4 +1,4 @@
-/** The method of quorate.Traffic. A member answers from its own record, so it needs no leader. */
+/** Implements quorate.Traffic/Top. A member responds from its own traffic accounting, so no leader is needed. */
 import { TopRequest, TopResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
 import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";

@@ -1,18 +1,18 @@
 /**
- * The message that many watchers get one after the other. They differ in their id alone, so it is put together once, and each watcher
- * costs a few bytes for its id and one copy of the whole:
+ * Caches a WatchResponse that is sent to many watchers in a row. The responses differ only in the watch ID, so the
+ * message is encoded once, and each watcher costs only a patch of the ID and one copy:
  *
  *     header │ 10 watch_id │ events
- *                 └ written anew for each watcher; there is one message for each length of an id
+ *                 └ overwritten for each watcher; one message is cached for each varint length of the ID
  *
- * Hot: bench/observers.ts, fan-out, and bench/watch.ts.
+ * Hot path: bench/observers.ts (fan-out) and bench/watch.ts.
  */
 import type { HeaderEncoder } from "@quorate/api";
 import { type SharedEvents, type Watcher, writeEventsHead } from "@quorate/mvcc";
 import { varintSize, writeVarint } from "@quorate/protobuf";
 import { responseWriter } from "../../responses/respond.ts";
 
-/** Fewer watchers in a row would not repay the making of the message. */
+/** Caching the message only pays off from this many consecutive watchers on. */
 const REPEATS_MIN = 4;
 
 export class FanOutMessage {
@@ -20,14 +20,14 @@ export class FanOutMessage {
   #revision = 0;
   #term = 0;
   #repeats = 0;
-  /** By the length of the id. */
+  /** The cached messages, indexed by the varint length of the watch ID. */
   #messages: (Uint8Array | undefined)[] = [];
-  /** Where the id begins in each of them. */
+  /** The byte offset of the watch ID in each cached message. */
   #idAt = 0;
 
   /**
-   * The whole WatchResponse, borrowed until the next call; null if the caller had better write it by itself. `events` are kept
-   * until others come, and so must be small.
+   * Returns the complete WatchResponse, valid until the next call; null if the caller should encode the response
+   * itself. `events` is retained until other events are passed, so it must be small.
    */
   of(watcher: Watcher, header: HeaderEncoder, revision: number, term: number, events: SharedEvents): Uint8Array | null {
     const { smallId } = watcher;

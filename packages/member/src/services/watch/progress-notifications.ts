@@ -1,31 +1,31 @@
 /**
- * Tells the watchers of one stream from time to time up to which revision they have got all events. Clients ask for that when
- * they create a watcher, and can then continue from a recent revision after a lost connection although nothing has changed for
- * long.
+ * Sends periodic progress notifications, which report the revision up to which a watcher has received all events. A
+ * client requests them when it creates a watcher. After a lost connection it can then resume from a recent revision,
+ * even if the watched keys have not changed for a long time.
  *
- *   each interval ─▶ each watcher that asked for it ─▶ no events since the last interval? up to date? ─▶ notified
+ *   each interval ─▶ each watcher with progress_notify ─▶ no events in the last interval? synced? ─▶ notify
  */
 import type { Watcher, WatchStream } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import type { MemberView } from "../../member-view.ts";
 
-// What a watch stream notes about each of its watchers, as bits of `Watcher.notes`.
+// Per-watcher flags of a watch stream, stored as bits on each Watcher.
 
-/** The client asked for progress notifications. */
+/** The client requested progress notifications. */
 export const WANTS_PROGRESS = 1;
-/** The client asked for large revisions in fragments. */
+/** The client requested that large responses be fragmented. */
 export const WANTS_FRAGMENTS = 2;
-/** The watcher has got events since the last progress notification was due, so it needs none. */
+/** The watcher received events in the current interval, so it needs no progress notification. */
 export const HAD_EVENTS = 4;
 
-/** Each stream's interval is up to a tenth longer, as in etcd, so that they don't all notify at once. */
+/** Each stream's interval is up to 10% longer, as in etcd, so that streams do not all notify at the same time. */
 const JITTER = 0.1;
-/** Watchers notified in one turn, which takes about a millisecond. */
+/** The number of watchers notified per event-loop turn, which takes about a millisecond. */
 const WATCHERS_PER_SLICE = 1000;
 
 /** The stream that sends the notifications. */
 export interface ProgressSender {
-  /** False while so much waits for the client that a notification would be of no use. */
+  /** False while the stream's send queue is so long that a progress notification would be useless. */
   readonly canSendProgress: boolean;
   sendProgress(watcher: Watcher, revision: number): void;
 }
@@ -36,7 +36,7 @@ export class ProgressNotifications {
   readonly #sender: ProgressSender;
   #timer: Timer;
 
-  /** Begins to notify. */
+  /** Starts the notification timer. */
   constructor(member: Pick<MemberView, "counters" | "options" | "state">, stream: WatchStream, sender: ProgressSender) {
     this.#member = member;
     this.#stream = stream;
@@ -50,7 +50,7 @@ export class ProgressNotifications {
     this.#timer = timers.after(intervalMs, fire);
   }
 
-  /** Call when the stream is closed. */
+  /** Stops the timer. Call this when the stream is closed. */
   end(): void {
     this.#timer.cancel();
   }
@@ -63,7 +63,7 @@ export class ProgressNotifications {
     if (!isDone) options.timers.nextTurn(() => this.#notify(watchers));
   }
 
-  /** Notifies the next watchers. Returns false if some are left for a later turn. */
+  /** Notifies the next batch of watchers. Returns false if some are left for a later event-loop turn. */
   #notifySome(watchers: Iterator<Watcher>): boolean {
     for (let i = 0; i < WATCHERS_PER_SLICE; i++) {
       const { done, value: watcher } = watchers.next();

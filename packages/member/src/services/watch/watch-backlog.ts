@@ -1,25 +1,31 @@
 /**
- * Limits how much may wait for the clients of watch streams ({@link WatchBacklog}), and estimates how much of it are answers to their
- * requests ({@link UnreadResponses}).
+ * Limits the bytes queued for the clients of watch streams ({@link WatchBacklog}), and estimates how many of them are
+ * responses to create, cancel and progress requests ({@link UnreadResponses}).
  */
 
-/** Budget of all watch streams of a member, in encoded bytes. Watchers share large events, so less memory may be in use. */
+/**
+ * The send-queue budget of all watch streams of a member, in encoded bytes. Watchers share large events, so actual
+ * memory use may be lower.
+ */
 const BUDGET_BYTES: number = 64 * 1024 * 1024;
-/** A stream may hold the budget's rest divided by this. */
+/** A stream may queue at most the unused budget divided by this. */
 const SHARE = 8;
-/** No progress notification is queued behind more than this: it is of no use to a client that does not read. */
+/**
+ * No progress notification is sent while more bytes than this are queued: it is useless to a client that does not read.
+ */
 const PROGRESS_BYTES_MAX: number = 1024 * 1024;
 
 /**
- * Limits how much may wait for the clients of watch streams. All streams share one budget, and each may hold a fixed part of what
- * is left of it. So a few slow clients may have much and many have little, and nothing has to be shared out anew when they come
- * and go:
+ * Limits the bytes queued for the clients of watch streams. All streams share one budget, and each may queue a fixed
+ * fraction of the unused budget. So a few slow clients get a large share each and many get a small one, with no
+ * rebalancing when streams open or close:
  *
- *     n streams that take all they may hold   budget / (SHARE + n) each:   1 → 7 MiB   64 → 910 KiB   1,200 → 54 KiB
+ *     n streams that queue all they may   budget / (SHARE + n) each:   1 → 7 MiB   64 → 910 KiB   1,200 → 54 KiB
  *
- * A watcher whose stream may hold no more keeps its place in history instead (mvcc/src/watch/), and loses it if history is
- * compacted up to there. So a short pause should fit into the share, even with large values. An empty queue takes anything,
- * otherwise a revision larger than the share would never arrive. That may exceed the budget.
+ * A watcher whose stream is at its limit falls back to its position in the history (mvcc/src/watch/), and is cancelled
+ * if that position is compacted. So the share should cover a short pause, even with large values. An empty queue
+ * accepts a message of any size, because a revision larger than the share could otherwise never be sent. This can
+ * exceed the budget.
  */
 export class WatchBacklog {
   readonly #budgetBytes: number;
@@ -29,48 +35,49 @@ export class WatchBacklog {
     this.#budgetBytes = budgetBytes;
   }
 
-  /** Bytes that wait for the clients of all streams. */
+  /** The total bytes queued on all streams. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** How many bytes may wait for the client of one stream at this moment. */
+  /** The number of bytes that one stream may currently queue. */
   get shareBytes(): number {
     return Math.max(0, this.#budgetBytes - this.#waitingBytes) / SHARE;
   }
 
-  /** A progress notification may be queued behind at most this many bytes. */
+  /** A progress notification is sent only if at most this many bytes are queued on the stream. */
   get progressShareBytes(): number {
     return Math.min(PROGRESS_BYTES_MAX, this.shareBytes);
   }
 
-  /** Call when the bytes that wait for a stream's client have changed. `byBytes` is negative if there are fewer. */
+  /** Records a change in a stream's queued bytes. `byBytes` is negative if the queue shrank. */
   changed(byBytes: number): void {
     this.#waitingBytes += byBytes;
   }
 }
 
 /**
- * Estimates how many of the bytes that wait for the client of a watch stream are answers to its requests. The queue only knows
- * how many bytes wait in all, events included. But they leave in the order they were sent, so everything sent before a mark has
- * left once no more bytes wait than were sent since the mark:
+ * Estimates how many of the bytes queued on a watch stream are responses to the client's requests. The send queue only
+ * knows its total size, including events. But it is FIFO, so everything sent before a mark has left the queue once the
+ * queue is no longer than the bytes sent since the mark:
  *
  *     sent      ··· ─ older ─│─ newer ─▶
- *     waiting          ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒      until it is shorter than "newer": then the mark moves to the end
+ *     queued           ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒      until it is shorter than "newer": then the mark moves to the end
  *
- * Answers sent before the mark count until the last of them has left. So the estimate is never too low, and too high by at most
- * the bytes that waited when the mark was set. A client that is always a little behind is never taken for one that does not read.
+ * Responses sent before the mark are counted until the last of them has left. So the estimate is never too low, and is
+ * too high by at most the queue's size when the mark was set. A client that always lags slightly is never mistaken for
+ * one that does not read.
  */
 export class UnreadResponses {
   /** Number of bytes sent on the stream when the mark was set. */
   #mark = 0;
-  /** Bytes of answers that were sent before the mark, and after it. */
+  /** The bytes of responses sent before the mark, and after it. */
   #olderBytes = 0;
   #newerBytes = 0;
 
   /**
-   * Call when a request was answered with `responseBytes`, the last of all `sentBytes` on the stream, and `queuedBytes` wait for
-   * the client. Returns how many bytes of answers wait.
+   * Records a response of `responseBytes`, and returns the estimated bytes of unread responses. `sentBytes` is the
+   * total sent on the stream, including this response, and `queuedBytes` is the size of the send queue.
    */
   responded(responseBytes: number, sentBytes: number, queuedBytes: number): number {
     this.#newerBytes += responseBytes;

@@ -1,21 +1,23 @@
 /**
- * The method etcdserverpb.Watch/Watch: one stream with many watchers. Requests are answered in the order they came. Events come
- * from the watch hub and are framed here: a head of the watcher's own, then the bytes that all watchers of a change share.
+ * Implements etcdserverpb.Watch/Watch: one stream that multiplexes many watchers. Requests are handled in order. Events
+ * come from the watch hub and are framed here: a per-watcher prefix, then event bytes that all watchers of the change
+ * share.
  *
  *   client ── create, cancel, progress ──▶ WatchStreamCall ──▶ WatchHub
  *          ◀── head │ shared events ─────       ▲ deliver, compacted ┘
  *
- * Flow control: a delivery is refused while as many bytes wait for the client as the stream may hold (watch-backlog.ts). The hub
- * then keeps the watcher's place in history, and is told when the client has read. So nothing is dropped, reordered or buffered
- * without limit. The answer to a create always precedes the watcher's events, because both go through the same queue and the hub
- * delivers only after `create`.
+ * Flow control: a delivery is rejected while the stream's send queue is at its limit (watch-backlog.ts). The hub then
+ * keeps the watcher's position in the history, and is notified when the client has read. So nothing is dropped,
+ * reordered or buffered without limit. The response to a create always precedes the watcher's events, because both use
+ * the same queue and the hub delivers only after `create`.
  *
- * A stream that asks for it, and with --recheck-watch-permissions every stream, is reviewed when rights have changed
- * (interceptors/permission-recheck.ts). Until then the hub holds its events, so they are in history and not lost.
+ * After an auth change, a stream's permissions are rechecked if it requested that, or always with
+ * --recheck-watch-permissions (interceptors/permission-recheck.ts). The hub holds its events back until then; they stay
+ * in the history and are not lost.
  *
- * A client that closes its half does not end the stream: as in etcd, events go on until the call is cancelled.
+ * A half-close by the client does not end the stream: as in etcd, events continue until the call is cancelled.
  *
- * Hot: bench/watch.ts, one put to ten thousand watchers.
+ * Hot path: bench/watch.ts, one put to ten thousand watchers.
  */
 import { type ErrorKind, watchCancelReasons, watchedKeyOf } from "@quorate/api";
 import { WatchRequest } from "@quorate/api/messages";
@@ -68,13 +70,13 @@ type ServedMember = Pick<
   "counters" | "flush" | "responseHeader" | "options" | "permissionRecheck" | "state" | "watchReplay"
 >;
 
-/** The range end that stands for all keys from the first on. */
+/** The range end that means all keys from the start key on. */
 const OPEN_END = Buffer.from([0]);
 /** Values of WatchCreateRequest.FilterType. */
 const FILTER_NOPUT = 0;
 const FILTER_NODELETE = 1;
 
-/** `backlog` limits the events that wait for the clients of all streams. */
+/** Creates the Watch method. `backlog` limits the events queued for the clients of all streams. */
 export function watchMethods(
   member: ServedMember,
   backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
@@ -94,30 +96,30 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   readonly #call: ServerCall;
   readonly #backlog: WatchBacklog;
   /**
-   * Limits the unread answers of all streams to creates, cancels and progress requests. One stream alone may have 7 MiB, some
-   * 200,000 answers. Unlike events they can't be read from history later, so the requests of a client that goes on asking without
-   * reading are paused until it reads.
+   * Limits the unread responses to create, cancel and progress requests, across all streams. A single stream may queue
+   * 7 MiB, about 200,000 responses. Unlike events, responses cannot be replayed from the history, so a client that
+   * keeps sending requests without reading is paused until it reads.
    */
   readonly #responses: WatchBacklog;
-  /** All streams share it. */
+  /** The cache of the last fanned-out message, shared by all streams. */
   readonly #fanOut: FanOutMessage;
   readonly #stream: WatchStream;
-  /** null until a watcher asks for progress notifications. */
+  /** Null until a watcher requests progress notifications. */
   #notifications: ProgressNotifications | null = null;
-  /** Bytes that wait for the client, as last reported to `#backlog`. */
+  /** The size of the send queue, as last reported to `#backlog`. */
   #queuedBytes = 0;
-  /** Size of all messages sent on this stream, without their framing. */
+  /** The total size of all messages sent on this stream, without gRPC framing. */
   #sentBytes = 0;
   readonly #unreadResponses = new UnreadResponses();
-  /** Bytes of unread answers, as last reported to `#responses`. */
+  /** The bytes of unread responses, as last reported to `#responses`. */
   #unreadBytes = 0;
-  /** The client's requests wait until it has read its answers. */
+  /** True while the client's requests are paused until it reads its responses. */
   #isPaused = false;
-  /** Null until a watcher was created, and for streams that are not reviewed. */
+  /** The caller whose permissions are rechecked. Null until a watcher is created, and for streams without rechecks. */
   #caller: StreamCaller | null = null;
-  /** Rights have changed, and not all watchers have been judged since. */
+  /** True while events are held back because permissions changed and not all watchers have been rechecked. */
   #isHeld = false;
-  /** Those that are still to be judged. */
+  /** The watchers whose permissions remain to be rechecked. */
   #unchecked: Iterator<Watcher> | null = null;
 
   constructor(
@@ -170,19 +172,25 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#call.resumeMessages();
   }
 
-  /** A client that has read everything may go on, however much waits for others. */
+  /**
+   * True if the stream may queue more responses. A client that has read everything is never paused, however much other
+   * clients have queued.
+   */
   get #canQueueResponses(): boolean {
     return this.#unreadBytes === 0 || this.#unreadBytes <= this.#responses.shareBytes;
   }
 
-  /** Lets the hub deliver again, if it has stopped and there is room. */
+  /** Resumes deliveries from the hub if they were blocked and the send queue has drained enough. */
   #resume(): void {
     if (this.#isHeld || !this.#stream.isBlocked || this.#queuedBytes > this.#backlog.shareBytes / 2) return;
     this.#member.state.hub.drained(this.#stream);
     this.#member.watchReplay.begin();
   }
 
-  /** Makes a watcher and answers. One that starts in the past then gets its events through `watchReplay`. */
+  /**
+   * Creates a watcher and responds. A watcher that starts at a past revision then gets its events through
+   * `watchReplay`.
+   */
   #create(request: CreateRequest): void {
     if (request.startRevision < 0) {
       this.#reject(watchCancelReasons.Compacted);
@@ -217,12 +225,15 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     }
   }
 
-  /** Answers a create that failed, as etcd does: one message that says created and cancelled, without an id. */
+  /** Responds to a failed create as etcd does: one message with both `created` and `canceled` set, and no watch ID. */
   #reject(cancelReason: string): void {
     this.#control(NO_WATCH_ID, { created: true, canceled: true, cancelReason });
   }
 
-  /** Ends a watcher and answers, with a reason if its client has not asked for it. An unknown id gets no answer. */
+  /**
+   * Cancels a watcher and responds, with a reason if the server initiated the cancellation. An unknown ID gets no
+   * response.
+   */
   #cancel(id: bigint, cancelReason = ""): void {
     const watcher = this.#stream.watchers.get(id);
     if (watcher === undefined) return;
@@ -231,15 +242,18 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /**
-   * Answers a request for progress, but only if every watcher of the stream is up to date: the answer promises that all events up
-   * to its revision have been sent. It is queued behind them. If too much waits for the client there is no answer either.
+   * Responds to a progress request, but only if every watcher of the stream is synced: the response guarantees that all
+   * events up to its revision have been sent before it. There is also no response if the send queue is too long.
    */
   #progress(): void {
     const revision = this.#member.state.hub.streamProgress(this.#stream);
     if (revision > 0 && this.canSendProgress) this.#control(NO_WATCH_ID, { revision });
   }
 
-  /** Only a stream that is behind may need what is lost. The others are ended so that their clients go on where they were. */
+  /**
+   * Handles corruption in the history. Only a stream with an unsynced watcher that needs the lost revisions gets a
+   * data-loss error. Other streams get a retryable error, so that their clients resume where they were.
+   */
   historyLost(error: StorageCorruptError, revision: number): void {
     const isHit = ({ state, next }: Watcher): boolean => state === "unsynced" && next <= revision;
     if ([...this.#stream.watchers.values()].some(isHit)) failCorrupt(this.#call, error);
@@ -288,7 +302,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         return true;
       }
       if (rejection !== null) this.#cancel(next.value.id, reasonOf(rejection));
-      // Permissions may have to be merged first.
+      // Also charge the work of merging the user's permissions.
       pace.left -= 1 + auth.takeSteps();
       if (pace.left <= 0) return false;
     }
@@ -304,7 +318,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     return queuedBytes === 0 || queuedBytes + bytes <= this.#backlog.shareBytes;
   }
 
-  /** Call after something was sent and when the client has read: reports how much waits, and asks to be told when it reads on. */
+  /**
+   * Reports the send queue's size to the backlog, and requests a drain notification. Call after a send and after the
+   * client has read.
+   */
   #account(): void {
     const { queuedBytes } = this.#call;
     if (queuedBytes > 0) this.#call.awaitDrain();
@@ -328,7 +345,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#control(watcher.id, { revision });
   }
 
-  /** Sends events to a watcher. Returns false if too much waits for the client; the hub then delivers them again later. */
+  /** Sends events to a watcher. Returns false if the send queue is full; the hub then redelivers them later. */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     if (!this.#canQueue(events.sizeBytes)) return false;
     watcher.sinkFlags |= HAD_EVENTS;
@@ -340,13 +357,19 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     return true;
   }
 
-  /** Tells the client that a compaction took history that the watcher needed. Its id stays in use until it is cancelled. */
+  /**
+   * Notifies the client that revisions which the watcher needed were compacted. The watch ID stays in use until the
+   * client cancels it.
+   */
   compacted(watcher: Watcher, compactRevision: number): void {
-    // As in etcd, this is the only answer whose header has no revision.
+    // As in etcd, this is the only response whose header has no revision.
     this.#control(watcher.id, { canceled: true, compactRevision, revision: 0 });
   }
 
-  /** Sends events in messages about as large as a request may be. Returns false, having sent nothing, if one is enough. */
+  /**
+   * Sends events in fragments of about the maximum request size. Returns false, having sent nothing, if one message is
+   * enough.
+   */
   #deliverFragments(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     const { responseHeader: header } = this.#member;
     const { appliedTerm } = this.#member.state;
@@ -379,7 +402,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     counters.deliveries.end(startedMs, to - from);
   }
 
-  /** Sends a head of the watcher's own, and the events behind it. Returns false, and ends the stream, if they are too large for that. */
+  /**
+   * Sends the watcher's own message prefix followed by the shared event bytes. Returns false, and fails the stream, if
+   * the message is too large.
+   */
   #compose(
     watcher: Watcher,
     revision: number,
@@ -396,7 +422,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const tailBytes = events.endOf(to) - events.endOf(from);
     if (writer.position + tailBytes > MESSAGE_SIZE_MAX) {
       failTooLarge(this.#call, writer.position + tailBytes);
-      // Not in this call: the hub is in the middle of a delivery.
+      // Close in the next event-loop turn, because the hub is in the middle of a delivery.
       this.#member.options.timers.nextTurn(() => this.#close());
       return false;
     }
@@ -406,7 +432,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     return true;
   }
 
-  /** Sends a message without events. `revision` is for its header, by default the store's. */
+  /** Sends a WatchResponse without events. `revision` is for its header, and defaults to the store's revision. */
   #control(
     watchId: bigint,
     fields: {
@@ -440,12 +466,14 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 }
 
-/** The reason for refusing a watcher beyond the limit. etcd has no such limit. */
+/** The cancel reason for a watcher beyond the per-member limit. etcd has no such limit. */
 const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";
 
 type CreateRequest = NonNullable<ReturnType<typeof WatchRequest.decode>["createRequest"]>;
 
-/** The text for a watcher that auth refuses. Like etcd, it says "permission denied" for all other errors. */
+/**
+ * Returns the cancel reason for a watcher rejected by auth. As in etcd, all other errors become "permission denied".
+ */
 function reasonOf(rejection: ErrorKind): string {
   switch (rejection) {
     case "InvalidAuthToken":
@@ -457,18 +485,21 @@ function reasonOf(rejection: ErrorKind): string {
   }
 }
 
-/** The range end in the hub's form: null for a single key (empty), "open" for all keys from the first on (one zero byte). */
+/**
+ * Converts a range end to the hub's form: null for a single key (empty), "open" for all keys from the start key on (one
+ * zero byte).
+ */
 function boundOf(rangeEnd: Uint8Array): Uint8Array | "open" | null {
   if (rangeEnd.length === 0) return null;
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? "open" : rangeEnd;
 }
 
-/** The opposite of {@link boundOf}. */
+/** The inverse of {@link boundOf}. */
 function rangeEndOf(bound: Uint8Array | "open" | null): Uint8Array {
   return bound === null ? NO_BYTES : bound === "open" ? OPEN_END : bound;
 }
 
-/** The filters as bits. Unknown ones are ignored. */
+/** Converts the watch filters to a bit mask. Unknown filters are ignored. */
 function filtersOf(filters: readonly number[]): number {
   let bits = 0;
   for (const filter of filters) {
