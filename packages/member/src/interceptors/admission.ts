@@ -1,17 +1,19 @@
 /**
- * Checks that every call passes before its method sees it. They are wrapped around all methods in one place, so that no method
- * can forget one:
+ * The interceptors that every call passes before its method runs. They wrap all methods in one place, so that no method
+ * can miss one:
  *
- *   1. a learner serves only serializable ranges and the few methods whose rows say so, such as its status, unless it
- *      was started as an observer;
- *   2. the client's version (metadata `client-api-version`) must be text; calls are counted by it ({@link ClientVersions});
- *   3. a call with the metadata `hasleader: true` waits out an election, and is refused if no leader is known then
- *      (leader-waits.ts). A stream with it also ends later, after three election timeouts without one ({@link LeaderMonitor});
- *   4. a list waits until a turn of the loop has time for it (responses/request-scheduler.ts);
- *   5. while auth is on, the caller must be allowed to call the method (auth-interceptor.ts);
- *   6. a read or watch that says how old its answer may be waits until the member is that new (bounded-staleness.ts).
+ * 1. a learner serves only serializable ranges and the few methods marked for it in the method table, such as Status,
+ *    unless it was started as an observer;
+ * 2. the metadata `client-api-version` must be valid UTF-8; calls are counted by it ({@link ClientVersions});
+ * 3. a call with the metadata `hasleader: true` waits for an election in progress, and is rejected if there is still no
+ *    leader (leader-waits.ts). Such a stream also fails later, after three election timeouts without a leader
+ *    ({@link LeaderMonitor});
+ * 4. an expensive listing waits until an event-loop turn has time for it (responses/request-scheduler.ts);
+ * 5. while auth is on, the caller must be authorized for the method (auth-interceptor.ts);
+ * 6. a read or watch with a staleness bound waits until the member's data is within the bound (bounded-staleness.ts).
  *
- * Order and error texts are etcd's. On a leader the first three cost one comparison and one count.
+ * The order and the error messages are etcd's. On a leader, the first three cost one comparison and one counter
+ * increment.
  */
 import { METHODS_BY_PATH, RangeView } from "@quorate/api";
 import { NO_BYTES } from "@quorate/platform";
@@ -28,7 +30,10 @@ import { scheduled } from "./unary-method.ts";
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
 const REQUIRE_LEADER = "hasleader";
-/** Methods whose every call takes time. Of the reads of keys only some do, so kv-reads.ts decides for each request. */
+/**
+ * Methods that are always expensive, and so always go through the request scheduler. For key reads, kv-reads.ts decides
+ * per request.
+ */
 const LISTS: ReadonlySet<string> = new Set([
   "/etcdserverpb.Lease/LeaseLeases",
   "/etcdserverpb.Lease/LeaseTimeToLive",
@@ -39,15 +44,18 @@ const LISTS: ReadonlySet<string> = new Set([
 ]);
 
 export interface AdmissionOptions {
-  /** Makes the counters of calls by their client's version. */
+  /** Creates the metric counters for calls by client API version. */
   readonly clientRequests: ClientRequestCounter;
-  /** A learner serves these methods as other members do. Default false. */
+  /** If true, a learner serves these methods like a voter. Default false. */
   readonly isForLearners?: boolean;
-  /** The methods do a part of another call's work, to which the bounds in its metadata do not apply. Default false. */
+  /**
+   * If true, staleness bounds in the metadata are ignored, because the methods run as inner steps of another call.
+   * Default false.
+   */
   readonly ignoresBounds?: boolean;
 }
 
-/** Wraps the checks around all methods. */
+/** Wraps the interceptors around all methods. */
 export function withInterceptors(
   member: MemberView,
   options: AdmissionOptions,
@@ -113,7 +121,7 @@ class Admission {
     return this.#member.isLearner && !this.#member.isObserver && !this.#isForLearners;
   }
 
-  /** Hot. A leader is no learner, so its calls skip that check. */
+  /** Hot path. A leader cannot be a learner, so its calls skip the learner check. */
   #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
     const member = this.#member;
     if (member.consensus.isLeader) return this.#isCounted(call, "unary");
@@ -136,7 +144,7 @@ class Admission {
     return true;
   }
 
-  /** Counts the call by its client's version. Refuses it and returns false if that is not text. */
+  /** Counts the call by client API version. Rejects the call and returns false if the version is not valid UTF-8. */
   #isCounted(call: ServerCall, type: CallType): boolean {
     const isText = this.#clients.admits(call, type);
     if (!isText) failWith(call, "InvalidClientApiVersion");
@@ -151,7 +159,7 @@ class Admission {
     this.#member.leaderWaits.hold(call, request, (copy) => method.handle(call, copy, 0, copy.length));
   }
 
-  /** Opens the stream when a leader is known. Its messages are paused until then, so they keep their order. */
+  /** Opens the stream once a leader is known. Its messages are paused until then, so they keep their order. */
   #openLater(method: Extract<Method, { readonly kind: "stream" }>, call: ServerCall): StreamHandler {
     let handler = REJECTED_STREAM;
     call.pauseMessages();
@@ -165,7 +173,7 @@ class Admission {
     };
   }
 
-  /** True for a serializable range. Also for malformed bytes, which the method itself refuses. */
+  /** True for a serializable range, and for a malformed request, which the method itself rejects. */
   #isSerializable(buffer: Uint8Array, start: number, end: number): boolean {
     try {
       this.#range.decode(buffer, start, end);
@@ -187,35 +195,41 @@ function requiresLeader(call: ServerCall): boolean {
 
 export type CallType = "unary" | "stream";
 
-/** Makes the counter of one time series. Called once for each. */
+/** Creates the counter of one time series. Called once per label combination. */
 type ClientRequestCounter = (type: CallType, clientApiVersion: string) => Counter;
 
 const CLIENT_API_VERSION = "client-api-version";
 const UNKNOWN = "unknown";
 const OTHER = "other";
-/** Versions with a series of their own, for each type of call. Clients send one for each minor release in use. */
+/**
+ * The maximum number of versions with their own time series, per call type. Clients send one version per minor release
+ * in use.
+ */
 const VERSIONS_MAX = 64;
 const VERSION_BYTES_MAX = 64;
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * Counts calls by the API version in their metadata `client-api-version`, so that operators can find the clients that need an
- * upgrade. Calls whose version is not UTF-8 are refused, as in etcd.
+ * Counts calls by their metadata `client-api-version`, so that operators can find clients that need an upgrade. As in
+ * etcd, calls whose version is not valid UTF-8 are rejected.
  *
- * etcd makes a time series for every version that a client sends. Here there are at most {@link VERSIONS_MAX} for each type of
- * call, and all others are counted together, so that a client that invents versions can't fill this member's memory and the
- * monitoring's.
+ * etcd creates a time series for every version that a client sends. Here the cardinality is limited to
+ * {@link VERSIONS_MAX} per call type, and further versions are counted together, so that a client that invents versions
+ * cannot exhaust the memory of this member or of the monitoring system.
  */
 export class ClientVersions {
   readonly #makeCounter: ClientRequestCounter;
-  /** By the version as it came over the wire, one character per byte. */
+  /** The counters by raw version string, one character per byte. */
   readonly #counters: Readonly<Record<CallType, Map<string, Counter>>> = { unary: new Map(), stream: new Map() };
 
   constructor(makeCounter: ClientRequestCounter) {
     this.#makeCounter = makeCounter;
   }
 
-  /** Counts the call. Returns false if its version is not text: then refuse it. Hot: one look-up, no allocation. */
+  /**
+   * Counts the call. Returns false if its version is not valid UTF-8, and the call must be rejected. Hot path: one
+   * lookup, no allocation.
+   */
   admits(call: ServerCall, type: CallType): boolean {
     const version = call.metadata(CLIENT_API_VERSION) ?? UNKNOWN;
     const counter = this.#counters[type].get(version) ?? this.#firstOf(type, version);
@@ -223,7 +237,10 @@ export class ClientVersions {
     return counter !== null;
   }
 
-  /** Makes the counter of a version that is new, or takes the common one; null if the version is not UTF-8. */
+  /**
+   * Creates the counter for a new version, or returns the shared "other" counter at the limit. Returns null if the
+   * version is not valid UTF-8.
+   */
   #firstOf(type: CallType, version: string): Counter | null {
     const text = textOf(version);
     if (text === null) return null;
@@ -233,7 +250,7 @@ export class ClientVersions {
       counters.set(version, counter);
       return counter;
     }
-    // This one counter may come on top of the limit.
+    // The "other" counter may exceed the limit by one.
     const other = counters.get(OTHER) ?? this.#makeCounter(type, OTHER);
     counters.set(OTHER, other);
     return other;
@@ -251,11 +268,11 @@ function textOf(version: string): string | null {
 const CHECKS_WITHOUT_LEADER = 3;
 
 /**
- * Ends streams with the metadata `hasleader: true` when this member has lost the leader. Without it a watch on a member that is
- * cut off would just go silent. A change of leader ends no stream: that takes three checks in a row without a leader, an election
- * timeout apart, as in etcd.
+ * Fails streams with the metadata `hasleader: true` when this member has lost the leader. Otherwise a watch on a
+ * partitioned member would silently stop receiving events. A normal leader change fails no stream: as in etcd, it takes
+ * three consecutive checks without a leader, one election timeout apart.
  *
- * There are checks only while there are such streams.
+ * The timer runs only while such streams exist.
  */
 class LeaderMonitor {
   readonly #member: Pick<MemberView, "consensus" | "flush" | "options">;
@@ -267,7 +284,7 @@ class LeaderMonitor {
     this.#member = member;
   }
 
-  /** Ends the call when the leader is lost. */
+  /** Registers a call to be failed when the leader is lost. */
   watch(call: ServerCall): void {
     this.#calls.add(call);
     if (this.#isChecking) return;
@@ -289,7 +306,7 @@ class LeaderMonitor {
     if (this.#isChecking) this.#scheduleCheck();
   }
 
-  /** Ends all calls. Their services are told as if the clients had gone. */
+  /** Fails all registered calls. Their services see a client cancellation. */
   #endAll(): void {
     const calls = [...this.#calls];
     this.#calls.clear();

@@ -1,18 +1,17 @@
 /**
- * Checks, while auth is on, who makes a call and whether that user may call the method. The method's row in the table of methods
- * (`permission` in packages/api/src/methods.ts) says who may; a method without a row can't be served. Only the method itself
- * knows which keys a request touches. So rows that speak of keys let every user in, and the method or the applier checks each key
- * (state-machine/key-permissions.ts).
+ * Authenticates each call while auth is on, and checks that the user may call the method. The required permission comes
+ * from the method table (`permission` in packages/api/src/methods.ts); a method without a row cannot be served. Only
+ * the method knows which keys a request touches, so key-based methods admit every user here, and the method or the
+ * applier checks each key (state/key-permissions.ts).
  *
  *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
- *                                                 └─ no: a copy of the request waits until the caller is known
- *   stream                 each message ─▶ caller? ─▶ the method ({@link AuthenticatedStream})
+ *                                                 └─ no: a copy of the request waits until the token is resolved
+ *   stream                 each message ─▶ authenticate ─▶ the method ({@link AuthenticatedStream})
  *
- * A call ends with "too many requests" if there is no room for its copy ({@link RequestBuffer}), or if too many tokens are being
- * resolved.
+ * A call fails with "too many requests" if the {@link RequestBuffer} is full, or if too many tokens are being resolved.
  *
- * The token is checked for every request, so it stops working as soon as it has ended. While auth is off all this costs one
- * comparison.
+ * The token is checked on every request, so it stops working as soon as it expires or is revoked. While auth is off,
+ * all this costs one comparison.
  */
 import { AlarmAction, type ErrorKind, METHODS_BY_PATH, type PermissionClass } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
@@ -34,7 +33,7 @@ export class AuthInterceptor {
     this.#authenticator = new Authenticator(member);
   }
 
-  /** Wraps the check around a method. */
+  /** Wraps the auth check around a method. */
   guard(path: string, method: Method): Method {
     const row = METHODS_BY_PATH.get(path);
     assert(row !== undefined, "every served method has a row with its required permission");
@@ -56,7 +55,7 @@ export class AuthInterceptor {
     };
   }
 
-  /** Keeps a copy of the request until the caller is known. */
+  /** Buffers a copy of the request until the caller's token is resolved. */
   #admitLater(
     permission: PermissionClass,
     method: Exclude<Method, { readonly kind: "stream" }>,
@@ -97,7 +96,7 @@ export class AuthInterceptor {
     else failWith(call, rejection);
   }
 
-  /** The error that refuses the call; null if the caller may call the method. */
+  /** Returns the auth error for the call, or null if the caller may call the method. */
   #refusal(
     permission: PermissionClass,
     call: ServerCall,
@@ -111,11 +110,11 @@ export class AuthInterceptor {
       case "none":
       case "byParts":
       case "validIfAny":
-      // The applier decides, for it depends on the user or role that the request is about.
+      // The applier decides, because the result depends on the user or role named in the request.
       case "rootOrSelf":
         return null;
       case "keys":
-        // An empty transaction has no bytes and touches no key.
+        // An empty transaction has no bytes and touches no key, so an anonymous caller may send it.
         return caller === null && end > start ? "UserEmpty" : null;
       case "identity":
       case "leaseKeysRead":
@@ -134,22 +133,29 @@ export class AuthInterceptor {
   }
 }
 
-/** Ignores what a client still sends on a stream that was refused. */
+/** A stream handler that ignores any further messages on a rejected stream. */
 export const REJECTED_STREAM: StreamHandler = { message: () => {}, halfClosed: () => {} };
 
 /**
- * Finds out the caller of every message of a stream before the method sees the message, so a token that has ended takes effect in
- * the middle of a stream. While a caller is not known yet, a copy of the message waits, and the stream is paused behind it.
+ * Authenticates every message of a stream before the method sees it, so that token expiry takes effect mid-stream.
+ * While a token is being resolved, a copy of the message is buffered and the stream is paused.
  *
- * Messages with an invalid token are passed on as well: the method asks `hasInvalidToken` and refuses them in its own way.
+ * Messages with an invalid token are passed on too: the method checks `hasInvalidToken` and rejects them in its own
+ * way.
  */
 class AuthenticatedStream implements StreamHandler {
   readonly #authenticator: Authenticator;
   readonly #buffer: RequestBuffer;
   readonly #inner: StreamHandler;
-  /** The message whose caller is being found, and those that a check in front of this one had already taken; null if none waits. */
+  /**
+   * The message whose token is being resolved, plus any that an earlier interceptor had already received; null if none
+   * is buffered.
+   */
   #waiting: BufferedCall | null = null;
-  /** The caller was found just now, and counts for the messages that waited for it. A stream has one token for all messages. */
+  /**
+   * True while paused messages are delivered right after the token was resolved. They reuse that identity, because a
+   * stream has one token for all messages.
+   */
   #isResuming = false;
 
   constructor(authenticator: Authenticator, requestBuffer: RequestBuffer, inner: StreamHandler) {
@@ -185,7 +191,7 @@ class AuthenticatedStream implements StreamHandler {
   }
 }
 
-/** Ends the stream with "too many requests". Its service is told as if the client had gone. */
+/** Fails the stream with "too many requests". Its service sees a client cancellation. */
 export function rejectTooMany(call: ServerCall): void {
   if (!call.isOpen) return;
   failWith(call, "TooManyRequests");

@@ -1,14 +1,14 @@
 /**
- * Finds out which user makes a call, as etcd does: by the token in the metadata `token` or else `authorization`, and without a
- * token, if so configured, by the CommonName of the connection's certificate. Calls from a JSON gateway come with the certificate
- * of the gateway itself, which must not count as the user's.
+ * Authenticates calls as etcd does: by the token in the metadata `token` or else `authorization`, and without a token,
+ * if so configured, by the CommonName of the client certificate. Calls from a JSON gateway carry the gateway's own
+ * certificate, which must not be taken as the user's.
  *
  *   token? ── yes ─▶ known to Tokens? ── yes ─▶ identity
- *     │ no                └ no: resolved later ─▶ identity, "stranger", or too many tokens are being resolved
- *     └─▶ does the certificate count? ── yes ─▶ identity of its CommonName
- *           └ no ─▶ the user of --anonymous-reader for a read below /kv/, else "nobody"
+ *     │ no                └ no: resolved asynchronously ─▶ identity, "stranger" (invalid), or too many pending tokens
+ *     └─▶ certificate auth applies? ── yes ─▶ identity of the CommonName
+ *           └ no ─▶ the user of --anonymous-reader for a read below /kv/, else "nobody" (anonymous)
  *
- * A stream's caller has to be known for longer than its token lasts: {@link StreamCaller}.
+ * A stream can outlive its token: see {@link StreamCaller}.
  */
 
 import type { ErrorKind } from "@quorate/api";
@@ -31,8 +31,8 @@ export class Authenticator {
   }
 
   /**
-   * Finds out the caller and keeps it with the call. Returns false if that takes a while: then call {@link resolve}. While auth
-   * is off there is nothing to find out. Hot.
+   * Identifies the caller synchronously and stores the identity on the call. Returns false if the token needs an
+   * asynchronous lookup with {@link resolve}. Does nothing while auth is off. Hot path.
    */
   identify(call: ServerCall): boolean {
     if (!this.#member.state.auth.isEnabled) return true;
@@ -48,8 +48,9 @@ export class Authenticator {
   }
 
   /**
-   * Finds out the caller, which may take a while, keeps it with the call, and calls `done` once. `isIdentified` is false if the
-   * call has ended or too many tokens are being resolved. Sends the answers that `done` gives.
+   * Identifies the caller, possibly asynchronously, stores the identity on the call, and calls `done` once.
+   * `isIdentified` is false if the call has ended or too many tokens are pending. Flushes the responses that `done`
+   * writes.
    */
   resolve(call: ServerCall, done: (isIdentified: boolean) => void): void {
     const finish = (caller: Caller | "busy"): void => {
@@ -63,7 +64,7 @@ export class Authenticator {
     else this.#member.options.tokens.resolve(token, (identity) => finish(identity ?? "stranger"), call.connection);
   }
 
-  /** Finds out whose token this is. Calls back with null for an invalid one. */
+  /** Looks up the user of a token. Calls `done` with null if the token is invalid. */
   ofToken(token: string, done: (identity: Resolved) => void): void {
     this.#member.options.tokens.resolve(withoutBearer(token), done);
   }
@@ -75,7 +76,7 @@ export class Authenticator {
   }
 }
 
-/** The token as the client sent it, to be passed on to another member; null if there is none. */
+/** Returns the token as the client sent it, for forwarding to another member; null if there is none. */
 export function presentedToken(call: ServerCall): string | null {
   return call.metadata(TOKEN) ?? call.metadata(AUTHORIZATION) ?? null;
 }
@@ -89,7 +90,10 @@ function withoutBearer(token: string): string {
   return token.startsWith(BEARER) ? token.slice(BEARER.length) : token;
 }
 
-/** Metadata by which a call asks to be ended when its caller may no longer see what it has asked for. */
+/**
+ * The metadata with which a client requests that its stream fail when the user loses permission to read the requested
+ * keys.
+ */
 export const REQUIRE_PERMISSIONS = "hasrights";
 
 export function requiresPermissions(call: ServerCall): boolean {
@@ -97,28 +101,32 @@ export function requiresPermissions(call: ServerCall): boolean {
 }
 
 /**
- * The caller of a stream, for as long as the stream lasts. A token proves who calls when a call begins, and may expire while the
- * stream goes on. What ends it is what would have ended the token: the user is deleted, or has another password.
+ * The caller of a long-lived stream. A token proves the caller's identity when the stream starts, and may expire while
+ * the stream continues. The identity stays valid until an event that would have revoked the token: the user is deleted,
+ * or the password changes.
  *
- * A stream that was opened while authentication was off has shown nobody's password. Once it is on, only a certificate can say
- * who the caller is.
+ * A stream opened while auth was off has never authenticated. Once auth is on, only a client certificate can identify
+ * its caller.
  */
 export class StreamCaller {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
   readonly #call: ServerCall;
-  /** Without the auth revision of a signed token, which would let every change end the stream. Null until it is known. */
+  /**
+   * The identity without the auth revision of a signed token, which would make every auth change fail the stream. Null
+   * until the caller is identified.
+   */
   #identity: Identity | null = null;
-  /** The hash of the password with which the user had logged in; null if the user has shown none. */
+  /** The user's password hash at the time of login; null if the caller did not authenticate with a password. */
   #passwordHash: Uint8Array | null = null;
 
-  /** Call while the gate's word on the caller is fresh, and the caller was found to have the rights. */
+  /** Must be called right after the caller was authenticated and authorized. */
   constructor(member: Pick<MemberView, "flush" | "options" | "state">, call: ServerCall) {
     this.#member = member;
     this.#call = call;
     this.#remember();
   }
 
-  /** Why the caller does not count any more; null if it does. */
+  /** Returns the error if the caller's identity is no longer valid, or null. */
   refusal(): ErrorKind | null {
     const { auth } = this.#member.state;
     if (!auth.isEnabled) return null;
@@ -133,7 +141,7 @@ export class StreamCaller {
     return hash !== null && Buffer.compare(hash, this.#passwordHash) === 0 ? null : "InvalidAuthToken";
   }
 
-  /** Why the caller may not read these keys; null if it may. Ask {@link refusal} before. */
+  /** Returns the error if the caller may not read these keys, or null. Call {@link refusal} first. */
   refusalOf(key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
     return checkRange(this.#member.state.auth, this.#identity, Access.Read, key, rangeEnd);
   }

@@ -1,12 +1,14 @@
 /**
- * Holds reads and the start of watches to the bounds in their metadata (api/src/bounds.ts), and tells them their age.
+ * Enforces bounded staleness for reads and for the start of watches. The bounds (maximum age, minimum revision) come
+ * from the call's metadata (api/src/bounds.ts), and a response header reports the actual age of the data.
  *
- *   gate ─▶ a bound? ─ no ─────────────────────────────────────────────▶ the method
- *              └─▶ within it, or not allowed to read these keys? ─ yes ─▶ the method
- *                     └─▶ a copy waits (staleness-tracker.ts) ─▶ the gate again ─▶ the method
+ *   auth ─▶ has a bound? ─ no ────────────────────────────────────────────▶ the method
+ *              └─▶ within the bound? ─ yes ───────────────────────────────▶ the method
+ *                     └─▶ a copy waits (staleness-tracker.ts) ─▶ auth again ─▶ the method
  *
- * Only those who may read the keys get to wait, and their copies have a limit. Tokens and rights may change during the wait, so
- * both are checked again. Writes pass unchanged: a client may send the same metadata with all its calls.
+ * Only callers that may read the keys are allowed to wait, and the memory for their buffered requests is limited.
+ * Tokens and permissions can change during the wait, so both are checked again. Writes pass unchanged, because a client
+ * may send the same metadata with all its calls.
  */
 import {
   AGE,
@@ -38,13 +40,13 @@ import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 type ServedMember = Pick<MemberView, "staleness" | "options" | "state">;
 type Handler = Exclude<Method, { readonly kind: "stream" }>;
 
-/** What a bound has to know of a request that reads. */
+/** The properties of a read request that matter for its staleness bound. */
 interface Read {
   readonly isSerializable: boolean;
   readonly refusal: ErrorKind | null;
 }
 
-/** Returns null if the request is no read. May throw what decoding throws. */
+/** Decodes a request, and returns null if it is not a read. May throw decoding errors. */
 type Inspect = (call: ServerCall, buffer: Uint8Array, start: number, end: number) => Read | null;
 
 const ANY_AGE = Number.POSITIVE_INFINITY;
@@ -54,7 +56,7 @@ export class BoundedReads {
   readonly #authInterceptor: AuthInterceptor;
   readonly #buffer = new RequestBuffer();
   readonly #range = new RangeView();
-  /** The greatest age that was read last. Clients send the same one again and again. */
+  /** Caches the last parsed maximum age, because clients send the same value repeatedly. */
   #lastAge: { readonly text: string; readonly ms: number | string } = { text: "0", ms: 0 };
 
   constructor(member: ServedMember, authInterceptor: AuthInterceptor) {
@@ -62,7 +64,10 @@ export class BoundedReads {
     this.#authInterceptor = authInterceptor;
   }
 
-  /** Wraps the bounds around a method that reads keys, and returns any other as it is. The result belongs inside the gate. */
+  /**
+   * Wraps the staleness check around a method that reads keys, and returns other methods unchanged. The result must run
+   * after the auth interceptor.
+   */
   guard(path: string, method: Method): Method {
     if (method.kind === "stream") return path === "/etcdserverpb.Watch/Watch" ? this.#watch(path, method) : method;
     if (path === "/etcdserverpb.KV/Txn") return this.#read(path, method, this.#inspectTxn);
@@ -70,7 +75,7 @@ export class BoundedReads {
     return isRange ? this.#read(path, method, this.#inspectRange) : method;
   }
 
-  /** Hot: a call without a bound costs two look-ups (bench/range.ts). */
+  /** Hot path: a call without a bound costs two metadata lookups (bench/range.ts). */
   #read(path: string, method: Handler, inspect: Inspect): Method {
     const authenticated = this.#authInterceptor.guard(path, method) as Handler;
     return {
@@ -81,7 +86,7 @@ export class BoundedReads {
         if (asked === null) return;
         const read = inspected(inspect, call, buffer, start, end);
         if (read === null) return method.handle(call, buffer, start, end);
-        // A linearizable read has a round of its own, and so no age.
+        // A linearizable read does its own ReadIndex round, so the maximum age does not apply.
         const bound = read.isSerializable ? asked : { maxAgeMs: ANY_AGE, minRevision: asked.minRevision };
         const ageMs = this.#member.staleness.ageWithin(bound);
         if (ageMs === null && read.refusal !== null) return failWith(call, read.refusal);
@@ -116,7 +121,7 @@ export class BoundedReads {
     };
   }
 
-  /** Refuses the call and returns null if a value is malformed. */
+  /** Parses the bound from the metadata. Fails the call and returns null if a value is malformed. */
   #boundOf(call: ServerCall): Bound | null {
     const age = call.metadata(MAX_AGE);
     const revision = call.metadata(MIN_REVISION);
@@ -155,7 +160,7 @@ function hasBound(call: ServerCall): boolean {
   return call.metadata(MAX_AGE) !== undefined || call.metadata(MIN_REVISION) !== undefined;
 }
 
-/** Returns null also for a request that is malformed or too large, which the method itself refuses. */
+/** Runs `inspect`. Also returns null for a malformed or oversized request, which the method itself rejects. */
 function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start: number, end: number): Read | null {
   try {
     return inspect(call, buffer, start, end);
@@ -166,10 +171,13 @@ function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start
   }
 }
 
-/** A stream is paused while its waiting messages take this much room, which some 200 of the usual size do. */
+/** A stream is paused while its buffered messages take this many bytes, which is about 200 typical messages. */
 const STREAM_WAITING_BYTES_MAX = 64 * 1024;
 
-/** Lets each watcher of a stream begin only while the member is within the stream's bound. Later messages wait behind it. */
+/**
+ * Creates each watcher of a stream only while the member's data is within the stream's staleness bound. Later messages
+ * are queued meanwhile.
+ */
 class BoundedWatch implements StreamHandler {
   readonly #member: ServedMember;
   readonly #buffer: RequestBuffer;
@@ -197,7 +205,7 @@ class BoundedWatch implements StreamHandler {
     if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
     const { staleness } = this.#member;
     if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
-      // No watcher begins. The answer may be the stream's first, after which no header can be sent.
+      // This message creates no watcher. Send the age header anyway: no header can follow the stream's first response.
       call.sendHeader(AGE, ageText(staleness.ageMs));
       return this.#inner.message(call, buffer, start, end);
     }
@@ -212,7 +220,7 @@ class BoundedWatch implements StreamHandler {
     this.#wait(waiting, call);
   }
 
-  /** It means nothing to a watch, so it need not wait its turn. */
+  /** A half-close has no effect on a watch, so it need not be queued after the buffered messages. */
   halfClosed(call: ServerCall): void {
     this.#inner.halfClosed(call);
   }
@@ -224,7 +232,10 @@ class BoundedWatch implements StreamHandler {
     call.pauseMessages();
   }
 
-  /** Waits for the messages that are there. Those that come meanwhile need newer data, and so a wait of their own. */
+  /**
+   * Waits for fresh data for the messages buffered so far. Messages that arrive meanwhile need newer data, and get a
+   * separate wait.
+   */
   #wait(waiting: BufferedCall, call: ServerCall): void {
     const count = waiting.messageCount;
     if (call.isOpen) this.#member.staleness.wait(call, this.#bound, (ageMs) => this.#resume(call, count, ageMs));

@@ -1,13 +1,15 @@
 /**
- * Keeps the caller's identity with the call. The gate (interceptors/auth-interceptor.ts) finds it out before a method sees the call; services and
- * proposals ask here for it. While auth is off no caller has an identity.
+ * Stores the caller's identity on the call. The auth interceptor (interceptors/auth-interceptor.ts) sets it before the
+ * method runs; services and proposals read it from here. While auth is off, no caller has an identity.
  */
 import { ADDRESS_BYTES_MAX } from "@quorate/api";
 import type { Identity } from "@quorate/auth";
 import { plainAddress } from "@quorate/platform";
 import type { ServerCall, ServerPeer } from "@quorate/rpc";
 
-/** A user's identity; "nobody" for an anonymous caller; "stranger" for one whose token is invalid or has expired. */
+/**
+ * A user's identity; "nobody" for an anonymous caller; "stranger" for a caller whose token is invalid or has expired.
+ */
 export type Caller = Identity | "nobody" | "stranger";
 
 export function rememberCaller(call: ServerCall, caller: Caller): void {
@@ -15,34 +17,37 @@ export function rememberCaller(call: ServerCall, caller: Caller): void {
 }
 
 /**
- * The caller's identity, or null for an anonymous caller. Unary calls with an invalid token never get here; streams check
- * {@link hasInvalidToken} themselves.
+ * Returns the caller's identity, or null for an anonymous caller. Unary calls with an invalid token are rejected
+ * earlier; streams must check {@link hasInvalidToken} themselves.
  */
 export function callerOf(call: Pick<ServerCall, "state">): Identity | null {
   const { state } = call;
   return typeof state === "object" ? (state as Identity | null) : null;
 }
 
-/** The name of the user who calls; null if it is not known. */
+/** Returns the name of the calling user, or null if it is unknown. */
 export function userOf(call: Pick<ServerCall, "state">): string | null {
   return callerOf(call)?.user ?? null;
 }
 
-/** Whose places a call takes where they are limited: its user's, or without users its connection's. */
+/** Returns the key to which per-client limits apply: the call's user, or its connection if there is no user. */
 export function clientOf(call: ServerCall): unknown {
   return userOf(call) ?? call.connection;
 }
 
-/** Where a client is: its IP address without the port, or "local" for a Unix socket. */
+/** A client's IP address without the port, or "local" for a Unix socket. */
 export interface ClientAddress {
   readonly text: string;
   readonly bytes: Uint8Array;
 }
 
-/** It belongs to the process, as sockets do: it only remembers what each has said. */
+/**
+ * Caches each connection's address. Module-level state is safe here, because sockets belong to the process and the
+ * cache only mirrors them.
+ */
 const ADDRESSES: WeakMap<ServerPeer, ClientAddress> = new WeakMap();
 
-/** The same object for all calls of a connection. Hot. */
+/** Returns the client's address, as the same object for all calls of a connection. Hot path. */
 export function addressOf({ connection }: Pick<ServerCall, "connection">): ClientAddress {
   let address = ADDRESSES.get(connection);
   if (address === undefined) {

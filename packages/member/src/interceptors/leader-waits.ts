@@ -1,15 +1,16 @@
 /**
- * Lets calls and health checks that require a leader wait out an election.
+ * Makes calls and health checks that require a leader wait for an election in progress.
  *
- * A follower forgets its leader as soon as it sees that the leader's process has exited (leader/leadership-transfer.ts), and is then without
- * one until the election is over. If it rejected calls at once, each failover would show as "no leader", for which Kubernetes' API
- * server drops its watch caches and all their watchers.
+ * A follower forgets its leader as soon as it sees that the leader's process has exited (fast failover), and has no
+ * leader until the election finishes. If it rejected calls immediately, every failover would surface as "no leader", on
+ * which the Kubernetes API server drops its watch caches and all their watchers.
  *
- *   leader lost ─▶ calls wait ─┬─ a leader is known ─────────────────▶ they go on, in the order they came
- *                              └─ two election timeouts have passed ─▶ they fail with "no leader", and later calls fail at once
+ *   leader lost ─▶ calls wait ─┬─ a leader is known ─────────────────▶ they proceed, in arrival order
+ *                              └─ two election timeouts have passed ─▶ they fail with "no leader"; later calls fail immediately
  *
- * The time counts from the loss of the leader, not from the call, so a member that is cut off sends its clients elsewhere without
- * delay. A call waits for at most half of the time until its deadline, which leaves its client time to try another member.
+ * The time counts from the loss of the leader, not from the call, so a partitioned member sends its clients elsewhere
+ * without delay. A call waits at most half the time until its deadline, which leaves the client time to try another
+ * member.
  */
 import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
@@ -17,13 +18,16 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { RequestBuffer } from "./request-buffer.ts";
 
-/** Raft begins another election within this many election timeouts, if the first has failed. */
+/** If the first election fails, Raft starts another within this many election timeouts. */
 const ELECTION_TIMEOUTS = 2;
-/** Further calls fail at once. This many go on within some 20 ms of one turn. */
+/**
+ * The maximum number of waiting calls; further calls fail immediately. Resuming this many takes about 20 ms in one
+ * event-loop turn.
+ */
 export const LEADER_WAITS_MAX = 10_000;
 
 interface Wait {
-  /** Null for a health check. */
+  /** The waiting call; null for a health check. */
   readonly call: ServerCall | null;
   /** Monotonic time at which the wait fails. */
   readonly untilMs: number;
@@ -38,17 +42,23 @@ export class LeaderWaits {
   readonly #flush: () => void;
   readonly #buffer = new RequestBuffer("NoLeader");
   #waits: Wait[] = [];
-  /** Monotonic time until which calls wait. It is Infinity while there is a leader, and in the past before the first one. */
+  /**
+   * The monotonic time until which calls may wait. Infinity while there is a leader, and in the past before the first
+   * leader is known.
+   */
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  /** `flush` sends answers that were given outside a turn. */
+  /** `flush` flushes responses that were written outside a consensus turn. */
   constructor(consensus: Pick<Consensus, "leader">, options: LeaderWaitsOptions, flush: () => void) {
     this.#consensus = consensus;
     this.#options = options;
     this.#flush = flush;
   }
 
-  /** Calls `resume` with a copy of `request` when a leader is known, or fails the call with "no leader". `request` is borrowed. */
+  /**
+   * Calls `resume` with a copy of `request` once a leader is known, or fails the call with "no leader". `request` is
+   * not retained.
+   */
   hold(call: ServerCall, request: Uint8Array, resume: (request: Buffer) => void): void {
     const buffered = this.#buffer.open(call);
     if (!this.#mayWait || !buffered.add(request, 0, request.length)) return buffered.refuse();
@@ -62,7 +72,7 @@ export class LeaderWaits {
     this.#waits.push({ call, untilMs: Math.min(this.#untilMs, halfwayMs), done });
   }
 
-  /** Tells `done` whether a leader is known: at once, unless an election may be under way. */
+  /** Calls `done` with whether a leader is known: immediately, unless an election may be in progress. */
   whenDecided(done: (hasLeader: boolean) => void): void {
     if (this.#consensus.leader !== NO_NODE) done(true);
     else if (this.#mayWait) this.#waits.push({ call: null, untilMs: this.#untilMs, done });
@@ -76,12 +86,15 @@ export class LeaderWaits {
     else this.#untilMs = Math.min(this.#untilMs, clock.monotonicMs() + ELECTION_TIMEOUTS * electionTicks * heartbeatMs);
   }
 
-  /** Call at the end of each turn, so that no later call overtakes those that wait. */
+  /**
+   * Resumes the waiting calls if a leader is known. Call at the end of each event-loop turn, so that no later call
+   * overtakes them.
+   */
   release(): void {
     if (this.#waits.length > 0 && this.#consensus.leader !== NO_NODE) this.#endAll(true);
   }
 
-  /** Call once a heartbeat. */
+  /** Fails the waits that have timed out. Call once per heartbeat interval. */
   tick(): void {
     if (this.#waits.length === 0) return;
     const nowMs = this.#options.clock.monotonicMs();

@@ -1,38 +1,39 @@
 /**
- * Judges what stays open, such as a watch, again whenever rights have changed: a user was deleted or has another password, a role
- * was changed or taken away, authentication was turned on. Events themselves are not checked.
+ * Rechecks the permissions of open streams, such as watches, after every auth change: a user was deleted or has a new
+ * password, a role was changed or revoked, or auth was enabled. Individual events are not checked.
  *
- *   change applied ─▶ hold(): nothing opened so far shows anything more ─▶ later turns: review(), in slices ─┬─▶ it goes on
- *                                                                                                          └─▶ it ends, and says why
+ *   change applied ─▶ hold(): all open streams stop sending ─▶ later turns: recheck(), in time slices ─┬─▶ the stream resumes
+ *                                                                                                    └─▶ it fails with the reason
  *
- * Everything is held within the entry that changes the rights, so nothing of a later entry is shown to those who have lost theirs.
- * What is open is reviewed in turn, also when rights change all the time: each change goes on where the last review has come to.
+ * All streams are held while the entry that changes the permissions is applied, so no data from a later entry reaches a
+ * user who has lost access. Streams are rechecked round-robin, so none starves if permissions change constantly: each
+ * pass continues where the previous one stopped.
  */
 import { SlicedTask, type Timers, WorkBudget } from "@quorate/platform";
 
-/** Something that stays open and shows data for as long as its caller may see them. */
+/** An open stream that may send data only while its caller has permission to read that data. */
 export interface RecheckedStream {
-  /** Shows nothing more until it was reviewed. May be called again before that, and the review then begins anew. */
+  /** Stops sending until the next recheck completes. If called during a recheck, the recheck restarts. */
   hold(): void;
   /**
-   * Goes on if the caller may still see what it asked for; otherwise ends what it may not see. Returns false if the pace was used
-   * up before everything was judged: it is called again then.
+   * Resumes the stream if the caller may still read the requested keys, and otherwise cancels what the caller may not
+   * read. Returns false if the work budget ran out first; the method is then called again.
    */
   recheck(pace: WorkBudget): boolean;
 }
 
-/** Ranges that are judged in one turn, which takes about a millisecond. */
+/** The number of key ranges checked per event-loop turn, which takes about a millisecond. */
 const RANGES_PER_SLICE = 1000;
 
 export class PermissionRecheck {
-  /** Sends what was said in a slice. */
+  /** Flushes the responses written during a time slice. */
   readonly #flush: () => void;
   readonly #open = new Set<RecheckedStream>();
-  /** Goes round through all that is open. */
+  /** A round-robin iterator over the open streams. */
   #round: Iterator<RecheckedStream>;
-  /** The one whose review is under way. */
+  /** The stream that is being rechecked. */
   #current: RecheckedStream | null = null;
-  /** How many are still to be reviewed, at most. */
+  /** An upper bound on the number of streams that remain to be rechecked. */
   #left = 0;
   readonly #pace = new WorkBudget(0);
   readonly #slices: SlicedTask;
@@ -43,12 +44,12 @@ export class PermissionRecheck {
     this.#round = this.#open.values();
   }
 
-  /** How many are open. */
+  /** The number of registered streams. */
   get count(): number {
     return this.#open.size;
   }
 
-  /** Call when the caller has been found to have the rights, and {@link remove} at the end. */
+  /** Registers a stream whose caller has just been authorized. Call {@link remove} when the stream closes. */
   add(stream: RecheckedStream): void {
     this.#open.add(stream);
   }
@@ -58,7 +59,7 @@ export class PermissionRecheck {
     if (this.#current === stream) this.#current = null;
   }
 
-  /** Call at once when users, roles or authentication have changed. */
+  /** Holds all streams and schedules their recheck. Call synchronously when users, roles or the auth status change. */
   changed(): void {
     for (const each of this.#open) each.hold();
     this.#left = this.#open.size;
@@ -69,7 +70,7 @@ export class PermissionRecheck {
     this.#slices.stop();
   }
 
-  /** Returns false if all were reviewed. */
+  /** Runs one time slice of rechecks. Returns false if all streams have been rechecked. */
   #recheckSome(): boolean {
     this.#pace.left = RANGES_PER_SLICE;
     while (this.#left > 0 && this.#pace.left > 0) {

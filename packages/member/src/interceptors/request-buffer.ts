@@ -1,26 +1,27 @@
 /**
- * Keeps copies of requests that wait: for their caller to be known (auth-interceptor.ts), for newer data (bounded-staleness.ts) or for a leader
- * (leader-waits.ts). Anybody can send such requests, so all copies in one room together have a limit, and a call that ends gives its
- * copies up. When there is no room left, a call that came by the connection with the most is refused.
+ * Buffers copies of requests that wait for token resolution (auth-interceptor.ts), for fresher data
+ * (bounded-staleness.ts) or for a leader (leader-waits.ts). Unauthenticated clients can send such requests, so each
+ * buffer has a total size limit, and a call's messages are freed when it ends. When the buffer is full, a call of the
+ * connection with the most buffered bytes is rejected.
  *
- *   enter(call) ─▶ Stay: add(message) … ─┬─▶ leave(): the messages, in order
- *                                        └─▶ the call ends or is refused: the messages are dropped, and its owner is told
+ *   open(call) ─▶ BufferedCall: add(message) … ─┬─▶ take(): the messages, in order
+ *                                               └─▶ the call ends or is rejected: the messages are dropped, its owner is notified
  */
 import type { ErrorKind } from "@quorate/api";
 import { UsageTally } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
 import { failWith } from "../responses/respond.ts";
 
-/** Room for eight of the largest requests. */
+/** The size limit of a buffer: enough for eight requests of the maximum size. */
 const BUFFER_BYTES_MAX = 16 * 1024 * 1024;
-/** Rough cost of a message besides its bytes. */
+/** The approximate memory overhead of a buffered message, in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256;
 
 export class RequestBuffer {
-  /** The error of a call for which there is no room. */
+  /** The error for a call that does not fit into the buffer. */
   readonly refusal: ErrorKind;
   #usedBytes = 0;
-  /** Those that have messages here, in the order they came. */
+  /** The calls that have buffered messages, in arrival order. */
   readonly #calls = new Set<BufferedCall>();
   readonly #connections = new UsageTally();
 
@@ -32,12 +33,15 @@ export class RequestBuffer {
     return this.#usedBytes;
   }
 
-  /** Lets the messages of a call wait. Until the stay is left, it takes the place of the call's owner. */
+  /** Starts buffering a call's messages. The result acts as the call's owner until its messages are taken. */
   open(call: ServerCall): BufferedCall {
     return new BufferedCall(this, call);
   }
 
-  /** Takes room for a message, if need be that of another stay. Returns false if `buffered` itself has to go. */
+  /**
+   * Reserves space for a message, evicting other calls if necessary. Returns false if `buffered` itself must be
+   * rejected.
+   */
   reserve(buffered: BufferedCall, bytes: number): boolean {
     this.#change(buffered, bytes);
     this.#calls.add(buffered);
@@ -66,7 +70,7 @@ export class RequestBuffer {
   }
 }
 
-/** The waiting messages of one call. */
+/** The buffered messages of one call. */
 export class BufferedCall implements CallOwner {
   readonly #buffer: RequestBuffer;
   readonly #call: ServerCall;
@@ -85,7 +89,7 @@ export class BufferedCall implements CallOwner {
     return this.#call.connection;
   }
 
-  /** The room that the messages take. */
+  /** The buffer space that the messages use, in bytes. */
   get sizeBytes(): number {
     return this.#bytes;
   }
@@ -94,7 +98,7 @@ export class BufferedCall implements CallOwner {
     return this.#messages.length;
   }
 
-  /** Keeps a copy of the message. Returns false if there is no room for it. */
+  /** Buffers a copy of the message. Returns false if the buffer is full. */
   add(buffer: Uint8Array, start: number, end: number): boolean {
     const bytes = end - start + MESSAGE_OVERHEAD_BYTES;
     if (!this.#buffer.reserve(this, bytes)) return false;
@@ -103,7 +107,7 @@ export class BufferedCall implements CallOwner {
     return true;
   }
 
-  /** Ends the stay and returns the messages in order; none if the call was cancelled meanwhile. */
+  /** Stops buffering and returns the messages in order; none if the call was cancelled meanwhile. */
   take(): Buffer[] {
     if (this.#call.owner === this) this.#call.owner = this.#owner;
     this.#buffer.release(this, this.#bytes);
@@ -113,7 +117,7 @@ export class BufferedCall implements CallOwner {
     return messages;
   }
 
-  /** Ends the call with the room's error. Its service is told as if the client had gone. */
+  /** Fails the call with the buffer's error. Its service sees a client cancellation. */
   refuse(): void {
     this.take();
     failWith(this.#call, this.#buffer.refusal);

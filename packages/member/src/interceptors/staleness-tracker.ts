@@ -1,17 +1,19 @@
 /**
- * Knows how old this member's data may be, and lets calls wait until it is new enough for their bounds (bounded-staleness.ts).
+ * Tracks an upper bound on the staleness ("age") of this member's data, and lets calls wait until it is within their
+ * bounds (bounded-staleness.ts).
  *
- * When a round of linearizable reads has ended, the member has every write that was confirmed before the round began. So its age is
- * the time since then, and no other machine's clock is trusted. The time is taken from the wall clock too, which goes on while a
- * suspended machine's monotonic clock stands still. A wall clock that is set costs a round, and nothing else.
+ * When a ReadIndex round completes, the member has every write that was acknowledged before the round began. So the age
+ * is the time since that start, and no other machine's clock is trusted. The wall clock is checked too, because the
+ * monotonic clock stops while a machine is suspended. A step of the wall clock only costs one extra round.
  *
- *   within the bound ───────────────────────────────────────────────────────────▶ goes on
- *   otherwise it waits, and one round is asked for all ─┬─ within the bound ─────▶ goes on
- *                                                       ├─ confirmed without it ─▶ the revision is in the future
- *                                                       └─ an election timeout ──▶ the member is behind
+ *   within the bound ─────────────────────────────────────────────────────────────▶ proceed
+ *   otherwise wait for one shared ReadIndex round ─┬─ within the bound ───────────▶ proceed
+ *                                                  ├─ revision still not reached ─▶ error: future revision
+ *                                                  └─ an election timeout passes ─▶ error: the member is lagging
  *
- * Streams with a greatest age are kept within it by the same rounds, and are ended when these fail to come. What their clients
- * read, and when, plays no part. Waiting is counted in ticks, so a member that stood still gets the time to ask before it refuses.
+ * The same rounds keep streams within their maximum age; a stream fails when the rounds stop completing. How fast its
+ * client reads does not matter. Waits are counted in ticks, so a member whose process was paused has time for a round
+ * before it rejects calls.
  */
 import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
@@ -27,17 +29,20 @@ export interface StalenessTrackerDeps {
   readonly consensus: Pick<Consensus, "mayReadNow" | "read" | "readRounds">;
   readonly state: Pick<StateMachine, "store">;
   readonly counters: Pick<MemberCounters, "boundRefusals" | "boundWaits" | "boundWatchesEnded">;
-  /** Sends answers that were given outside a turn. */
+  /** Flushes responses that were written outside a consensus turn. */
   readonly flush: () => void;
 }
 
 export type StalenessTrackerOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "timers">;
 
-/** A read that has used this much of its bound begins a round without waiting for it, so that a steady flow of reads never waits. */
+/**
+ * A read whose data has reached this fraction of its maximum age starts a background ReadIndex round, so that a steady
+ * flow of reads never waits.
+ */
 const READ_RENEWAL = 0.75;
-/** Streams begin a round at this part of their bound, which leaves the rest of it for an election. */
+/** Streams start a ReadIndex round at this fraction of their maximum age, which leaves the rest for an election. */
 const STREAM_RENEWAL = 0.25;
-/** No stream is ended before a round has been asked for in vain for this many ticks. */
+/** A stream fails only after a ReadIndex request has gone unanswered for this many ticks. */
 const STREAM_GRACE_TICKS = 3;
 
 interface Wait {
@@ -45,7 +50,7 @@ interface Wait {
   readonly bound: Bound;
   readonly sinceMs: number;
   readonly sinceTick: number;
-  /** Rounds with a higher number began after the call had come. */
+  /** ReadIndex rounds with a higher number started after the call arrived. */
   readonly lastRound: number;
   readonly resume: (ageMs: number) => void;
 }
@@ -53,25 +58,31 @@ interface Wait {
 export class StalenessTracker {
   readonly #deps: StalenessTrackerDeps;
   readonly #options: StalenessTrackerOptions;
-  /** Tells very many calls over several turns. */
+  /** Resumes a very large number of ready calls over several event-loop turns. */
   readonly #readyWaiters: ReadNotifier;
-  /** The waiting room of bounded-staleness.ts limits their number. Calls that have ended are dropped at the next tick. */
+  /**
+   * The waiting calls. The RequestBuffer in bounded-staleness.ts limits their number. Calls that have ended are dropped
+   * at the next tick.
+   */
   #waits: Wait[] = [];
   /** The lowest revision that a call waits for. */
   #awaitedRevision: number = Number.POSITIVE_INFINITY;
-  /** The number of the confirmed round by which the waits were judged last. */
+  /** The number of the confirmed ReadIndex round against which the waiting calls were last evaluated. */
   #evaluatedRound = 0;
-  /** The greatest age of each stream that has one, in milliseconds. */
+  /** The maximum age of each stream that has one, in milliseconds. */
   readonly #streams = new Map<ServerCall, number>();
   #leastStreamAgeMs: number = Number.POSITIVE_INFINITY;
-  /** A lone voter needs no rounds. This is when it last had everything, for the times at which it is busy applying. */
+  /**
+   * When this member, as the sole voter, was last fully up to date. A sole voter needs no ReadIndex rounds, so this
+   * gives its age while it is busy applying entries.
+   */
   #lastCurrentAsSoleVoter: Omit<RoundStart, "number"> = {
     startedMs: Number.NEGATIVE_INFINITY,
     startedWallMs: Number.NEGATIVE_INFINITY,
   };
   #isReadIndexPending = false;
   #ticks = 0;
-  /** For how many ticks a round has been asked for, and none was confirmed. */
+  /** The number of ticks for which a ReadIndex request has been pending without any round completing. */
   #unansweredTicks = 0;
   #isStopped = false;
 
@@ -81,7 +92,10 @@ export class StalenessTracker {
     this.#readyWaiters = new ReadNotifier(options.timers, deps.flush);
   }
 
-  /** The member has every write that was confirmed more than this many milliseconds ago. Infinity before its first round. */
+  /**
+   * The maximum staleness: the member has every write acknowledged more than this many milliseconds ago. Infinity
+   * before the first ReadIndex round.
+   */
   get ageMs(): number {
     const { consensus } = this.#deps;
     if (consensus.mayReadNow) return 0;
@@ -92,7 +106,10 @@ export class StalenessTracker {
     return Math.max(clock.monotonicMs() - startedMs, Math.abs(clock.wallMs() - startedWallMs));
   }
 
-  /** The member's age in milliseconds if a call with this bound may be answered at once. Otherwise null: then {@link wait}. */
+  /**
+   * Returns the data's age in milliseconds if a call with this bound can be served immediately. Otherwise returns null,
+   * and the call must {@link wait}.
+   */
   ageWithin({ maxAgeMs, minRevision }: Bound): number | null {
     const { ageMs } = this;
     if (this.#deps.state.store.revision < minRevision || !this.#isWithin(ageMs, maxAgeMs)) return null;
@@ -101,8 +118,9 @@ export class StalenessTracker {
   }
 
   /**
-   * Calls `resume` when the member is within the bound, with its age as of now. Otherwise it ends the call and tells its owner: after
-   * an election timeout, or at once if the member has been asking in vain for so long.
+   * Calls `resume` once the data is within the bound, with its age relative to the time of this call. Otherwise fails
+   * the call and notifies its owner: after an election timeout, or immediately if ReadIndex requests have been failing
+   * for that long.
    */
   wait(call: ServerCall, bound: Bound, resume: (ageMs: number) => void): void {
     const { consensus, counters } = this.#deps;
@@ -115,7 +133,10 @@ export class StalenessTracker {
     this.#await(bound);
   }
 
-  /** Ends the stream when the member is older than `maxAgeMs` and cannot mend that. Less than an election timeout counts as one. */
+  /**
+   * Registers a stream to be failed when the data is older than `maxAgeMs` and cannot be refreshed. The bound is raised
+   * to at least one election timeout.
+   */
   keep(call: ServerCall, maxAgeMs: number): void {
     if (maxAgeMs === Number.POSITIVE_INFINITY) return;
     const keptMs = Math.max(maxAgeMs, this.#options.electionTicks * this.#options.heartbeatMs);
@@ -123,7 +144,10 @@ export class StalenessTracker {
     this.#leastStreamAgeMs = Math.min(this.#leastStreamAgeMs, keptMs);
   }
 
-  /** Call at the end of each turn. Hot: without a new round or waiting calls it costs two comparisons. */
+  /**
+   * Resumes waiting calls. Call at the end of each event-loop turn. Hot path: two comparisons if there is no new round
+   * and no waiting call.
+   */
   release(): void {
     const { consensus, state } = this.#deps;
     const { number } = consensus.readRounds.confirmed;
@@ -136,7 +160,7 @@ export class StalenessTracker {
     if (isNewRound || !this.#isReadIndexPending || state.store.revision >= this.#awaitedRevision) this.#evaluateWaits();
   }
 
-  /** Call once a heartbeat. */
+  /** Call once per heartbeat interval. */
   tick(): void {
     this.#ticks++;
     this.#unansweredTicks = this.#isReadIndexPending ? this.#unansweredTicks + 1 : 0;
@@ -157,7 +181,7 @@ export class StalenessTracker {
     this.#readyWaiters.stop();
   }
 
-  /** A round that began at this very time may lack a write of the same instant, so an age that equals the bound is too much. */
+  /** The comparison is strict: a round that started at this very instant may lack a write from the same instant. */
   #isWithin(ageMs: number, maxAgeMs: number): boolean {
     return ageMs < maxAgeMs || maxAgeMs === Number.POSITIVE_INFINITY || this.#deps.consensus.mayReadNow;
   }
@@ -169,7 +193,7 @@ export class StalenessTracker {
     this.#requestReadIndex();
   }
 
-  /** Lets each waiting call go on, ends it, or keeps it. */
+  /** Resumes, fails or keeps each waiting call. */
   #evaluateWaits(): void {
     const { consensus, state } = this.#deps;
     const { ageMs } = this;
@@ -218,7 +242,10 @@ export class StalenessTracker {
     this.#deps.consensus.read(this.#readIndexWaiter);
   }
 
-  /** Whatever became of the round, the end of the turn judges the waits, and asks again for those that are left. */
+  /**
+   * Ignores the round's outcome: `release` evaluates the waiting calls at the end of the turn, and requests another
+   * round if any remain.
+   */
   readonly #readIndexWaiter: ReadWaiter = {
     readReady: () => {
       this.#isReadIndexPending = false;
@@ -241,7 +268,7 @@ function tooStaleText(ageMs: number, maxAgeMs: number): string {
   return `its data may be ${age}, and at most ${formatDuration(maxAgeMs)} is allowed`;
 }
 
-/** Ends a call. Its service is told as if the client had gone. */
+/** Fails a call. Its service sees a client cancellation. */
 function end(call: ServerCall, error: "FutureRevision" | "Stopped"): void {
   if (!call.isOpen) return;
   failWith(call, error);

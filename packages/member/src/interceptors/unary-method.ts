@@ -1,6 +1,7 @@
 /**
- * The common frame of unary methods that are not hot. It decodes the request and turns exceptions into a status. A method then
- * answers at once ({@link respond}), after a read round ({@link afterRead}) or after an entry was applied ({@link proposeFor}).
+ * Helpers for unary methods outside the hot path. {@link unary} decodes the request and converts exceptions to a gRPC
+ * status. A method then responds immediately ({@link respond}), after a ReadIndex round ({@link afterRead}), or after
+ * its entry is applied ({@link proposeFor}).
  */
 import type { ErrorKind, RaftOp } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
@@ -9,7 +10,7 @@ import type { MemberView } from "../member-view.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../responses/respond.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 
-/** Makes a unary method. `handle` gets the decoded request and may throw errors of the API. */
+/** Creates a unary method. `handle` gets the decoded request and may throw API errors. */
 export function unary<Request extends object>(
   path: string,
   type: MessageType<Request>,
@@ -30,7 +31,7 @@ export function unary<Request extends object>(
   ];
 }
 
-/** Ends the call with a response, unless it has ended already. */
+/** Completes the call with a response, unless the call has already ended. */
 export function respond<Response extends object>(
   call: ServerCall,
   type: MessageType<Response>,
@@ -42,7 +43,7 @@ export function respond<Response extends object>(
   respondWith(call, responseWriter);
 }
 
-/** The header of a response. The Cluster service gives revision 0, all others the store's. */
+/** Returns a ResponseHeader. The Cluster service passes revision 0; all other services use the store's revision. */
 export function headerOf(
   member: Pick<MemberView, "id" | "state">,
   revision: number = member.state.store.revision,
@@ -55,7 +56,7 @@ export function headerOf(
   };
 }
 
-/** Puts a request into the log. Calls `applied`, which answers, once the entry was applied without an error. */
+/** Proposes a request to Raft. Calls `applied`, which must respond, once the entry is applied without an error. */
 export function proposeFor<Request extends object>(
   member: Pick<MemberView, "proposals">,
   call: ServerCall,
@@ -82,7 +83,7 @@ export function proposeFor<Request extends object>(
   );
 }
 
-/** Calls `ready` when the applied state may answer a linearizable read and the turn has time for it. */
+/** Calls `ready` once the applied state can serve a linearizable read and the event-loop turn has time for it. */
 export function afterRead(
   member: Pick<MemberView, "consensus" | "requestScheduler">,
   call: ServerCall,
@@ -105,7 +106,10 @@ export function afterRead(
   });
 }
 
-/** Makes a unary method wait, with a copy of its request, until a turn has time for it. Streams are returned as they are. */
+/**
+ * Routes a unary method through the request scheduler: if this event-loop turn has no time left, a copy of the request
+ * waits. Streaming methods are returned unchanged.
+ */
 export function scheduled(member: Pick<MemberView, "requestScheduler">, method: Method): Method {
   if (method.kind !== "unary") return method;
   return {

@@ -1,9 +1,10 @@
 /**
- * Sends an answer with very many records without ever having all its bytes in memory. Its other fields are written first, by a
- * {@link ChunkedWriter}, which only notes where the records belong. They are copied from the store piece by piece, as fast as the
- * client takes them. Meanwhile a {@link ReadPin} keeps compactions from removing them.
+ * Sends a response with very many records without ever holding all its bytes in memory. A {@link ChunkedWriter} first
+ * encodes the other fields, and only records where the record lists belong. The records are then copied from the store
+ * chunk by chunk, as fast as the client reads. Meanwhile a {@link ReadPin} keeps compaction from removing them.
  *
- * gRPC and protobuf put lengths first. That works because the size of all records is known before the first is copied.
+ * gRPC and protobuf need length prefixes. That works because the size of all records is known before the first is
+ * copied.
  */
 import { type RecordList, StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
@@ -13,27 +14,27 @@ import type { MemberView } from "../member-view.ts";
 import type { LongRead } from "./long-reads.ts";
 import { failTooLarge, respondWith } from "./respond.ts";
 
-/** Tag and length in front of a record take at most this. */
+/** The maximum size of a record's protobuf tag and length prefix. */
 const RECORD_HEAD_BYTES_MAX = 6;
-/** Shorter lists are written at once, also by a {@link ChunkedWriter}. */
+/** Record lists smaller than this are encoded immediately, even by a {@link ChunkedWriter}. */
 const DEFERRED_MIN_BYTES = 256;
 
-/** A list of records that is only noted. Each record becomes a field with this tag of one byte. */
+/** A list of records whose encoding is deferred. Each record becomes a protobuf field with the one-byte `tag`. */
 interface DeferredRecords {
-  /** Its place: the position in the written bytes before which the records belong. */
+  /** The offset in the encoded bytes at which the records must be inserted. */
   at: number;
   readonly tag: number;
   readonly records: RecordList;
   readonly sizeBytes: number;
 }
 
-/** Writes all records as fields with a tag of one byte. A {@link ChunkedWriter} may only note them. */
+/** Encodes all records as fields with a one-byte tag. A {@link ChunkedWriter} may defer the encoding. */
 export function writeRecords(writer: Writer, tag: number, records: RecordList): void {
   if (writer instanceof ChunkedWriter && records.framedBytes() >= DEFERRED_MIN_BYTES) writer.list(tag, records);
   else writeSomeRecords(writer, tag, records, 0, records.length);
 }
 
-/** Writes the bytes of the records [from, to). */
+/** Encodes the records [from, to). */
 export function writeSomeRecords(writer: Writer, tag: number, records: RecordList, from: number, to: number): void {
   for (let i = from; i < to; i++) writeRecord(writer, tag, records, i);
 }
@@ -47,18 +48,18 @@ function writeRecord(writer: Writer, tag: number, records: RecordList, i: number
 }
 
 /**
- * Notes long lists of records instead of copying them: where they belong, and how long they are. The lengths of embedded messages
- * that it writes include the noted records.
+ * A writer that defers long record lists instead of copying them, and stores only their offset and size. The length
+ * prefixes of embedded messages include the deferred records.
  *
  *     written bytes       header, tag, length … │ more, count │ …       a few bytes around each list
  *     lists                                     ▲             ▲
- *                                               the records of one range, noted with their size
+ *                                               the deferred records of one range, with their size
  */
 export class ChunkedWriter extends Writer {
   readonly lists: DeferredRecords[] = [];
   #deferredBytes = 0;
 
-  /** Size of the whole answer, the noted records included. */
+  /** The size of the complete response, including the deferred records. */
   get totalBytes(): number {
     return this.position + this.#deferredBytes;
   }
@@ -85,20 +86,23 @@ export class ChunkedWriter extends Writer {
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
-/** Larger answers are sent in pieces. */
+/** Responses larger than this are sent in chunks. */
 export const UNCHUNKED_BYTES_MAX: number = 256 * 1024;
-/** Records copied for one answer in one turn. Each may have to be fetched from the disk's cache, which takes up to 20 µs. */
+/**
+ * The number of records copied for one response per event-loop turn. Each may have to be read from the page cache,
+ * which takes up to 20 µs.
+ */
 export const TURN_RECORDS = 1000;
-/** Copying and sending this much takes as long as finding a record. */
+/** Copying and sending this many bytes takes as long as looking up one record. */
 const BYTES_PER_RECORD = 4096;
 const CHUNK_BYTES = 64 * 1024;
 
-/** How much of {@link TURN_RECORDS} is used up by copying `count` records of `sizeBytes` in all. */
+/** Returns how much of the {@link TURN_RECORDS} budget it takes to copy `count` records with a total of `sizeBytes`. */
 export function copyingCost(count: number, sizeBytes: number): number {
   return count + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
 
-/** Sends the answer in `writer`. All its records must be readable at `revision` now. */
+/** Sends the response in `writer` in chunks. All its records must currently be readable at `revision`. */
 export function respondChunked(member: ServedMember, call: ServerCall, writer: ChunkedWriter, revision: number): void {
   const { totalBytes } = writer;
   if (totalBytes > MESSAGE_SIZE_MAX) failTooLarge(call, totalBytes);
@@ -107,12 +111,12 @@ export function respondChunked(member: ServedMember, call: ServerCall, writer: C
 }
 
 /**
- * The answer's bytes, produced as the connection asks for them. The revision is pinned against compaction until everything is
- * copied or the call has ended. One turn copies at most {@link TURN_RECORDS}; for more the answer waits for its next slice among
- * all long reads.
+ * Produces the bytes of a chunked response on demand from the connection. The revision is pinned against compaction
+ * until all records are copied or the call ends. One event-loop turn copies at most {@link TURN_RECORDS} records; then
+ * the response waits in LongReads for its next time slice.
  */
 class ChunkedBody implements BodySource {
-  /** Memory that the lists of records take. */
+  /** The memory that the record lists use, in bytes. */
   readonly heldBytes: number;
   readonly #member: ServedMember;
   readonly #call: ServerCall;
@@ -120,13 +124,13 @@ class ChunkedBody implements BodySource {
   readonly #pin: ReadPin;
   readonly #beganMs: number;
   readonly #chunk = new Writer(CHUNK_BYTES);
-  /** How many bytes of the piece were handed to the connection. */
+  /** The number of bytes of the current chunk that were passed to the connection. */
   #sent = 0;
-  /** How many of the written bytes have been copied into pieces. */
+  /** The number of the writer's bytes that have been copied into chunks. */
   #copied = 0;
   #nextList = 0;
   #nextRecord = 0;
-  /** How many more records may be copied in this turn; see {@link copyingCost}. */
+  /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
   isReleased = false;
 
@@ -136,7 +140,7 @@ class ChunkedBody implements BodySource {
     this.#written = written;
     this.#beganMs = member.options.clock.monotonicMs();
     this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
-    // The answer's length has been announced, so an error can't take the place of the rest.
+    // The response's length was already sent, so the stream must be reset: an error status cannot replace the rest.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
   }
 
@@ -144,13 +148,16 @@ class ChunkedBody implements BodySource {
     return this.#call;
   }
 
-  /** Returns the next bytes, borrowed until the next read; null if they come later. A record may take several reads. */
+  /**
+   * Returns the next bytes, valid until the next read; null if none are available yet. A record may span several reads.
+   */
   read(maxBytes: number): Uint8Array | null {
     this.#pin.read();
     const chunk = this.#chunk;
     if (this.#sent === chunk.position) {
       if (this.#pin.isReplaced) {
-        // The rest was in a database that is closed, and the announced length can't be kept.
+        // A snapshot replaced the database that held the remaining records, so the announced length cannot be
+        // delivered.
         this.#call.cutOff();
         return null;
       }
@@ -162,7 +169,7 @@ class ChunkedBody implements BodySource {
         this.#fill(Math.min(maxBytes, CHUNK_BYTES));
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
-        // The client asks again, and is told the reason then (large-response.ts).
+        // Reset the stream. The client retries, and then gets the corruption error (large-response.ts).
         this.#call.cutOff();
         return null;
       }
@@ -172,16 +179,17 @@ class ChunkedBody implements BodySource {
     return chunk.buffer.subarray(start, this.#sent);
   }
 
-  /** Called when everything was read, the client has gone, or the answer was cut off. */
+  /** Called when the whole response was read, the client disconnected, or the response was aborted. */
   released(): void {
     this.isReleased = true;
-    // The call counts as ended when its answer begins, but copying the records is most of the work.
+    // Charge the copying time separately: the call counts as ended when its response starts, but copying is most of the
+    // work.
     const { clock, traffic } = this.#member.options;
     traffic?.charge(this.#call, "timeMicros", (clock.monotonicMs() - this.#beganMs) * 1000);
     this.#pin.release();
   }
 
-  /** Call when the answer's next slice has come. */
+  /** Resumes copying. Called when the response gets its next time slice. */
   resume(): void {
     this.#recordsLeft = TURN_RECORDS;
     this.#call.resume();
@@ -191,7 +199,7 @@ class ChunkedBody implements BodySource {
     this.#call.cutOff();
   }
 
-  /** Copies written bytes and records into the piece, until it has `goalBytes` or this turn's share is used up. */
+  /** Copies encoded bytes and records into the chunk, until it has `goalBytes` or this turn's budget is used up. */
   #fill(goalBytes: number): void {
     const chunk = this.#chunk;
     const { buffer, lists, position: end } = this.#written;
@@ -218,9 +226,9 @@ class ChunkedBody implements BodySource {
   }
 }
 
-/** An answer's wait for its next slice. */
+/** The entry in LongReads with which a chunked response waits for its next time slice. */
 class NextRecords implements LongRead {
-  /** The connection counts the answer's memory already. */
+  /** Zero, because the connection already accounts for the response's memory. */
   readonly heldBytes = 0;
   readonly #body: ChunkedBody;
 
@@ -246,13 +254,16 @@ class NextRecords implements LongRead {
   }
 }
 
-/** Time between two checks. A client is given up if it was in a compaction's way at the last one and has read nothing since. */
+/**
+ * The interval between stall checks. A response is aborted if it blocked a compaction at the last check and its client
+ * has read nothing since.
+ */
 const CHECK_INTERVAL_MS = 30_000;
 
 /**
- * Pins a revision against compaction while an answer is sent that reads it, as fast as the client takes it. A client may be as
- * slow as it likes, until a compaction waits for it: if it then takes nothing for a while, the answer is given up, in a way that
- * makes clients ask again. Otherwise the database would grow for as long as a client sleeps.
+ * Pins a revision against compaction while a response that reads it is being sent. A client may read as slowly as it
+ * likes until a compaction is waiting for it. If it then reads nothing for a while, the response is aborted with a
+ * retryable error. Otherwise the database would grow for as long as a client stalls.
  */
 export class ReadPin {
   readonly #member: Pick<MemberView, "options" | "state">;
@@ -264,7 +275,7 @@ export class ReadPin {
   #hasRead = false;
   #wasBlockingCompaction = false;
 
-  /** `giveUp` ends the call and releases the pin. */
+  /** `giveUp` must abort the call and release the pin. */
   constructor(member: Pick<MemberView, "options" | "state">, revision: number, giveUp: () => void) {
     this.#member = member;
     this.#store = member.state.store;
@@ -274,17 +285,17 @@ export class ReadPin {
     this.#timer = member.options.timers.after(CHECK_INTERVAL_MS, this.#check);
   }
 
-  /** True if the database with the revision has been replaced: nothing can be read from it any more. */
+  /** True if a snapshot has replaced the pinned store, which can then no longer be read. */
   get isReplaced(): boolean {
     return this.#member.state.store !== this.#store;
   }
 
-  /** Call when the client has taken something. */
+  /** Records that the client has read more of the response. */
   read(): void {
     this.#hasRead = true;
   }
 
-  /** Ends the pin. May be called more than once. */
+  /** Unpins the revision. Safe to call more than once. */
   release(): void {
     if (this.#timer === null) return;
     this.#timer.cancel();

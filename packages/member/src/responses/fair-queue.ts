@@ -1,26 +1,26 @@
 /**
- * Queues work of many clients, so that much work of one does not delay the others. Each item has an owner, such as the user whose
- * password is checked (server/src/auth/passwords.ts), and a source, the connection that it came by. Owners and sources take turns in
- * being served:
+ * A fair queue for the work of many clients, so that a heavy client does not delay the others. Each item has an owner,
+ * such as the user whose password is verified (server/src/auth/passwords.ts), and a source, the connection on which it
+ * arrived. `next()` alternates between a round-robin over owners and one over sources:
  *
- *   next()   an owner's turn     of its items, that of the source that has waited longest
- *   next()   a source's turn     of its items, that of the owner that has waited longest
+ *   an owner's turn     among its items, the one whose source has waited longest
+ *   a source's turn     among its items, the one whose owner has waited longest
  *
- * So it helps nobody to come by a thousand connections in one name, or in a thousand names by one connection.
+ * So a client gains nothing from a thousand connections under one name, or a thousand names on one connection.
  *
- * When the queue is full, an item of whoever has the most there loses its place to a new one. With `random` it is drawn by lot:
- * otherwise an attacker could fill a user's queue with false log-ins and lock that user out. Without, it is the newest, on which
- * least work was done.
+ * When the queue is full, a new item evicts an item of the client that has the most. With `random` the victim is chosen
+ * randomly: otherwise an attacker could fill a user's queue with bogus logins and lock that user out. Without `random`
+ * the victim is the newest item, on which the least work was done.
  */
 import { itemsOfHeaviestHolder, type Random } from "@quorate/platform";
 
 export interface FairQueueOptions<Item> {
-  /** The most items in all. Default: no limit. */
+  /** The maximum total number of items. Default: no limit. */
   readonly max?: number;
-  /** The most items of one owner. Items without an owner (null) have no limit of their own. Default: no limit. */
+  /** The maximum number of items per owner. It does not apply to items without an owner (null). Default: no limit. */
   readonly maxPerOwner?: number;
   readonly random?: Random;
-  /** The source an item came from. Items of one source are taken to be one client's. */
+  /** Returns the source of an item. Items with the same source are treated as one client's. */
   readonly sourceOf: (item: Item) => unknown;
 }
 
@@ -35,7 +35,7 @@ export class FairQueue<Item> {
   readonly #maxPerOwner: number;
   readonly #random: Random | null;
   readonly #sourceOf: (item: Item) => unknown;
-  /** In the order they came. */
+  /** All entries, in arrival order. */
   #entries: Entry<Item>[] = [];
   readonly #owners = new RoundRobinQueues<Entry<Item>>();
   readonly #sources = new RoundRobinQueues<Entry<Item>>();
@@ -57,7 +57,7 @@ export class FairQueue<Item> {
     return this.#entries.length;
   }
 
-  /** In the order they came. */
+  /** Yields the items in arrival order. */
   *items(): Generator<Item, void> {
     for (const { item } of this.#entries) yield item;
   }
@@ -66,13 +66,13 @@ export class FairQueue<Item> {
     return this.#entries.length >= this.#max || this.#isOwnFull(owner);
   }
 
-  /** Adds an item. Returns the item that lost its place for it, or null. That may be the new item itself. */
+  /** Adds an item. Returns the item that was evicted for it, which may be the new item itself, or null. */
   add(owner: string | null, item: Item): Item | null {
     let displaced: Entry<Item> | null = null;
     if (this.#isOwnFull(owner)) {
       displaced = this.#pickVictim(itemsOfHeaviestHolder(this.#owners.of(owner), [({ source }) => source]));
     } else if (this.#entries.length >= this.#max) {
-      // An owner's name may be made up, the connection is not.
+      // Evict by source first: a client can make up owner names, but not connections.
       const added = { item, owner, source: this.#sourceOf(item) };
       const ofSource = this.#sources.longestWith(added.source, added);
       const ofBoth = this.#owners.longestWith(owner, added).filter(({ source }) => source === ofSource[0]!.source);
@@ -84,7 +84,7 @@ export class FairQueue<Item> {
     return displaced?.item ?? null;
   }
 
-  /** Adds an item whatever the limits say. */
+  /** Adds an item, ignoring the limits. */
   put(owner: string | null, item: Item): void {
     const source = this.#sourceOf(item);
     const entry = { item, owner, source };
@@ -93,9 +93,9 @@ export class FairQueue<Item> {
     this.#sources.add(source, entry);
   }
 
-  /** Takes the next item; undefined if there is none. */
+  /** Removes and returns the next item; undefined if the queue is empty. */
   next(): Item | undefined {
-    // With a single owner, or a single source, only the others can take turns.
+    // With a single owner only the sources can rotate, and with a single source only the owners.
     const isOwnersTurn = this.#sources.count === 1 || (this.#isOwnersTurn && this.#owners.count > 1);
     const queue = (isOwnersTurn ? this.#owners : this.#sources).first();
     if (queue === undefined) return undefined;
@@ -136,9 +136,11 @@ export class FairQueue<Item> {
   }
 }
 
-/** The items by their owners, or by their sources. Each has a line, and whoever comes new waits for a turn behind the others. */
+/**
+ * One queue of items per key (an owner or a source), served round-robin. A new key joins at the end of the rotation.
+ */
 class RoundRobinQueues<Each> {
-  /** In the order of their next turns. */
+  /** The queues, in the order in which they will be served. */
   readonly #queues = new Map<unknown, { readonly items: Each[]; readonly since: number }>();
   #now = 0;
 
@@ -150,12 +152,12 @@ class RoundRobinQueues<Each> {
     return this.#queues.get(key)?.items ?? [];
   }
 
-  /** The line whose turn has come; undefined if there is none. */
+  /** Returns the queue to be served next; undefined if there is none. */
   first(): readonly Each[] | undefined {
     return this.#queues.values().next().value?.items;
   }
 
-  /** The one of these items whose line here has waited longest for a turn; of those in one line the first. */
+  /** Returns the item whose queue has waited longest to be served; the first such item if several share that queue. */
   longestWaiting(items: readonly Each[], keyOf: (item: Each) => unknown): Each {
     let longest = items[0] as Each;
     if (this.#queues.size === 1) return longest;
@@ -167,7 +169,7 @@ class RoundRobinQueues<Each> {
     return longest;
   }
 
-  /** The longest line if `added` joins the line of this key; of several the one that came last. */
+  /** Returns the longest queue, assuming that `added` has joined the queue of `key`. That queue wins a tie. */
   longestWith(key: unknown, added: Each): readonly Each[] {
     let longest: readonly Each[] = [...this.of(key), added];
     for (const { items } of this.#queues.values()) if (items.length > longest.length) longest = items;

@@ -1,13 +1,13 @@
 /**
- * Puts answers together that take more than one turn of the loop. There are two kinds.
+ * Builds responses that take more than one event-loop turn. There are two kinds.
  *
- * Records are read at a revision, which is pinned against compaction from the first pause until the answer is sent: each step pins
- * it before the previous step lets go.
+ * Key-value records are read at a revision, which is pinned against compaction from the first pause until the response
+ * is sent: each step pins it before the previous step unpins it.
  *
- *     the scan continues in slices ──▶ sizes of the records are added up ──▶ written whole, or sent in pieces (chunked-response.ts)
+ *     scan in time slices ──▶ add up the record sizes ──▶ encode in one piece, or send in chunks (chunked-response.ts)
  *
- * Lists of very many other things, such as all leases or the keys of one, are kept whole, as pieces of encoded bytes: a lease's keys
- * have no revision at which they could be read again while the client takes them.
+ * Other very long lists, such as all leases or the keys of one lease, are fully buffered as encoded chunks: they have
+ * no revision at which they could be re-read while the client receives them.
  */
 import type { ErrorKind } from "@quorate/api";
 import type { RecordList, Store } from "@quorate/mvcc";
@@ -21,7 +21,7 @@ import { failThrown, failTooLarge, failWith, respondWith, responseWriter } from 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
-/** A read in slices, a RangeScan or a ReadTxn, that its first step has not completed. */
+/** A time-sliced read (a RangeScan or a ReadTxn) that did not complete in its first slice. */
 interface Scan {
   readonly readRevision: number;
   readonly heldBytes: number;
@@ -29,14 +29,18 @@ interface Scan {
   step(budget: number): boolean;
 }
 
-/** Continues `scan` in later turns and then calls `found`, which answers. The caller's permission has been checked. */
+/**
+ * Continues `scan` in later event-loop turns, then calls `found`, which must respond. The caller must already be
+ * authorized.
+ */
 export function scanLater(member: ServedMember, call: ServerCall, scan: Scan, found: () => void): void {
   member.longReads.add(new ScanStep(member, call, scan, found));
 }
 
 /**
- * Answers with records that were read at `revision` or later: in this turn if they are few, otherwise once their sizes are added
- * up in slices. `revision` must be readable now. `write` writes the whole answer into an empty writer.
+ * Responds with records that were read at `revision` or later: in this event-loop turn if there are few, otherwise
+ * after their sizes are added up in time slices. `revision` must not be compacted. `write` encodes the complete
+ * response into an empty writer.
  */
 export function respondRecords(
   member: ServedMember,
@@ -58,7 +62,10 @@ interface PendingResponse {
   readonly write: (writer: Writer) => void;
 }
 
-/** Sends an answer that is too large for a message as an error, a large one in pieces, and any other whole. */
+/**
+ * Sends a response of known size: an error if it exceeds the message size limit, in chunks if it is large, and
+ * otherwise in one piece.
+ */
 function respondMeasured(member: ServedMember, call: ServerCall, response: PendingResponse): void {
   const { lists, write } = response;
   let count = 0;
@@ -85,7 +92,10 @@ function respondInChunks(member: ServedMember, call: ServerCall, { revision, wri
   respondChunked(member, call, writer, revision);
 }
 
-/** A step towards an answer. It pins the revision, if there is one, and ends early with the call or if the store is replaced. */
+/**
+ * One time-sliced phase of building a response. It pins the revision, if any, and aborts if the call ends or a snapshot
+ * replaces the store.
+ */
 abstract class ResponseStep implements LongRead {
   abstract readonly heldBytes: number;
   protected readonly member: ServedMember;
@@ -109,14 +119,14 @@ abstract class ResponseStep implements LongRead {
     return this.call.isOpen;
   }
 
-  /** Does one slice. Returns false when the step is complete: it has answered, or begun the next step. */
+  /** Runs one time slice. Returns false when the step is complete: it has responded, or started the next step. */
   protected abstract work(): boolean;
 
-  /** Called when the step is complete or given up. */
+  /** Called when the step completes or is abandoned. */
   protected ended(): void {}
 
   step(): boolean {
-    // A snapshot from the leader has replaced the store, and the old one's database is closed.
+    // A snapshot from the leader has replaced the store, and the old database is closed.
     if (this.member.state.store !== this.#store) return this.#end("LeaderChanged");
     try {
       return this.work() || this.#end(null);
@@ -133,17 +143,21 @@ abstract class ResponseStep implements LongRead {
   #end(error: ErrorKind | null): false {
     this.ended();
     if (this.#revision !== null && this.member.state.store === this.#store) this.member.state.unpin(this.#revision);
-    // The other errors would tell the client of a write that nothing was done, and that it may make the call again.
+    // If a write was already applied, report a timeout: the other errors imply that nothing happened and that a retry
+    // is safe.
     if (error !== null) failWith(this.call, this.call.isCarriedOut ? "Timeout" : error);
     return false;
   }
 }
 
-/** Continues a scan. */
+/** The step that continues a range scan. */
 class ScanStep extends ResponseStep {
   readonly #scan: Scan;
   readonly #found: () => void;
-  /** Auth revision at which the caller was allowed to read; null if auth was off. Later changes may have taken that back. */
+  /**
+   * The auth revision at which the read was authorized; null if auth was off. A later auth change may have revoked the
+   * permission.
+   */
   readonly #authRevision: number | null;
 
   constructor(member: ServedMember, call: ServerCall, scan: Scan, found: () => void) {
@@ -166,12 +180,12 @@ class ScanStep extends ResponseStep {
   }
 }
 
-/** Adds up the sizes of the records, because an answer begins with its length. */
+/** The step that adds up the record sizes, because a gRPC message starts with its length. */
 class MeasureStep extends ResponseStep {
   readonly heldBytes: number;
   readonly #response: PendingResponse;
   #nextList = 0;
-  /** Size of the records in the lists before `#nextList`. */
+  /** The total size of the records in the lists before `#nextList`. */
   #sizeBytes = 0;
 
   constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
@@ -202,8 +216,8 @@ class MeasureStep extends ResponseStep {
 }
 
 /**
- * Reads all records of an answer from a database that is known to be damaged. Once the first piece is sent, an answer can only be
- * cut off, and its client would ask again and again without learning why.
+ * The step that test-reads all records of a response if the database is known to be corrupt. Once the first chunk is
+ * sent, a response can only be aborted, and the client would keep retrying without learning the cause.
  */
 class VerifyStep extends ResponseStep {
   readonly heldBytes: number;
@@ -233,15 +247,19 @@ class VerifyStep extends ResponseStep {
 }
 
 const CHUNK_BYTES = 256 * 1024;
-/** A slice ends early when it has written this much. */
+/** A time slice ends early after it has written this many bytes. */
 const SLICE_BYTES = 4 * CHUNK_BYTES;
 
-/** Shorter lists are answered within a turn, sorted. Longer ones are written in slices of this many things, unsorted. */
+/**
+ * Lists up to this length are sent sorted, within one event-loop turn. Longer lists are encoded unsorted, this many
+ * items per time slice.
+ */
 export const LIST_ITEMS_PER_SLICE = 4096;
 
 /**
- * Answers `call` with the bytes of `head`, followed by what `write` writes for each thing. If `write` returns an error, the call
- * ends with it. `items` is iterated over several turns, so its iterator must bear changes in between.
+ * Responds with the bytes of `head`, followed by what `write` encodes for each item. If `write` returns an error, the
+ * call fails with it. `items` is iterated over several event-loop turns, so its iterator must tolerate concurrent
+ * changes.
  */
 export function respondList<Item>(
   member: ServedMember,
@@ -253,7 +271,7 @@ export function respondList<Item>(
   member.longReads.add(new LongList(member, call, head, items, write));
 }
 
-/** Lists things. The answer is kept whole, and sent as fast as the client takes it. */
+/** Encodes a long list in time slices. The whole response is buffered, and sent as fast as the client reads it. */
 class LongList<Item> extends ResponseStep implements BodySource {
   heldBytes = 0;
   readonly #items: Iterator<Item>;
@@ -261,7 +279,7 @@ class LongList<Item> extends ResponseStep implements BodySource {
   readonly #chunks: Uint8Array[] = [];
   #writer = new Writer(CHUNK_BYTES);
   #nextChunk = 0;
-  /** How many bytes of that piece have been read. */
+  /** The number of bytes already read from chunk `#nextChunk`. */
   #read = 0;
 
   constructor(

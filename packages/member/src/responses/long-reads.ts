@@ -1,13 +1,13 @@
 /**
- * Runs reads that take too long for one turn of the loop, such as ranges over millions of keys, hashes and lists. Each turn of
- * the loop does one slice of one read, and the reads alternate. So heartbeats and small requests never wait for more than a
- * slice, however many reads there are.
+ * Schedules reads that take too long for one event-loop turn, such as ranges over millions of keys, hashes and long
+ * lists. Each turn runs one time slice of one read, round-robin. So heartbeats and small requests never wait for more
+ * than one slice, however many reads are running.
  *
  *     turn   sockets │ slice of A │ sockets │ slice of B │ sockets │ slice of A │ ...
  *
- * Clients take turns, by user and by connection (responses/fair-queue.ts), so that a thousand reads of one do not delay the others'.
- * There are limits for the number of reads and for the memory of all answers under way. When one is reached, the newest read of
- * whoever has the most is refused, and the others continue.
+ * Scheduling is fair by user and by connection (responses/fair-queue.ts), so a thousand reads of one client do not
+ * delay other clients. The number of reads and the memory of all their responses are limited. At a limit, the newest
+ * read of the heaviest client is rejected, and the other reads continue.
  */
 
 import { itemsOfHeaviestHolder, SlicedTask, type Timers } from "@quorate/platform";
@@ -15,35 +15,43 @@ import type { ServerCall } from "@quorate/rpc";
 import { clientOf, userOf } from "../interceptors/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
 
-/** A read under way. Its owner does the first slice, and adds the read here only if that was not enough. */
+/**
+ * A long read in progress. The service runs the first time slice itself, and adds the read here only if it needs more.
+ */
 export interface LongRead {
-  /** The client's call; null if the member reads for itself. */
+  /** The client's call; null for the member's internal reads. */
   readonly caller: ServerCall | null;
-  /** False when its client has gone. */
+  /** False once the client has cancelled the call or disconnected. */
   readonly isWanted: boolean;
-  /** Memory that the answer takes so far. */
+  /** The memory that the response uses so far, in bytes. */
   readonly heldBytes: number;
-  /** Continues for about a millisecond. Returns false when the read is over: it has answered, or failed. */
+  /** Runs for about a millisecond. Returns false when the read has finished, with a response or an error. */
   step(): boolean;
-  /** Gives the read up: releases what it holds, and tells the client why unless it has gone. */
+  /** Aborts the read: releases its resources, and sends the client an error unless the client is gone. */
   abandon(reason: "gone" | "tooMuch" | "stopped"): void;
 }
 
-/** Keys visited in one slice. That takes half a millisecond, or two if they have to be fetched from main memory. */
+/** The number of keys visited per time slice. That takes 0.5 ms, or 2 ms if they are not in the CPU cache. */
 export const SLICE_KEYS = 20_000;
 
-/** With more reads than this each would be so slow that its client had better ask again later. */
+/**
+ * The maximum number of concurrent long reads. With more, each would be so slow that the client is better off retrying
+ * later.
+ */
 const READS_MAX = 1000;
 
-/** Memory for all answers under way. A record takes a few bytes, so there is room for twenty answers with ten million each. */
+/**
+ * The memory limit for all responses in progress. A record takes a few bytes, so this fits twenty responses of ten
+ * million records.
+ */
 const HELD_BYTES_MAX = 1024 * 1024 * 1024;
 
 export class LongReads {
-  /** Sends the answers that were given in a slice. */
+  /** Flushes the responses written during a time slice. */
   readonly #flush: () => void;
-  /** Those that wait for their next slice. */
+  /** The reads that wait for their next time slice. */
   readonly #reads = new FairQueue<LongRead>({ sourceOf: connectionOf });
-  /** Those that have begun to answer. */
+  /** The reads that have started to send their response. */
   readonly #responding = new WeakSet<LongRead>();
   #heldBytes = 0;
   readonly #slices: SlicedTask;
@@ -54,12 +62,15 @@ export class LongReads {
     this.#flush = flush;
   }
 
-  /** Reads under way. */
+  /** The number of reads in progress. */
   get count(): number {
     return this.#reads.size;
   }
 
-  /** Continues a read from the next turn on. If too many reads with waiting clients are under way, one is abandoned. */
+  /**
+   * Schedules a read from the next event-loop turn on. If that exceeds the limit even after dropping cancelled reads,
+   * one read is rejected.
+   */
   add(read: LongRead): void {
     if (this.#isStopped) return read.abandon("stopped");
     if (this.#reads.size >= READS_MAX) this.#dropUnwanted();
@@ -69,22 +80,25 @@ export class LongReads {
     this.#reject(itemsOfHeaviestHolder(others, [holderOf, connectionOf]).at(-1)!);
   }
 
-  /** Continues a read that has begun to answer, which is never refused for the number of reads. */
+  /**
+   * Schedules a read that has started to send its response. Such a read is exempt from the limit on the number of
+   * reads.
+   */
   resume(read: LongRead): void {
     if (this.#isStopped) return read.abandon("stopped");
     this.#responding.add(read);
     this.#put(read);
   }
 
-  /** Abandons all reads, and those still to come. */
+  /** Abandons all current and future reads. */
   stop(): void {
     this.#isStopped = true;
     for (const read of this.#reads.removeIf(() => true)) read.abandon("stopped");
   }
 
-  /** Does a slice of the next read. Returns false if no read is left. */
+  /** Runs one time slice of the next read. Returns false if no read is left. */
   #next(): boolean {
-    // A read whose client has gone takes no other's turn.
+    // Skip cancelled reads, so that they do not use up this time slice.
     let read = this.#reads.next();
     for (; read?.isWanted === false; read = this.#reads.next()) this.#abandon(read, "gone");
     if (read === undefined) return false;
@@ -92,7 +106,7 @@ export class LongReads {
     const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;
     if (!hasMore) this.#heldBytes -= read.heldBytes;
-    // Its own slice may have stopped the member.
+    // The slice that just ran may have stopped the member.
     else if (this.#isStopped) read.abandon("stopped");
     else {
       this.#reads.put(ownerOf(read), read);
@@ -108,7 +122,7 @@ export class LongReads {
     this.#slices.begin();
   }
 
-  /** Refuses a read of whoever holds the most memory: `latest`, which needed more, if it is one of them. */
+  /** Rejects a read of the client that uses the most memory, preferring `latest`, whose growth exceeded the limit. */
   #shedLoad(latest: LongRead): void {
     const heldBytesOf = ({ heldBytes }: LongRead): number => heldBytes;
     const heaviest = itemsOfHeaviestHolder(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);
@@ -122,7 +136,7 @@ export class LongReads {
     this.#abandon(read, "tooMuch");
   }
 
-  /** The read has left the queue. */
+  /** Abandons a read that was already removed from the queue. */
   #abandon(read: LongRead, reason: "gone" | "tooMuch"): void {
     this.#heldBytes -= read.heldBytes;
     read.abandon(reason);

@@ -1,46 +1,54 @@
 /**
- * Limits the time that ranges, counts and lists take in a turn of the loop, and shares it among clients. One chunk from a socket
- * may hold hundreds of requests, and many sockets are read in one turn, so all requests together get a millisecond there. Those
- * that come later wait, and clients take turns, one request each: no client waits for everything that another has asked for.
+ * Limits the time that ranges, counts and lists take per event-loop turn, and shares it fairly among clients. One
+ * socket read may contain hundreds of requests, and many sockets are read per turn, so all these requests together get
+ * one millisecond. Later requests are queued and served round-robin, one per connection, so no client waits for another
+ * client's whole backlog.
  *
  *     turn   sockets: A1 A2 │ A3 B1 A4 │ sockets │ A5 A6 A7 │ ...       B1 came after A3 … A900
  *
- * Waiting requests get about as much of the loop as everything else. A turn with thousands of writes is long, and a fixed time in
- * it would leave next to nothing to reads.
+ * Queued requests get about as much event-loop time as all other work. A turn with thousands of writes is long, so a
+ * fixed time per turn would starve reads.
  *
- * A call that ends while it waits costs no more time: clients that give up early send the reset right behind the request.
- * Looking up a single key needs no turn. A long read needs one for its first slice only; ./long-reads.ts runs the others.
+ * A call that is cancelled while queued costs no more time: clients that give up early send the stream reset right
+ * after the request. A single-key lookup bypasses the scheduler. A long read is scheduled here for its first time slice
+ * only; ./long-reads.ts runs the rest.
  */
 
 import { type Clock, SlicedTask, type Timers } from "@quorate/platform";
 import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
 import { failWith } from "./respond.ts";
 
-/** A request that waits, with a copy of its bytes. While it waits, {@link RequestScheduler} is the owner of its call. */
+/**
+ * A queued request, with a copy of its bytes. While it is queued, the {@link RequestScheduler} is the owner of its
+ * call.
+ */
 export interface WaitingRequest {
   readonly call: ServerCall;
   readonly sizeBytes: number;
-  /** Called when its turn has come. {@link RequestTurns.mayBegin} is true during the call. */
+  /** Serves the request. {@link RequestScheduler.mayBegin} returns true during this call. */
   run(): void;
 }
 
-/** Time in one turn for requests that are answered as they are read, and the least for those that have waited. */
+/** The time per event-loop turn for requests that are served on arrival, and the minimum for queued requests. */
 const MS_PER_TURN = 1;
-/** The most for requests that have waited. With more, turns would be too long for heartbeats and other clients. */
+/** The maximum time per turn for queued requests. Longer turns would delay heartbeats and other clients. */
 const MS_PER_TURN_MAX = 15;
-/** Time for waiting requests per millisecond of all other work, which includes reading them and sending their answers. */
+/**
+ * The time for queued requests per millisecond of all other work, which includes reading them and sending their
+ * responses.
+ */
 const MS_PER_OTHER_MS = 1.5;
-/** Memory for all waiting requests. One client may have as much of it as it leaves free for the others. */
+/** The memory limit for all queued requests. One client may use at most as much as remains free for the others. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/** A line is shortened when half of its places are over, and at least this many. */
+/** A queue's array is compacted when half of its entries, and at least this many, are served or cancelled. */
 const FINISHED_MIN = 64;
 
-/** The requests of one client, in the order they came. */
+/** The queued requests of one client connection, in arrival order. */
 class ClientQueue {
   requests: WaitingRequest[] = [];
-  /** Index of the first request that has not had its turn. */
+  /** The index of the first request that has not been served. */
   next = 0;
-  /** Number of requests from `next` on whose calls are known to have ended. */
+  /** The number of requests from `next` on that are known to be cancelled. */
   ended = 0;
   sizeBytes = 0;
 }
@@ -48,16 +56,16 @@ class ClientQueue {
 export class RequestScheduler implements CallOwner {
   readonly #clock: Clock;
   readonly #slices: SlicedTask;
-  /** Sends the answers that were given to waiting requests. */
+  /** Flushes the responses to queued requests. */
   readonly #flush: () => void;
   readonly #queues = new Map<ServerPeer, ClientQueue>();
-  /** The clients that have a line, in the order of their turns, from `#nextClient` on. */
+  /** The clients with queued requests, in round-robin order from `#nextClient` on. */
   #clients: ServerPeer[] = [];
   #nextClient = 0;
   #sizeBytes = 0;
-  /** Monotonic time at which the current millisecond for requests began. */
+  /** The monotonic time at which the current one-millisecond budget began. */
   #sinceMs = Number.NEGATIVE_INFINITY;
-  /** The thread's working time when waiting requests were last served, or when the first of them came. */
+  /** The thread's CPU time when queued requests were last served, or when the first of them arrived. */
   #otherSinceMs = 0;
   #isServing = false;
   #isStopped = false;
@@ -68,32 +76,36 @@ export class RequestScheduler implements CallOwner {
     this.#flush = flush;
   }
 
-  /** Number of clients whose requests wait. */
+  /** The number of clients with queued requests. */
   get clientCount(): number {
     return this.#queues.size;
   }
 
-  /** True if there is time for the work of one more request. If not, {@link wait}. */
+  /** True if this event-loop turn has time for one more request. Otherwise the request must {@link wait}. */
   mayBegin(): boolean {
     if (this.#isServing) return true;
     if (this.#queues.size > 0) return false;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs < MS_PER_TURN) return true;
-    // The millisecond is over. If `#turn` is still due it was this turn's, otherwise one of long ago.
+    // The budget has expired. If `#turn` is still scheduled, the budget belonged to this turn; otherwise it is an old
+    // one, and a new budget starts.
     if (this.#slices.isDue) return false;
     this.#sinceMs = nowMs;
     this.#slices.begin();
     return true;
   }
 
-  /** Calls `request.turnCame` in a later turn, unless its call ends before. Without room for the request the call is refused. */
+  /**
+   * Queues a request, and calls `request.run` in a later turn unless its call ends first. Rejects the call if the
+   * memory limit is reached.
+   */
   wait(request: WaitingRequest): void {
     const { call, sizeBytes } = request;
     if (!call.isOpen) return;
     if (this.#isStopped) return failWith(call, "Stopped");
     const client = call.connection;
     let queue = this.#queues.get(client);
-    // A request that waits alone may have any size.
+    // The limit does not apply to a request that is the only one queued.
     if (this.#sizeBytes > 0 && (queue?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
       return failWith(call, "TooManyRequests");
     }
@@ -110,7 +122,7 @@ export class RequestScheduler implements CallOwner {
     this.#slices.begin();
   }
 
-  /** Ends the calls of all waiting requests, and of those still to come. */
+  /** Fails all queued requests, and all that are queued later. */
   stop(): void {
     this.#isStopped = true;
     const queues = [...this.#queues.values()];
@@ -122,7 +134,7 @@ export class RequestScheduler implements CallOwner {
     }
   }
 
-  /** Called when the call of a waiting request has ended. */
+  /** Called when the call of a queued request is cancelled. */
   cancelled(call: ServerCall): void {
     const queue = this.#queues.get(call.connection);
     if (queue === undefined) return;
@@ -130,7 +142,7 @@ export class RequestScheduler implements CallOwner {
     this.#compact(queue);
   }
 
-  /** Serves requests that wait. Returns false if none is left. */
+  /** Serves queued requests for one time slice. Returns false if none are left. */
   #turn(): boolean {
     if (this.#queues.size === 0) return false;
     const beganMs = this.#workedMs();
@@ -143,10 +155,11 @@ export class RequestScheduler implements CallOwner {
     return this.#queues.size > 0;
   }
 
-  /** Serves waiting requests until the thread's working time has reached `untilMs`. */
+  /** Serves queued requests until the thread's CPU time reaches `untilMs`. */
   #serve(untilMs: number): void {
     for (let leftMs = untilMs - this.#workedMs(); leftMs > 0; leftMs = untilMs - this.#workedMs()) {
-      // A thread never works longer than time passes, so this cheaper clock tells when to ask for the working time again.
+      // CPU time never advances faster than real time, so the cheaper monotonic clock decides when to read the CPU time
+      // again.
       const askAgainMs = this.#clock.monotonicMs() + leftMs;
       do {
         this.#next()?.run();
@@ -155,12 +168,12 @@ export class RequestScheduler implements CallOwner {
     }
   }
 
-  /** Time for which this thread has had the CPU, or the monotonic time where that is not known. */
+  /** Returns this thread's CPU time, or the monotonic time if CPU time is unavailable. */
   #workedMs(): number {
     return this.#clock.cpuTimeMs?.() ?? this.#clock.monotonicMs();
   }
 
-  /** Takes the next client's next request out of its line. null if all of that client's calls have ended. */
+  /** Dequeues the next request of the next client. Returns null if all of that client's calls were cancelled. */
   #next(): WaitingRequest | null {
     const client = this.#clients[this.#nextClient++]!;
     if (this.#nextClient >= FINISHED_MIN && this.#nextClient * 2 >= this.#clients.length) {
@@ -185,7 +198,7 @@ export class RequestScheduler implements CallOwner {
     return request;
   }
 
-  /** Forgets requests that have had their turn, and those whose calls have ended, once there are many of them. */
+  /** Removes served and cancelled requests from a queue's array, once there are many of them. */
   #compact(queue: ClientQueue): void {
     const finished = queue.next + queue.ended;
     if (finished < FINISHED_MIN || finished * 2 < queue.requests.length) return;

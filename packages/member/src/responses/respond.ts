@@ -1,37 +1,45 @@
-/** Lets services answer a call or end it with an error. They share one writer for small answers and one table of errors. */
+/**
+ * Helpers with which services send a response or fail a call. All services share one writer for small responses and one
+ * error table.
+ */
 import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
 import { corruptionMessage } from "../state-machine/corruption-tracker.ts";
 
-/** Shared by all services: reset it, encode an answer and send it without returning in between. Sending copies the bytes. */
+/**
+ * The scratch writer of all services: reset it, encode a response and send it, all synchronously. Sending copies the
+ * bytes.
+ */
 export const responseWriter: Writer = new Writer(64 * 1024);
 
-/** Ends the call with the message in `writer`. */
+/** Completes the call with the message in `writer`. */
 export function respondWith(call: ServerCall, writer: Writer): void {
   call.respond(writer.buffer, 0, writer.position);
 }
 
-/** Sends the message in `writer` on a stream. Returns false if the client has to read before more is sent. */
+/**
+ * Sends the message in `writer` on a stream. Returns false on backpressure: the client must read before more is sent.
+ */
 export function sendWith(call: ServerCall, writer: Writer): boolean {
   return call.send(writer.buffer, 0, writer.position);
 }
 
-/** Ends the call with an error of the API, unless it has ended already. */
+/** Fails the call with an API error, unless the call has already ended. */
 export function failWith(call: ServerCall, kind: ErrorKind): void {
   if (!call.isOpen) return;
   const { code, message } = ERRORS[kind];
   call.fail(code, message);
 }
 
-/** Ends a call whose answer is too large for a message, with the text of grpc-go. etcd has the same limit. */
+/** Fails a call whose response exceeds the maximum message size, with grpc-go's message. etcd has the same limit. */
 export function failTooLarge(call: ServerCall, sizeBytes: number): void {
   const text = `grpc: trying to send message larger than max (${sizeBytes} vs. ${MESSAGE_SIZE_MAX})`;
   call.fail(StatusCode.ResourceExhausted, text);
 }
 
-/** Ends a call whose answer needs records that are damaged. */
+/** Fails a call whose response needs corrupt records. */
 export function failCorrupt(call: ServerCall, error: StorageCorruptError): void {
   if (!call.isOpen) return;
   const done = call.isCarriedOut ? "the request was carried out, but its answer cannot be read: " : "";
@@ -39,14 +47,14 @@ export function failCorrupt(call: ServerCall, error: StorageCorruptError): void 
 }
 
 /**
- * Ends a call with the status for an exception that was thrown while its request was decoded, checked or answered. Throws it again if
- * it is neither about malformed bytes or damaged records nor an error of the API: then it is a bug.
+ * Fails a call with the status for an exception thrown while its request was decoded, validated or served. Rethrows any
+ * exception other than a malformed message, corruption or an API error, because that indicates a bug.
  */
 export function failThrown(call: ServerCall, error: unknown): void {
   failWithThrown(call, error, "grpc: error unmarshalling request");
 }
 
-/** {@link failThrown} for messages of a stream, where grpc-go has another text for malformed bytes. */
+/** Like {@link failThrown} for stream messages, where grpc-go uses a different text for malformed messages. */
 export function failStreamThrown(call: ServerCall, error: unknown): void {
   failWithThrown(call, error, "grpc: failed to unmarshal the received message");
 }

@@ -1,4 +1,4 @@
-/** Runs a walk over the sizes of records (mvcc/src/space) as a long read, and holds compactions back meanwhile. */
+/** Runs a scan over record sizes (mvcc/src/space) as a time-sliced long read, and blocks compaction meanwhile. */
 import type { RecordSizeScan } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -9,10 +9,16 @@ export interface SpaceScanDeps {
   readonly state: Pick<StateMachine, "store" | "unpin">;
 }
 
-/** Why a walk has not come to its end: as for any long read, or a snapshot from the leader has replaced the store. */
+/**
+ * Why a scan did not complete: one of the reasons for abandoning a long read, or "replaced" if a snapshot from the
+ * leader replaced the store.
+ */
 export type SpaceScanFailure = "gone" | "tooMuch" | "stopped" | "replaced";
 
-/** `walk` was made in this turn, from bytes that stay as they are. `done` is called once, in a later turn unless the walk is refused. */
+/**
+ * Runs the scan. `walk` must have been created in this event-loop turn, from buffers that do not change. `done` is
+ * called once, in a later turn unless the scan is rejected.
+ */
 export function runSpaceScan(
   { longReads, state }: SpaceScanDeps,
   walk: RecordSizeScan,
