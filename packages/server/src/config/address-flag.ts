@@ -1,13 +1,15 @@
 /**
- * --address stands for the URLs that a member needs, and for certificates by the cluster's own authority (pki/built-in-ca.ts):
+ * Expands --address into the listen and advertise URLs, and into the TLS flags for certificates from the built-in CA
+ * (pki/built-in-ca.ts):
  *
- *   members          https://ADDRESS:2380
- *   clients          https://ADDRESS:2379, with a certificate, and http://127.0.0.1:2379 on this machine
+ *   peers            https://ADDRESS:2380
+ *   clients          https://ADDRESS:2379 with a client certificate, and http://127.0.0.1:2379 on this host
  *
- * The address may be a DNS name. What that resolves to may change, or not be known yet, so the member listens on all addresses then.
+ * If the address is a DNS name, the member listens on all addresses, because the name may not resolve yet or may
+ * resolve differently later.
  *
- * It only fills in flags that were not given, so that everything else knows nothing of it. An address that only this machine can reach
- * has no certificates for clients.
+ * Only unset flags are filled in, so the rest of the configuration code is unaware of --address. With a loopback
+ * address, the client port has no TLS.
  */
 import { isIP } from "node:net";
 import {
@@ -27,29 +29,41 @@ export interface BuiltInCaConfig {
   readonly directory: string;
   /** This member's address, for its certificate. */
   readonly host: string;
-  /** What else the certificate is good for. */
+  /** Additional names for which the certificate is valid. */
   readonly names: readonly string[];
-  /** Those of `names` that --certificate-names gives. The others stand for the members, which an observer is none of. */
+  /**
+   * The subset of `names` from --certificate-names. The other names resolve to members, so they do not apply to an
+   * observer.
+   */
   readonly givenNames: readonly string[];
-  /** The code of --join; null: not given. */
+  /** The join token from --join, or null if there is none. */
   readonly joinToken: string | null;
-  /** The flags that were not given and follow from the address, and "address" itself if it was detected. Errors do not blame them. */
+  /**
+   * The flags that were derived from the address, plus "address" if that was detected. Error messages do not blame
+   * these flags.
+   */
   readonly impliedFlags: readonly string[];
-  /** From --new-addresses: where members that have moved may be found. */
+  /** The peer URLs from --new-addresses, at which members may be found after they have moved. */
   readonly newPeerUrls: readonly string[];
-  /** Null without --join-secret. */
+  /** The automatic bootstrap settings, or null without --join-secret. */
   readonly autoBootstrap: AutoBootstrapConfig | null;
 }
 
-/** The common name in members' certificates, which the peer port asks for. */
+/** The common name in members' certificates, which the peer port requires. */
 export const MEMBER_NAME = "quorate-member";
-/** The common name in observers' certificates. `quorate cluster client` takes no name with a blank, so no client file has it. */
+/**
+ * The common name in observers' certificates. No client certificate can have it, because `quorate cluster client`
+ * rejects names with a space.
+ */
 export const OBSERVER_NAME = "quorate observer";
-/** The common name in the certificate of a machine that waits to become a member. */
+/** The common name in the certificate of a host that is waiting to join a cluster. */
 export const WAITING_NAME = "no member yet";
 const CLIENT_PORT = 2379;
 
-/** `ownAddress` finds this machine's address on the way to another one. Throws {@link ConfigError}. */
+/**
+ * Returns the settings with the flags that --address or --join imply, and the built-in CA's configuration. `ownAddress`
+ * returns the local address that routes to a given host. Throws {@link ConfigError} for invalid flags.
+ */
 export function withAddress(
   settings: Settings,
   ownAddress: (towards: string) => string | null,
@@ -58,13 +72,14 @@ export function withAddress(
   const given = values.text("address");
   const more = certificateNamesOf(values);
   const newPeerUrls = newPeerUrlsOf(values);
-  // Perhaps a shell variable that is not set. Without this the member would begin a cluster of its own.
+  // An empty value probably comes from an unset shell variable. Without this check the member would bootstrap its own
+  // cluster.
   const empty = ["address", "join"].find((each) => settings.get(each) === "");
   if (empty !== undefined) throw new ConfigError(`--${empty} has no value`);
   if (given === "" && !values.isSet("join")) {
     if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
     if (newPeerUrls.length > 0) throw new ConfigError("--new-addresses is for members with --address or --join");
-    // This refuses the flags that need --join.
+    // Called only to reject the flags that require --join.
     autoBootstrapOf(values, { name: "", host: "" });
     return { settings, builtInCa: null };
   }
@@ -117,7 +132,7 @@ export function withAddress(
     ...(isLocal || settings.has("cert-file") || settings.has("auto-tls") ? [] : tls("")),
     ...tls("peer-"),
     ["peer-cert-allowed-cn", MEMBER_NAME],
-    // The authority vouches for members alone, and their machines may reach each other through address translation.
+    // The CA issues this common name only to members, and NAT may change their source addresses.
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);

@@ -4,7 +4,7 @@
  */
 import { parseDurationMs } from "@quorate/platform";
 
-/** The JWS algorithms that `sign-method` can name. `none` is refused, as by etcd. */
+/** The JWS algorithms that `sign-method` accepts. `none` is rejected, as in etcd. */
 export const SIGN_METHODS = [
   "RS256",
   "RS384",
@@ -23,9 +23,9 @@ export const SIGN_METHODS = [
 export type SignMethod = (typeof SIGN_METHODS)[number];
 
 export type AuthTokenConfig =
-  /** Nobody can log in. */
+  /** No tokens are issued, so every login fails. */
   | { readonly kind: "none" }
-  /** `ttlMs`: how long a token lives unused. */
+  /** A simple token expires when it has been unused for `ttlMs`. */
   | { readonly kind: "simple"; readonly ttlMs: number }
   | JwtConfig;
 
@@ -33,19 +33,23 @@ export interface JwtConfig {
   readonly kind: "jwt";
   readonly signMethod: SignMethod;
   readonly publicKeyFile: string | null;
-  /** With HS* the file is the secret. */
+  /** With the HS* methods, this file contains the shared secret. */
   readonly privateKeyFile: string | null;
-  /** From issue to expiry. */
+  /** The lifetime of a token, from issue to expiry. */
   readonly ttlMs: number;
   /** Names of unknown options, which are ignored with a warning. */
   readonly unknownOptions: readonly string[];
 }
 
-/** Defaults of etcd. */
+/** etcd's default token lifetimes. */
 const JWT_TTL_DEFAULT_MS = 300_000;
 const SIMPLE_TTL_DEFAULT_MS = 300_000;
 
-/** Throws an Error that begins with etcd's text and says what is wrong. `simpleTtlSeconds` is --auth-token-ttl; 0: default. */
+/**
+ * Parses the value of --auth-token. `simpleTtlSeconds` is --auth-token-ttl, where 0 selects the default.
+ *
+ * @throws Error with etcd's message, followed by the specific problem.
+ */
 export function parseAuthToken(text: string, simpleTtlSeconds: number): AuthTokenConfig {
   const [kind, ...pairs] = text.split(",");
   const options = new Map<string, string>();
@@ -90,7 +94,10 @@ function reject(reason: string): never {
   throw new Error(`auth: invalid auth options (${reason})`);
 }
 
-/** etcd's error for a log-in if no token can be issued: the member only verifies JWTs, or has no tokens at all. */
+/**
+ * Returns the etcd error for a login when no token can be issued, because the member can only verify JWTs or has tokens
+ * disabled.
+ */
 export function refusalToIssue(authToken: AuthTokenConfig): "VerifyOnly" | "AuthFailed" {
   return authToken.kind === "jwt" ? "VerifyOnly" : "AuthFailed";
 }

@@ -1,8 +1,9 @@
 /**
- * Reads a destination as people write it, in a flag, a variable or a file, where no shell may have seen it. What has one meaning is
- * expanded. What only looks like a relative path is rejected, or backups would land in a directory named "backup@nas:".
+ * Parses a backup destination from a flag, an environment variable or a file, where no shell may have expanded it.
+ * Unambiguous `~` and variables are expanded. Text that only looks like a relative path is rejected, or backups would
+ * land in a directory named "backup@nas:".
  *
- * A result is final: it goes to `openPlace`, and is not read here again. Errors do not repeat the text, which may hold a password.
+ * A result is final and must not be parsed here a second time. Errors omit the text, which may contain a password.
  */
 import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
@@ -14,7 +15,7 @@ import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
 const LITERAL = "; a folder of just that name is written as ./NAME or as a file:// URL";
 
-/** What a text is if it fits, and what to write instead. */
+/** Patterns of text that is not meant as a directory, each with the error message that says what to write instead. */
 const NOT_DIRECTORIES: readonly (readonly [RegExp, string])[] = [
   [/^s3(?::|\/\/)|^arn:/i, "a bucket is written s3://BUCKET/PREFIX"],
   [
@@ -36,8 +37,10 @@ const NOT_DIRECTORIES: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Returns an absolute path, or s3://BUCKET/PREFIX. Blanks and quotes around `typed` are dropped. `~`, `$NAME` and `${NAME}` are expanded
- * from `environment`. A file:// URL is taken literally. Throws an Error for people.
+ * Returns an absolute path or s3://BUCKET/PREFIX. Whitespace and quotes around `typed` are removed. `~`, `$NAME` and
+ * `${NAME}` are expanded from `environment`. A file:// URL is used literally.
+ *
+ * @throws Error with a message for the user.
  */
 export function readDestination(typed: string, environment: NodeJS.ProcessEnv): string {
   const written = bare(typed);
@@ -57,8 +60,8 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
 }
 
 /**
- * Like {@link readDestination}, for a command that only reads a destination or a file in it. A path that exists as it is typed is
- * accepted too, unless its expansion exists: earlier releases wrote to such paths.
+ * Like {@link readDestination}, for commands that only read backups. It also accepts a path that exists literally,
+ * unless the expanded path exists too, because earlier releases wrote to unexpanded paths.
  */
 export function readSource(typed: string, environment: NodeJS.ProcessEnv): string {
   if (/^s3:\/\//.test(typed) || !existsSync(typed)) return readDestination(typed, environment);
@@ -66,12 +69,15 @@ export function readSource(typed: string, environment: NodeJS.ProcessEnv): strin
     const expanded = readDestination(typed, environment);
     if (existsSync(expanded)) return expanded;
   } catch {
-    // The path exists, so it is one.
+    // The literal path exists, so use it.
   }
   return resolve(typed);
 }
 
-/** `trim` also takes a byte order mark and no-break spaces. Text that is copied from a page may have zero-width spaces and curly quotes. */
+/**
+ * Removes surrounding whitespace and quotes. `trim` also removes a byte order mark and no-break spaces. Text copied
+ * from a web page may contain zero-width spaces and curly quotes.
+ */
 function bare(text: string): string {
   const trimmed = text.replaceAll("\u200b", "").trim();
   return /^(?:".*"|'.*'|\u201c.*\u201d|\u2018.*\u2019)$/s.test(trimmed) ? trimmed.slice(1, -1).trim() : trimmed;
@@ -79,10 +85,10 @@ function bare(text: string): string {
 
 function pathOfUrl(text: string): string {
   try {
-    // A URL would drop what follows "?" or "#", and would take "file:backups" for "/backups".
+    // The URL parser would drop everything after "?" or "#", and would read "file:backups" as "/backups".
     if (/^file:\/[^?#\0]*$/i.test(text) && !text.includes("%00")) return resolve(fileURLToPath(text));
   } catch {
-    // It has a host, or a "%" that encodes nothing.
+    // The URL has a host or an invalid percent escape.
   }
   throw new Error("a file URL is file:///PATH, with three slashes, and with %25, %23 and %3F for %, # and ?");
 }
@@ -92,7 +98,7 @@ function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
     const name = plain ?? braced!;
     const value = Object.hasOwn(environment, name) ? environment[name]?.trim() : undefined;
     if (value) return value;
-    // In a URL, what follows the "$" may be a part of a password.
+    // In a URL, the text after "$" may be part of a password, so the error must not quote it.
     const variable = text.includes("@") ? "a variable in it" : `the variable ${name}`;
     throw new Error(`${variable} is empty or not set; nothing is expanded in a file:// URL`);
   });
@@ -107,14 +113,17 @@ function withHome(text: string, environment: NodeJS.ProcessEnv): string {
   return home + text.slice(tilde.length);
 }
 
-/** Null for another user, and for a user without a home, such as the dynamic users of systemd. */
+/**
+ * Returns the home directory for `~user`. Returns null for another user, and for a user without a home, such as a
+ * systemd dynamic user.
+ */
 function homeOf(user: string, environment: NodeJS.ProcessEnv): string | null {
   try {
     if (user !== "" && user !== userInfo().username) return null;
     const home = user === "" ? environment.HOME || homedir() : userInfo().homedir;
     return /^\/./.test(home) ? home : null;
   } catch {
-    // The user id has no entry in /etc/passwd, as in many containers.
+    // The user ID has no entry in /etc/passwd, as in many containers.
     return null;
   }
 }

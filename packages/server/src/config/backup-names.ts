@@ -1,5 +1,6 @@
 /**
- * How backups and their places are named. Earlier releases and users' scripts match a backup's name, so its format is fixed:
+ * Formats and parses the names of backups and backup destinations. Earlier releases and users' scripts match backup
+ * names, so the format is fixed:
  *
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *           time in UTC      revision cluster id
@@ -8,12 +9,15 @@ import { resolve } from "node:path";
 
 export interface Backup {
   readonly name: string;
-  /** Unix time at which it was begun, in whole seconds, by the clock of the member that made it. */
+  /**
+   * The Unix time at which the backup started, by the clock of the member that took it. Always a whole number of
+   * seconds.
+   */
   readonly timeMs: number;
   readonly revision: number;
-  /** Tells clusters with the same id apart: 8 hexadecimal digits from its owner marker (owner-markers.ts), or "" if none is known. */
+  /** Distinguishes clusters that have the same ID: 8 hex digits from the backup's owner marker, or "" if unknown. */
   readonly series: string;
-  /** Hexadecimal. */
+  /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   readonly sizeBytes: number;
 }
@@ -25,7 +29,10 @@ export function backupName({ timeMs, revision, clusterId }: Pick<Backup, "timeMs
   return `quorate-${time}-rev${revision}-${clusterId}.db`;
 }
 
-/** Null unless {@link backupName} could have made `name`. A name does not tell the series. */
+/**
+ * Parses a backup's file name. Returns null unless {@link backupName} could have produced `name`. The name does not
+ * include the series.
+ */
 export function backupOf(name: string, sizeBytes = 0): Backup | null {
   const [, year, month, day, hour, minute, second, revision, clusterId] = NAME.exec(name) ?? [];
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
@@ -34,19 +41,20 @@ export function backupOf(name: string, sizeBytes = 0): Backup | null {
   return backupName(backup) === name ? backup : null;
 }
 
-/** For sorting: the oldest first. */
+/** Sort comparator that puts the oldest backup first. */
 export function byTime(a: Pick<Backup, "timeMs" | "revision">, b: Pick<Backup, "timeMs" | "revision">): number {
   return a.timeMs - b.timeMs || a.revision - b.revision;
 }
 
-/** `text` is the same for all spellings of one place. `prefix` is empty or ends in a slash. */
+/** A parsed backup destination. `text` is its canonical form. `prefix` is empty or ends in a slash. */
 export type DestinationAddress =
   | { readonly kind: "folder"; readonly text: string }
   | { readonly kind: "bucket"; readonly text: string; readonly bucket: string; readonly prefix: string };
 
 /**
- * Reads a folder's path, which may be relative, or s3://BUCKET/PREFIX. Throws an Error for people, which does not repeat a URL: somebody
- * may have put a password into it.
+ * Parses a directory path, which may be relative, or s3://BUCKET/PREFIX.
+ *
+ * @throws Error with a message for the user. The message omits the URL, which may contain a password.
  */
 export function parseDestination(text: string): DestinationAddress {
   if (text === "") throw new Error("a place for backups is a folder or s3://BUCKET/PREFIX, and cannot be empty");

@@ -1,4 +1,4 @@
-/** The flags about backups that members make by themselves: where to, how often, and which are kept. */
+/** Parses the flags for automatic backups: destination, interval and retention. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
@@ -6,10 +6,16 @@ import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
 import { readDestination } from "./backup-destination.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
-/** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */
+/**
+ * The parsed --backup-keep. For example, `24h,30d` keeps all backups for 24 hours, and the last backup of each day for
+ * 30 days.
+ */
 export interface RetentionPolicy {
   readonly allMs: number;
-  /** The last backup of each of the latest `count` periods that have one. Periods are counted from 1970, in UTC. */
+  /**
+   * Each tier keeps the last backup of each of the latest `count` periods that have a backup. Periods are aligned to
+   * the Unix epoch, in UTC.
+   */
   readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
 }
 
@@ -18,14 +24,14 @@ export interface BackupConfig {
   readonly destination: string;
   readonly everyMs: number;
   readonly keep: RetentionPolicy;
-  /** The same as text, for commands that pass it on. */
+  /** The same settings as flag values, for commands that pass them on. */
   readonly settings: BackupSettings;
 }
 
-/** Names of backups have whole seconds. */
+/** Backup names have a resolution of one second, so the interval cannot be shorter. */
 const EVERY_MS_MIN = 1000;
 
-/** null: off. Throws {@link ConfigError}. */
+/** Returns the backup settings, or null if backups are disabled. Throws {@link ConfigError} for an invalid flag. */
 export function backupsOf(values: SettingValues): BackupConfig | null {
   const to = values.textOrNull("backup-to");
   const everyMs = everyMsOf(values.text("backup-every"));
@@ -43,7 +49,10 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   }
 }
 
-/** Warns of settings that promise backups which nobody makes, and of backups that an earlier release has put elsewhere. */
+/**
+ * Returns warnings about backup flags that have no effect, and about backups that an earlier release wrote to the
+ * unexpanded path.
+ */
 export function backupNotices(values: SettingValues): string[] {
   const to = values.textOrNull("backup-to");
   if (to !== null) {
@@ -66,7 +75,7 @@ function everyMsOf(text: string): number {
   );
 }
 
-/** Reads `24h,30d,52w`. Throws {@link ConfigError}. */
+/** Parses a retention policy such as `24h,30d,52w`. Throws {@link ConfigError} if it is invalid. */
 export function parseRetention(text: string): RetentionPolicy {
   const spans = text.split(",").map((each) => spanOf(each.trim()));
   const [all, ...thinned] = spans.filter((span) => span !== null);

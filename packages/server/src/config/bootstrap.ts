@@ -1,5 +1,6 @@
 /**
- * The flags that tell a member how to find the others at its first start: a list, DNS, or v3 discovery in another cluster.
+ * Parses the flags that define how a member finds its peers at its first start: a static list, DNS SRV records, or v3
+ * discovery.
  */
 
 import {
@@ -10,7 +11,10 @@ import {
 } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
-/** Throws {@link ConfigError}. `alone`: this member, which forms the cluster by itself if no flag names others. */
+/**
+ * Returns the bootstrap settings. `alone` is this member, which forms a single-member cluster if no flag names others.
+ * Throws {@link ConfigError} for invalid flags.
+ */
 export function bootstrapOf(values: SettingValues, alone: ClusterMember): BootstrapConfig {
   const initialClusterState = values.text("initial-cluster-state");
   if (initialClusterState !== "new" && initialClusterState !== "existing") {
@@ -27,7 +31,9 @@ export function bootstrapOf(values: SettingValues, alone: ClusterMember): Bootst
   };
 }
 
-/** The members that --initial-cluster names, or this member alone; empty if the members are found another way. */
+/**
+ * Returns the members in --initial-cluster, or only this member by default. Returns an empty list if discovery is used.
+ */
 function initialClusterOf(
   values: SettingValues,
   alone: ClusterMember,

@@ -1,7 +1,7 @@
 /**
- * Turns a configuration file into settings. The file is YAML, or JSON, which is YAML as well. Keys follow Go's rules, as in etcd:
- * any case, and unknown ones are ignored. Likely mistakes are logged. A value that etcd refuses although its meaning is plain
- * (a number for a name, a text for a list) is taken.
+ * Converts a YAML or JSON configuration file into settings. As in etcd, keys are case-insensitive and unknown keys are
+ * ignored. Likely mistakes are logged. Some values that etcd rejects are accepted because they are unambiguous, such as
+ * a number for a name or a string for a list.
  */
 import { readFileSync } from "node:fs";
 import { type Log, parseDurationMs } from "@quorate/platform";
@@ -9,7 +9,7 @@ import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 import type { FileDocument, FileMap, FileScalar, FileValue, FileWarning } from "./yaml.ts";
 
-/** Settings of text for which an empty text means the default. It does for every list, too. */
+/** String settings for which an empty value selects the default. The same is true of all list settings. */
 const EMPTY_IS_DEFAULT: ReadonlySet<string> = new Set(["initial-cluster-state", "log-format", "log-level"]);
 
 export interface FileSettings {
@@ -18,7 +18,10 @@ export interface FileSettings {
   readonly warnings: readonly FileWarning[];
 }
 
-/** Throws {@link ConfigError}. Remarks go to the log. */
+/**
+ * Reads the configuration file and logs warnings about likely mistakes. Throws {@link ConfigError} if the file is
+ * invalid.
+ */
 export async function readConfigFile(path: string, log: Log): Promise<Settings> {
   const bytes = readBytes(path);
   const { parseYaml } = await import("./yaml.ts");
@@ -42,7 +45,7 @@ function readBytes(path: string): Buffer {
   }
 }
 
-/** Throws {@link ConfigError}, which names the line. */
+/** Converts a parsed file into settings. Throws {@link ConfigError} with the line number for an invalid value. */
 export function settingsOf(document: FileDocument): FileSettings {
   const { root } = document;
   if (root === null || isNothing(root)) {
@@ -64,12 +67,15 @@ export function settingsOf(document: FileDocument): FileSettings {
 class SettingsReader {
   readonly settings: Settings = new Map();
   readonly warnings: FileWarning[] = [];
-  /** Keys that etcd itself ignores by now, and their lines. One remark names them all, because etcd's sample file has a dozen. */
+  /**
+   * The obsolete keys found, which etcd also ignores, with their line numbers. A single warning lists them, because
+   * etcd's sample file has a dozen.
+   */
   readonly obsoleteKeys = new Map<string, number>();
 
-  /** `prefix`: the section's path with its dot. */
+  /** Reads the keys of one section. `prefix` is the section's dotted path, including the trailing dot. */
   read(section: FileMap, prefix: string): void {
-    // Go reads keys in this order: if a file has both `Name` and `name`, the latter counts.
+    // Go reads keys in sorted order: if a file has both `Name` and `name`, `name` wins.
     for (const key of [...section.entries.keys()].sort()) {
       const { value, line } = section.entries.get(key)!;
       const given = prefix + key;
@@ -107,9 +113,9 @@ function isNothing(value: FileValue): boolean {
 }
 
 /**
- * Turns a value of a configuration file into the text that its flag would have on the command line.
+ * Converts a value from a configuration file into the flag's command-line syntax.
  *
- * Throws {@link ConfigError}, which names the line. It never quotes a value of text, which may be a password.
+ * @throws ConfigError with the line number. The message never quotes a string value, which may be a password.
  */
 function textOfValue(flag: Flag, value: FileValue): string {
   const key = flag.fileKey!;
@@ -143,8 +149,8 @@ function textOfValue(flag: Flag, value: FileValue): string {
 }
 
 /**
- * etcd refuses a text without quotes that looks like a number or a boolean. We refuse it only where the text that was meant is
- * unclear (0123, 1.10).
+ * Returns a scalar as a string. etcd rejects any unquoted string that looks like a number or a boolean. Quorate rejects
+ * it only if the intended string is ambiguous (0123, 1.10).
  */
 function wordOf(key: string, { text, isPlain, line }: FileScalar): string {
   if (isPlain && isNull(text)) return "";
@@ -154,7 +160,7 @@ function wordOf(key: string, { text, isPlain, line }: FileScalar): string {
   return text;
 }
 
-/** etcd refuses a number in quotes; we take it, because only one thing can be meant. */
+/** Returns a scalar as a number in flag syntax. Unlike etcd, it accepts a quoted number, which is unambiguous. */
 function numberOf(flag: Flag, value: FileScalar): string {
   const text = value.isPlain ? String(integerOf(value.text) ?? value.text) : value.text;
   const problem = valueProblem(flag, text);
@@ -173,10 +179,10 @@ function reject(key: string, value: FileValue, wanted: string): never {
 }
 
 /**
- * Reads YAML words without quotes like the Go library behind etcd's configuration files: booleans are those of YAML 1.1, numbers
- * those of Go's source code, and dates and times of day are text.
+ * Parses an unquoted YAML scalar as a boolean, or returns null if it is not one.
  *
- * null: the word is not a boolean.
+ * This function and the following ones match the Go library that etcd uses: booleans follow YAML 1.1, numbers follow
+ * Go's literals, and dates and times are strings.
  */
 export function booleanOf(word: string): boolean | null {
   if (/^(?:y|Y|yes|Yes|YES|true|True|TRUE|on|On|ON)$/.test(word)) return true;
@@ -190,10 +196,13 @@ export function isNull(word: string): boolean {
 
 const INTEGER = /^([+-]?)(0x[0-9a-f]+|0b[01]+|0o?[0-7]+|0|[1-9][0-9]*)$/i;
 const FLOAT = /^[+-]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:e[+-]?[0-9]+)?$/i;
-/** Go writes floats from this size on with an exponent, and then refuses them as integers. */
+/** Go formats floats of this size or larger with an exponent, and then rejects them as integers. */
 const FLOATS_END = 1e21;
 
-/** A whole number in any spelling: 1000, 1_000, 1e3, 0x3e8, 0o1750, 01750. null: the word is not one. */
+/**
+ * Parses an integer in any notation: 1000, 1_000, 1e3, 0x3e8, 0o1750, 01750. Returns null if the scalar is not an
+ * integer.
+ */
 export function integerOf(word: string): bigint | null {
   if (word.startsWith("_")) return null;
   const plain = word.replaceAll("_", "");
@@ -206,7 +215,10 @@ export function integerOf(word: string): bigint | null {
   return Number.isInteger(value) && Math.abs(value) < FLOATS_END ? BigInt(value) : null;
 }
 
-/** Whether the word is a number in an unusual spelling (0123, 1.10, 1e3), and so may be meant as text. */
+/**
+ * True if the scalar is a number in non-canonical notation (0123, 1.10, 1e3), which the author may have meant as a
+ * string.
+ */
 export function isOddNumber(word: string): boolean {
   const value = Number(word);
   return Number.isFinite(value) && String(value) !== word;
@@ -217,7 +229,7 @@ const FLAG_BY_KEY: ReadonlyMap<string, Flag> = new Map(
   [...SETTING_BY_NAME.values()].flatMap((flag) => (flag.fileKey === null ? [] : [[flag.fileKey, flag]])),
 );
 
-/** Keys that hold other keys, such as `client-transport-security` and `discovery-config.client`. */
+/** The keys that contain other keys, such as `client-transport-security` and `discovery-config.client`. */
 const SECTIONS: ReadonlySet<string> = new Set(
   [...FLAG_BY_KEY.keys()].flatMap((key) => {
     const parts = key.split(".");
@@ -225,7 +237,7 @@ const SECTIONS: ReadonlySet<string> = new Set(
   }),
 );
 
-/** Keys of older etcds, which etcd 3.7 ignores. Its sample file still has most of them. */
+/** Keys from older etcd versions, which etcd 3.7 ignores. Its sample file still contains most of them. */
 const OBSOLETE_KEYS: ReadonlySet<string> = new Set([
   "discovery",
   "discovery-fallback",
@@ -242,18 +254,14 @@ const OBSOLETE_KEYS: ReadonlySet<string> = new Set([
   "log-package-levels",
 ]);
 
-/**
- * The keys that a configuration file may have, and a guess which of them a misspelt key means.
- *
- * The key that was probably meant by the unknown key `path`; null if none is similar.
- */
+/** Returns the valid key that the unknown key `path` is probably a misspelling of, or null if none is similar. */
 function likelyKey(path: string): string | null {
   const given = normalizedKey(path);
   let best: string | null = null;
-  // One slip in a short word, two in a long one.
+  // Allow one typo in a short key and two in a long one.
   let least = Math.min(2, Math.floor(given.length / 4)) + 1;
   const candidates = [...FLAG_BY_KEY.keys(), ...SECTIONS].map((key) => [key, key] as const);
-  // People who forget the section write the flag's own name.
+  // Also match flag names, because users often omit the section and write the flag's name.
   const flags = FLAGS.flatMap((flag) => (flag.fileKey === null ? [] : [[flag.name, flag.fileKey] as const]));
   for (const [name, key] of [...candidates, ...flags]) {
     const distance = editDistance(given, normalizedKey(name), least);
@@ -264,7 +272,7 @@ function likelyKey(path: string): string | null {
   return best;
 }
 
-/** The letters that matter in a comparison: `ETCD_DATA_DIR`, `dataDir` and `experimental-data-dir` all give `datadir`. */
+/** Normalizes a key for comparison: `ETCD_DATA_DIR`, `dataDir` and `experimental-data-dir` all become `datadir`. */
 function normalizedKey(path: string): string {
   return path
     .toLowerCase()
@@ -272,7 +280,10 @@ function normalizedKey(path: string): string {
     .replace(/[^a-z0-9.]/g, "");
 }
 
-/** How many letters are added, missing, changed or swapped with their neighbour; `enough` if there are that many or more. */
+/**
+ * Returns the edit distance (insertions, deletions, substitutions and adjacent swaps) between two strings, capped at
+ * `enough`.
+ */
 function editDistance(a: string, b: string, enough: number): number {
   if (Math.abs(a.length - b.length) >= enough) return enough;
   let beforeLast: number[] = [];
@@ -292,14 +303,12 @@ function editDistance(a: string, b: string, enough: number): number {
 }
 
 /**
- * Decodes files that people write, however their editor saved them: UTF-8 with or without a byte order mark, UTF-16 with one,
- * and any line ends.
+ * Decodes a hand-edited file: UTF-8 with or without a byte order mark, or UTF-16 with one. All line endings become \n.
  *
- * The text, with lines that end in \n. U+FFFD stands for bytes that are no text in the file's encoding; files in a code page of
- * Windows have them for nearly every letter beyond ASCII.
+ * Invalid bytes become U+FFFD. In a file saved in a Windows code page, that affects nearly every non-ASCII letter.
  */
 export function textOf(bytes: Buffer): string {
-  // Files that were joined have byte order marks in the middle, too.
+  // Concatenated files can also have byte order marks in the middle.
   return decoded(bytes)
     .replace(/\r\n|[\r\u0085\u2028\u2029]/g, "\n")
     .replace(/^\ufeff+/gm, "");

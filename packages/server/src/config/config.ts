@@ -1,7 +1,7 @@
 /**
- * The server's configuration: one immutable object, decided once at start from the command line, ETCD_* variables or a
- * configuration file, with etcd's names, defaults, refusals and texts. The rest of the server gets this object, and never reads
- * flags or the environment.
+ * The server's configuration: one immutable object, built at startup from the command line, ETCD_* environment
+ * variables or a configuration file, with etcd's names, defaults, validation and error messages. The rest of the server
+ * uses this object and never reads flags or the environment.
  */
 
 import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstrap/initial-cluster";
@@ -32,76 +32,76 @@ import { type TracingConfig, tracingOf } from "./tracing.ts";
 export interface Config extends MemberSettings, StartupSettings, Addresses, BootstrapConfig {
   readonly dataDirectory: string;
   readonly strictReconfigCheck: boolean;
-  /** A known lease is renewed without waiting until all committed entries are applied. */
+  /** If true, a known lease is renewed without waiting until all committed entries are applied. */
   readonly fastLeaseKeepAlive: boolean;
   readonly raftReadTimeoutMs: number;
   readonly raftWriteTimeoutMs: number;
   readonly maxConcurrentStreams: number;
-  /** Infinite: as many as there are descriptors for. */
+  /** The limit on client connections. Infinity means that only the file descriptor limit applies. */
   readonly maxClientConnections: number;
   readonly keepaliveMinTimeMs: number;
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** For the ports that serve clients, HTTP and metrics. */
+  /** The TLS settings of the client, HTTP and metrics ports. */
   readonly tls: TlsConfig;
   readonly peerTls: TlsConfig;
-  /** The cluster's own authority, with --address and --join; null: certificates are the operator's business. */
+  /** The built-in CA, which --address and --join enable. Null if the operator provides the certificates. */
   readonly builtInCa: BuiltInCaConfig | null;
   readonly authToken: AuthTokenConfig;
-  /** As configured: a cost that bcrypt does not take means bcrypt's default. */
+  /** The bcrypt cost as configured. A value out of range selects bcrypt's default. */
   readonly bcryptCostConfigured: number;
   readonly cors: readonly string[];
-  /** Origins whose pages may read and write keys. */
+  /** The CORS origins that may read and write keys. */
   readonly keyOrigins: readonly string[];
-  /** The user in whose name requests without credentials read below /kv/; undefined: nobody. */
+  /** The user as whom unauthenticated requests read under /kv/. Undefined if there is none. */
   readonly anonymousReader?: string | undefined;
   readonly hostWhitelist: readonly string[];
-  /** Names under which web pages may ask; null: all. */
+  /** The host names that browsers may use (protection against DNS rebinding). Null allows all. */
   readonly pageHosts: readonly string[] | null;
   readonly extensiveMetrics: boolean;
-  /** Clients may fetch profiles of time and memory under /debug/pprof/. */
+  /** If true, clients can fetch CPU and heap profiles under /debug/pprof/. */
   readonly servesProfiles: boolean;
-  /** Serves etcd's JSON API and keys as URLs. */
+  /** If true, the member serves etcd's JSON API and the /kv/ API. */
   readonly servesGateway: boolean;
-  /** Serves the console, which needs the gateway. */
+  /** If true, the member serves the web console, which requires the gateway. */
   readonly servesConsole: boolean;
   readonly features: readonly Feature[];
   readonly log: LogConfig;
-  /** null: requests are not traced. */
+  /** The distributed tracing settings, or null if tracing is disabled. */
   readonly tracing: TracingConfig | null;
-  /** null: this member makes no backups. */
+  /** The automatic backup settings, or null if this member takes no backups. */
   readonly backups: BackupConfig | null;
   readonly slowRequestMs: number;
-  /** Writes of the log and the database are synced to the disk; false only with --unsafe-no-fsync. */
+  /** If true, writes to the WAL and the database are fsynced. False only with --unsafe-no-fsync. */
   readonly isSynced: boolean;
-  /** Other processes may listen on the same ports. */
+  /** If true, other processes may listen on the same ports (SO_REUSEPORT). */
   readonly reusePort: boolean;
-  /** The address that connections to other members come from; null: the system chooses. */
+  /** The source address of connections to other members. Null lets the operating system choose. */
   readonly peerLocalAddress: string | null;
-  /** The health service says NOT_SERVING while the database is defragmented. */
+  /** If true, the gRPC health service reports NOT_SERVING during defragmentation. */
   readonly stopsServingOnDefrag: boolean;
-  /** Warnings for the log about settings that have no effect or are dangerous. */
+  /** Warnings to log at startup about settings that have no effect or are dangerous. */
   readonly notices: readonly string[];
-  /** A data directory of etcd is converted in place instead of being refused. */
+  /** If true, an etcd data directory is converted in place instead of being rejected. */
   readonly importsEtcd: boolean;
-  /** With --keep-quorum, the pod that this member is; else null. */
+  /** This member's pod if --keep-quorum is set, otherwise null. */
   readonly guardedPod: Pod | null;
-  /** A member that starts compares its keys with the others' before it serves. */
+  /** If true, a starting member compares its key hash with its peers' before it serves clients. */
   readonly initialCorruptCheck: boolean;
-  /** How often the leader compares the members' keys; 0: never. */
+  /** The interval at which the leader compares the members' key hashes. 0 disables the check. */
   readonly corruptCheckMs: number;
-  /** How often the leader compares the hashes that compactions have recorded; 0: never. */
+  /** The interval at which the leader compares the hashes recorded during compaction. 0 disables the check. */
   readonly compactHashCheckMs: number;
 }
 
 export type { ClusterMember };
 
-/** A follower that hears nothing from a leader for so long asks for votes. */
+/** Returns the election timeout: a follower that receives nothing from a leader for this long starts an election. */
 export function electionMsOf({ electionTicks, heartbeatMs }: Pick<Config, "electionTicks" | "heartbeatMs">): number {
   return electionTicks * heartbeatMs;
 }
 
-/** What the member has to know, with what tells its users apart and the world that it runs in. */
+/** Builds the options of a `Member` from the configuration, the platform, and the token and password providers. */
 export function memberOptionsOf(
   config: Config,
   { clock, timers, random, log }: Platform,
@@ -120,24 +120,28 @@ export function memberOptionsOf(
   };
 }
 
-/** A longer election timeout is taken for a typing error, as in etcd. */
+/** The maximum election timeout. As in etcd, a longer one is treated as a typo. */
 const ELECTION_MS_MAX = 50_000;
-/** As often as in etcd. */
+/** The lease checkpoint interval, the same as in etcd. */
 const LEASE_CHECKPOINT_MS = 5 * 60 * 1000;
-/** etcd's default. */
+/** etcd's default storage quota. */
 const QUOTA_DEFAULT_BYTES = 2 * 1024 ** 3;
-/** Peer connections are not given up sooner than this, whatever was asked for. */
+/** The lower bound on the read and write timeouts of peer connections, whatever the flags specify. */
 const RAFT_TIMEOUT_MIN_MS = 5_000;
 
 /**
- * With etcd's 100 ms the database would sync ten times a second, and each sync delays those of the log, which writes wait for.
- * The log is durable already: after a crash, a start applies the last second of entries again.
+ * The default interval between database flushes. With etcd's 100 ms the database would fsync ten times a second, and
+ * each fsync delays the WAL fsyncs that writes wait for. The WAL is already durable: after a crash, the member
+ * reapplies the last second of entries.
  */
 const FLUSH_INTERVAL_MS = 1000;
 
 /**
- * Throws {@link ConfigError} with etcd's text. `fromFile`: some rules hold only on the command line. `defaultHost` tells
- * the address to advertise for a member that listens on all of them.
+ * Validates the settings and builds the configuration. `fromFile` is true for a configuration file, to which some
+ * command-line rules do not apply. `defaultHost` returns the address to advertise if the member listens on all
+ * addresses.
+ *
+ * @throws ConfigError with etcd's message.
  */
 export function configOf(
   given: Settings,
@@ -194,7 +198,7 @@ export function configOf(
     flushOperations: values.positive("backend-batch-limit", 10_000),
     maxTxnOps: values.number("max-txn-ops"),
     maxRequestBytes: values.number("max-request-bytes"),
-    // 0 is no limit, as in gRPC-Go.
+    // 0 means no limit, as in gRPC-Go.
     maxConcurrentStreams: values.number("max-concurrent-streams") || 2 ** 32 - 1,
     maxClientConnections: values.number("max-client-connections") || Number.POSITIVE_INFINITY,
     keepaliveMinTimeMs: values.duration("grpc-keepalive-min-time"),
@@ -242,7 +246,7 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
   const { listenPeerUrls, listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = addresses;
   const text = (name: string): string => {
     if (name !== "self-signed-cert-validity") return values.text(name);
-    // Only a file can say 0 and mean the default.
+    // 0 selects the default only in a configuration file.
     return String(values.number(name) || (fromFile ? 1 : 0));
   };
   const tls = asConfigError(() => tlsOf("client", text, [...listenClientUrls, ...listenClientHttpUrls]));
@@ -270,7 +274,7 @@ function gatesOf(text: string): FeatureGates {
   return gates;
 }
 
-/** Refuses values that etcd refuses or crashes on. */
+/** Rejects corruption check intervals that etcd rejects or crashes on. */
 function checkCorruptionIntervals(values: SettingValues): void {
   if (values.duration("compact-hash-check-time") <= 0) {
     throw new ConfigError(`--compact-hash-check-time must be >0 (set to ${values.text("compact-hash-check-time")})`);
@@ -300,9 +304,8 @@ const NO_FSYNC =
   "are lost, and this member may have to be replaced; if only this process ends, nothing is lost";
 
 /**
- * Warnings at a start about settings that are accepted, but have no effect or are dangerous.
- *
- * One text for each warning. `reusePortProblem`: why ports cannot be shared on this platform; null if they can.
+ * Returns the startup warnings about settings that are accepted but have no effect or are dangerous. `reusePortProblem`
+ * is the reason why SO_REUSEPORT is unavailable, or null if it is available.
  */
 function noticesOf(
   values: SettingValues,
@@ -338,10 +341,13 @@ function noticesOf(
 const HOUR_MS = 3_600_000;
 /** The longest duration that Go, and so etcd, can express. */
 const LONGEST_PERIOD_MS = 2 ** 63 / 1e6;
-/** A tenth of the period is the pause between two looks at the revision, and must not be shorter than a millisecond. */
+/** The compactor samples the revision every tenth of the period, and that interval must be at least 1 ms. */
 const LEAST_PERIOD_MS = 10;
 
-/** `hasOwnAddress`: with --address or --join. Such a member keeps a day unless either flag is given, with whatever value. */
+/**
+ * Returns the auto-compaction settings. A member with --address or --join (`hasOwnAddress`) keeps one day of history
+ * unless either auto-compaction flag is set, to any value.
+ */
 function autoCompactionOf(values: SettingValues, hasOwnAddress: boolean): AutoCompaction {
   const [mode, retention] = ["auto-compaction-mode", "auto-compaction-retention"] as const;
   if (hasOwnAddress && !values.isSet(mode) && !values.isSet(retention))
@@ -350,11 +356,11 @@ function autoCompactionOf(values: SettingValues, hasOwnAddress: boolean): AutoCo
 }
 
 /**
- * Parses --auto-compaction-mode and --auto-compaction-retention as etcd does.
+ * Parses --auto-compaction-mode and --auto-compaction-retention as etcd does. A bare number means hours in periodic
+ * mode and revisions in revision mode. 0 or an empty string disables compaction.
  *
- * A bare number means hours in periodic mode and revisions in revision mode; 0 and an empty text turn compaction off. Throws
- * {@link ConfigError}, unlike etcd also for a negative or tiny period, with which the compactor would spin without a
- * pause, and for a duration in revision mode, which etcd takes as a number of nanoseconds.
+ * @throws ConfigError for an invalid value. Unlike etcd, it also rejects a negative or tiny period, which would make
+ * the compactor spin, and a duration in revision mode, which etcd reads as a number of nanoseconds.
  */
 export function parseAutoCompaction(mode: string, retention: string): AutoCompaction {
   if (mode === "") throw new ConfigError("undefined auto-compaction-mode");

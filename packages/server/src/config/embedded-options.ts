@@ -1,13 +1,13 @@
 /**
- * The flags as fields of an object, for programs that run a member in their own process: `--listen-client-urls` is
- * `listenClientUrls`, a list of strings. Checks such an object and turns it into the common form of all settings.
+ * Exposes the flags as fields of an options object, for programs that embed a member: `--listen-client-urls` becomes
+ * `listenClientUrls`, a list of strings. Validates such an object and converts it into {@link Settings}.
  */
 import { parseDurationMs } from "@quorate/platform";
 import { type Flag, type FlagKind, SETTING_BY_NAME } from "./flags.ts";
 import { redactedValue } from "./secret-redaction.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 
-/** These are for a command line alone: they print something, or name a file with all other settings. */
+/** Flags that have no field, because they only print something or name a configuration file. */
 const NO_FIELDS: ReadonlySet<string> = new Set(["config-file", "version", "print-config"]);
 
 const EXPECTED: Readonly<Record<FlagKind, string>> = {
@@ -20,17 +20,20 @@ const EXPECTED: Readonly<Record<FlagKind, string>> = {
   list: "a list of strings without commas",
 };
 
-/** All flags that have a field, and the settings that only a configuration file has, by the field's name. */
+/** All flags that have a field, plus the file-only settings, by field name. */
 export const FLAG_BY_FIELD: ReadonlyMap<string, Flag> = new Map(
   [...SETTING_BY_NAME.values()].filter(({ name }) => !NO_FIELDS.has(name)).map((flag) => [fieldName(flag.name), flag]),
 );
 
-/** `listenClientUrls` for `listen-client-urls`. */
+/** Converts a flag name to camel case: `listen-client-urls` becomes `listenClientUrls`. */
 function fieldName(flagName: string): string {
   return flagName.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** Throws {@link ConfigError}. A field that is undefined was not given. */
+/**
+ * Converts an options object into settings, ignoring undefined fields. Throws {@link ConfigError} for an unknown field
+ * or an invalid value.
+ */
 export function settingsOfFields(fields: Readonly<Record<string, unknown>>): Settings {
   const settings: Settings = new Map();
   for (const [field, value] of Object.entries(fields)) {
@@ -41,7 +44,10 @@ export function settingsOfFields(fields: Readonly<Record<string, unknown>>): Set
   return settings;
 }
 
-/** A message about flags, in the words of somebody who has fields: `--name=a` becomes `name: a`, and `--name` becomes `name`. */
+/**
+ * Rewrites the flag names in an error message as field names: `--name=a` becomes `name: a`, and `--name` becomes
+ * `name`.
+ */
 export function withFieldNames(message: string): string {
   return message.replaceAll(/(?<![\w/-])--([a-z][a-z0-9-]*[a-z0-9])(=?)/g, (text, name: string, equals: string) =>
     SETTING_BY_NAME.has(name) ? `${fieldName(name)}${equals === "" ? "" : ": "}` : text,
@@ -61,7 +67,7 @@ function textOf(field: string, flag: Flag, value: unknown): string {
   );
 }
 
-/** The value in command-line syntax; null if it has the wrong type. */
+/** Returns the value in command-line syntax, or null if it has the wrong type. */
 function asText(kind: FlagKind, value: unknown): string | null {
   switch (kind) {
     case "string":
@@ -73,7 +79,7 @@ function asText(kind: FlagKind, value: unknown): string | null {
       return Number.isSafeInteger(value) ? String(value) : null;
     case "duration":
       if (typeof value === "string") return parseDurationMs(value) === null ? null : value;
-      // In nanoseconds, because numbers may be written with an exponent, which durations do not have.
+      // Use integer nanoseconds, because a number may be formatted with an exponent, which a duration cannot have.
       return typeof value === "number" && Number.isFinite(value) ? `${BigInt(Math.round(value * 1e6))}ns` : null;
     case "urls":
     case "list":
@@ -83,7 +89,7 @@ function asText(kind: FlagKind, value: unknown): string | null {
   }
 }
 
-/** A comma would begin the next element. */
+/** True for a valid list element. It must not contain a comma, which separates elements. */
 function isListed(element: unknown): boolean {
   return typeof element === "string" && element !== "" && !element.includes(",");
 }
@@ -94,7 +100,7 @@ function shown(value: unknown): string {
   return typeof value === "bigint" ? `${value}n` : (JSON.stringify(value) ?? String(value));
 }
 
-/** People who know etcd's flags may write one as it is, or differ in case. */
+/** Returns a hint with the correct field name, for users who wrote the flag's name or used the wrong case. */
 function suggestion(field: string): string {
   const plain = (text: string): string => text.replaceAll(/[-_]/g, "").toLowerCase();
   const meant = [...FLAG_BY_FIELD.keys()].find((each) => plain(each) === plain(field));

@@ -1,13 +1,13 @@
-/** Parses --feature-gates, "A=true,B=false", with etcd's names, defaults and texts. */
+/** Parses --feature-gates, "A=true,B=false", with etcd's names, defaults and error messages. */
 const GATES = {
-  // `isFixed`: the gate changes nothing in this server. This one is about a detail of etcd's storage.
+  // `isFixed` marks a gate that has no effect in Quorate. This one concerns a detail of etcd's storage.
   TxnModeWriteWithSharedBuffer: { stage: "beta", isOnByDefault: true, isFixed: true },
   FastLeaseKeepAlive: { stage: "beta", isOnByDefault: true, isFixed: false },
   StopGRPCServiceOnDefrag: { stage: "alpha", isOnByDefault: false, isFixed: false },
   InitialCorruptCheck: { stage: "alpha", isOnByDefault: false, isFixed: false },
   CompactHashCheck: { stage: "alpha", isOnByDefault: false, isFixed: false },
   LeaseCheckpoint: { stage: "alpha", isOnByDefault: false, isFixed: false },
-  // From cluster version 3.6 on checkpoints are persisted anyway.
+  // Since cluster version 3.6, lease checkpoints are always persisted.
   LeaseCheckpointPersist: { stage: "alpha", isOnByDefault: false, isFixed: true },
   SetMemberLocalAddr: { stage: "alpha", isOnByDefault: false, isFixed: false },
   PriorityRequest: { stage: "alpha", isOnByDefault: false, isFixed: false },
@@ -18,7 +18,7 @@ type Stage = (typeof GATES)[GateName]["stage"];
 
 export type FeatureGates = Readonly<Record<GateName, boolean>>;
 
-/** A gate as the metrics show it. */
+/** A feature gate and its state, as exposed in the metrics. */
 export interface Feature {
   readonly name: string;
   readonly stage: Stage;
@@ -28,7 +28,7 @@ export interface Feature {
 const STAGES: Readonly<Record<string, Stage>> = { AllAlpha: "alpha", AllBeta: "beta" };
 const NAMES = Object.keys(GATES) as GateName[];
 
-/** Throws Error with etcd's text. */
+/** Returns the state of every gate. Throws an Error with etcd's message if the text is invalid. */
 export function parseFeatureGates(text: string): FeatureGates {
   const given = givenIn(text);
   const gates = {} as Record<GateName, boolean>;
@@ -40,7 +40,7 @@ export function parseFeatureGates(text: string): FeatureGates {
   return gates;
 }
 
-/** Why these gates cannot be combined; null if they can. */
+/** Returns the reason why these gates cannot be combined, or null if they can. */
 export function featureGatesProblem(gates: FeatureGates): string | null {
   if (gates.LeaseCheckpointPersist && !gates.LeaseCheckpoint) {
     return "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint";
@@ -48,7 +48,7 @@ export function featureGatesProblem(gates: FeatureGates): string | null {
   return null;
 }
 
-/** For `--help`, as etcd lists them. */
+/** Returns the list of gates for `--help`, in etcd's format. */
 export function gateList(): string {
   return featuresOf(parseFeatureGates(""))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -56,19 +56,19 @@ export function gateList(): string {
     .join("");
 }
 
-/** False for a gate that changes nothing in this server. */
+/** False for a gate that has no effect in Quorate. */
 export function hasEffect(name: string): boolean {
   return GATES[name as GateName]?.isFixed !== true;
 }
 
-/** Gates that are on by default and were turned off, without effect. */
+/** Returns the gates that are enabled by default and were disabled, although that has no effect. */
 export function gatesWithoutEffect(gates: FeatureGates): GateName[] {
   return NAMES.filter((name) => GATES[name].isFixed && GATES[name].isOnByDefault && !gates[name]);
 }
 
 /**
- * All gates, AllAlpha and AllBeta among them. Those two count as on if every gate of their stage is on and at least one of them
- * would be off by default.
+ * Returns all gates, including AllAlpha and AllBeta. Each of those two is enabled if every gate of its stage is enabled
+ * and at least one of them is disabled by default.
  */
 export function featuresOf(gates: FeatureGates): Feature[] {
   const features = NAMES.map((name) => ({ name, stage: GATES[name].stage, isOn: gates[name] }));

@@ -1,4 +1,7 @@
-/** Writes docs/reference/flags.md from the table of flags: `npm run docs:flags`. A test fails while the page is out of date. */
+/**
+ * Generates docs/reference/flags.md from the flag table: `npm run docs:flags`. A test fails while the page is out of
+ * date.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { featuresOf, hasEffect, parseFeatureGates } from "./feature-gates.ts";
@@ -23,7 +26,7 @@ file, where durations are nanoseconds.
 This page is generated from the flags' table in \`packages/server/src/config/flags.ts\` by \`npm run docs:flags\`.
 `;
 
-/** The whole page. */
+/** Returns the Markdown of the whole page. */
 export function flagReference(): string {
   const topics = flagTopics().map(({ heading, flags }) =>
     section(heading, ["Flag", "Default", "Environment variable", "What it does"], flags.map(flagRow)),
@@ -53,7 +56,7 @@ function code(text: string): string {
   return text === "" ? "" : `\`${text.replaceAll("|", "\\|")}\``;
 }
 
-/** Text that Markdown shows as it is. */
+/** Escapes the characters that Markdown would interpret. */
 function plain(text: string): string {
   return text.replace(/[\\`*_|<>[\]]/g, "\\$&");
 }

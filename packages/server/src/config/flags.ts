@@ -1,21 +1,22 @@
 /**
- * Every flag of etcd v3.7's server, and the few that are ours: name, kind, default, key in a configuration file, and what it does.
- * The table is the only list of flags: the command line, ETCD_* variables, the file reader, `--help`, `--print-config` and
- * docs/reference/flags.md are derived from it. A new flag is a row here and a field in config.ts; then run `npm run docs:flags`.
+ * The table of all etcd v3.7 server flags and Quorate's own: name, type, default, configuration file key and help text.
+ * It is the only list of flags. The parsers for the command line, ETCD_* variables and files, `--help`,
+ * `--print-config` and docs/reference/flags.md all derive from it. To add a flag, add a row here and a field in
+ * config.ts, then run `npm run docs:flags`.
  */
 export type FlagKind = "string" | "boolean" | "integer" | "unsigned" | "duration" | "urls" | "list";
 
 export interface Flag {
   readonly name: string;
   readonly kind: FlagKind;
-  /** In command-line syntax. */
+  /** The default value, in command-line syntax. */
   readonly default: string;
-  /** Dotted path of its key in a configuration file; null: a file cannot set it. */
+  /** The dotted path of the flag's key in a configuration file, or null if a file cannot set it. */
   readonly fileKey: string | null;
   readonly help: string;
-  /** Why the flag has no effect here, for `--help` and a warning at the start; null: it does what its help says. */
+  /** Why the flag has no effect in Quorate, shown by `--help` and in a startup warning. Null if the flag works. */
   readonly reason: string | null;
-  /** Whether etcd lacks the flag. */
+  /** True if the flag exists only in Quorate, not in etcd. */
   readonly isOwn: boolean;
 }
 
@@ -30,12 +31,12 @@ function flag(
   return { name, kind, default: defaultText, fileKey, help, reason, isOwn: false };
 }
 
-/** A flag that etcd lacks. */
+/** Defines a flag that exists only in Quorate. */
 function own(...row: Parameters<typeof flag>): Flag {
   return { ...flag(...row), isOwn: true };
 }
 
-/** A flag of etcd that is accepted and has no effect here, for `reason`. */
+/** Defines an etcd flag that is accepted but has no effect, for the given `reason`. */
 function inert(
   name: string,
   kind: FlagKind,
@@ -361,19 +362,19 @@ export const FLAGS: readonly Flag[] = [
   own("print-config", "boolean", "false", "Print what a start would go by, and exit.", null),
 ];
 
-/** Settings that only a configuration file has. */
+/** Settings that exist only in a configuration file, not as flags. */
 const FILE_ONLY: readonly Flag[] = [
   flag("client-cert-allowed-cn", "list", "", "Common names of clients.", clientTls("allowed-cn")),
 ];
 
 export const FLAG_BY_NAME: ReadonlyMap<string, Flag> = new Map(FLAGS.map((each) => [each.name, each]));
 
-/** All flags, and the settings that only a configuration file has. */
+/** All flags and file-only settings, by name. */
 export const SETTING_BY_NAME: ReadonlyMap<string, Flag> = new Map(
   [...FLAGS, ...FILE_ONLY].map((each) => [each.name, each]),
 );
 
-/** Flags of the first etcds, which etcd still takes as switches and ignores without a word. */
+/** Flags from early etcd versions, which etcd still accepts and silently ignores. */
 export const IGNORED_FLAGS: ReadonlySet<string> = new Set([
   "cluster-active-size",
   "cluster-remove-delay",
@@ -392,7 +393,7 @@ export const IGNORED_FLAGS: ReadonlySet<string> = new Set([
   "test.outputdir",
 ]);
 
-/** The environment variable that sets a flag: ETCD_DATA_DIR for data-dir. */
+/** Returns the environment variable that sets a flag: ETCD_DATA_DIR for data-dir. */
 export function environmentName(flagName: string): string {
   return `ETCD_${flagName.toUpperCase().replaceAll("-", "_")}`;
 }

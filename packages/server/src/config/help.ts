@@ -23,7 +23,7 @@ export const USAGE = `Usage:
     Run a TCP proxy in front of a cluster, in place of a member.
 `;
 
-/** Headings of topics, each by the first flag of its topic. */
+/** The section headings of the help, keyed by the first flag of each section. */
 const HEADINGS: Readonly<Record<string, string>> = {
   address: "Member",
   "initial-advertise-peer-urls": "Clustering",
@@ -42,7 +42,7 @@ export interface Topic {
   readonly flags: readonly Flag[];
 }
 
-/** All flags by topic, in the order of the table. */
+/** Returns all flags grouped by help section, in table order. */
 export function flagTopics(): Topic[] {
   const topics: { heading: string; flags: Flag[] }[] = [];
   for (const flag of FLAGS) {
@@ -53,7 +53,7 @@ export function flagTopics(): Topic[] {
   return topics;
 }
 
-/** What a flag does, and why it has no effect here if it has none. */
+/** Returns a flag's help text, followed by the reason if the flag has no effect. */
 export function helpOf({ help, reason }: Flag): string {
   return reason === null ? help : `${help} No effect here: ${reason}.`;
 }
@@ -69,7 +69,7 @@ export function flagList(): string {
     .join("");
 }
 
-/** The lines of `etcd --version`, which scripts read, and our own version. */
+/** Returns the output of `--version`: etcd's lines, which scripts parse, and Quorate's version. */
 export function versionText(): string {
   return (
     `etcd Version: ${VERSIONS.etcd}\nGit SHA: Not provided\nGo Version: none (Node ${process.version})\n` +

@@ -1,4 +1,7 @@
-/** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (bootstrap/). */
+/**
+ * Parses --join and its related flags. With a shared secret, identically configured replicas discover each other and
+ * bootstrap a cluster without join tokens (see bootstrap/).
+ */
 
 import { isIP } from "node:net";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
@@ -6,14 +9,14 @@ import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
 import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
 export interface AutoBootstrapConfig {
-  /** Where the members' peer ports are found. A name may stand for many of them. */
+  /** The addresses of the members' peer ports. One DNS name may resolve to many members. */
   readonly seeds: readonly HostPort[];
   readonly secret: string;
-  /** So many machines without data have to find each other before a cluster begins. */
+  /** The number of hosts without data that must discover each other before they bootstrap a cluster. */
   readonly count: number;
   /** Null unless the name or the flags show that this member is a pod of a StatefulSet. */
   readonly pod: Pod | null;
-  /** The members follow the number of replicas of that StatefulSet. */
+  /** If true, the cluster's size follows the replica count of that StatefulSet. */
   readonly followsStatefulSet: boolean;
 }
 
@@ -27,12 +30,15 @@ const NEW_ADDRESSES_MAX = 32;
 const SECRET_CHARACTERS_MIN = 16;
 const WITH_SECRET = ["join-secret", "join-count", "follow-stateful-set"] as const;
 
-/** The code in --join; null if it has names, or is not given. Throws {@link ConfigError}. */
+/**
+ * Returns the join token in --join, or null if the flag is unset or lists host names. Throws {@link ConfigError} if it
+ * is invalid.
+ */
 export function joinTokenOf(values: SettingValues): string | null {
   const text = values.text("join");
   if (text === "") return null;
   if (values.isSet("join-secret")) {
-    // The name of a service may begin as an invitation does.
+    // A service name may start with "q1-", like a join token.
     return text.includes("q1-") && !listOf(text).every((each) => parseHostPort(each) !== null) ? text : null;
   }
   if (text.includes("q1-")) return text;
@@ -41,7 +47,10 @@ export function joinTokenOf(values: SettingValues): string | null {
   );
 }
 
-/** Null without --join-secret. `own`: this member's name and address. Throws {@link ConfigError}. */
+/**
+ * Returns the automatic bootstrap settings, or null without --join-secret. `own` is this member's name and address.
+ * Throws {@link ConfigError} for invalid flags.
+ */
 export function autoBootstrapOf(
   values: SettingValues,
   own: { readonly name: string; readonly host: string },
@@ -50,7 +59,7 @@ export function autoBootstrapOf(
   const count = values.number("join-count");
   const followsStatefulSet = values.boolean("follow-stateful-set");
   if (!values.isSet("join") || !values.isSet("join-secret")) {
-    // With --join missing by mistake, each copy would begin a cluster of its own.
+    // If --join was forgotten, each replica would bootstrap its own cluster.
     const stray = WITH_SECRET.find((name) =>
       name === "follow-stateful-set" ? followsStatefulSet : values.isSet(name),
     );
@@ -70,13 +79,16 @@ export function autoBootstrapOf(
       `--follow-stateful-set needs a member with the name of its pod, such as quorate-0, and not ${own.name}`,
     );
   }
-  // The address of such a pod is its own name before that of its service.
+  // A StatefulSet pod's DNS name has the form POD.SERVICE.
   const [, service] = own.host.split(".");
   const isPod = followsStatefulSet || seeds.some(({ host }) => isIP(host) === 0 && host.split(".")[0] === service);
   return { seeds, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
 }
 
-/** The pod that --keep-quorum guards; null without the flag. Throws {@link ConfigError}. */
+/**
+ * Returns this member's pod if --keep-quorum is set, otherwise null. Throws {@link ConfigError} if the member's name is
+ * not a pod name.
+ */
 export function guardedPodOf(values: SettingValues): Pod | null {
   if (!values.boolean("keep-quorum")) return null;
   const name = values.text("name");
@@ -85,7 +97,7 @@ export function guardedPodOf(values: SettingValues): Pod | null {
   throw new ConfigError(`--keep-quorum needs a member with the name of its pod, such as quorate-0, and not ${name}`);
 }
 
-/** What --join names, or the members that its invitation does. Throws {@link ConfigError}. */
+/** Returns the peer addresses listed in --join or in its join token. Throws {@link ConfigError} if they are invalid. */
 export function seedsOf(values: SettingValues): HostPort[] {
   const token = joinTokenOf(values);
   const texts = token === null ? listOf(values.text("join")) : asConfigError(() => decodeJoinToken(token)).peers;
@@ -99,7 +111,7 @@ export function seedsOf(values: SettingValues): HostPort[] {
   });
 }
 
-/** What --certificate-names lists. Throws {@link ConfigError}. */
+/** Returns the hosts in --certificate-names. Throws {@link ConfigError} if one is invalid. */
 export function certificateNamesOf(values: SettingValues): string[] {
   return listOf(values.text("certificate-names")).map((text) => {
     const host = hostIn(text);
@@ -110,7 +122,7 @@ export function certificateNamesOf(values: SettingValues): string[] {
   });
 }
 
-/** The peer URLs that --new-addresses stands for. Throws {@link ConfigError}. */
+/** Returns the peer URLs for the addresses in --new-addresses. Throws {@link ConfigError} if one is invalid. */
 export function newPeerUrlsOf(values: SettingValues): string[] {
   const texts = listOf(values.text("new-addresses"));
   if (texts.length > NEW_ADDRESSES_MAX)
@@ -129,12 +141,12 @@ export function peerUrlOf(seed: HostPort): string {
   return `https://${isIP(host) === 6 ? `[${host}]` : host}:${seed.port}`;
 }
 
-/** An IP address or a DNS name, as a certificate has it; null if the text is neither. */
+/** Normalizes an IP address or DNS name to the form used in certificates. Returns null if the text is neither. */
 export function hostIn(text: string): string | null {
   const address = text.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) !== 0) return address;
   const name = text.toLowerCase().replace(/\.$/, "");
-  // A number at the end is what is left of a mistyped address. An invitation has room for 255 characters, the port's included.
+  // A numeric last label indicates a mistyped IP address. A join token can hold 255 characters, including the port.
   return /^([\w-]{1,63}\.)*(?!\d+$)[\w-]{1,63}$/.test(name) && name.length < 250 ? name : null;
 }
 
@@ -142,7 +154,7 @@ function parseHostPort(text: string): HostPort | null {
   const [, before = text, digits = PEER_PORT] = isIP(text) === 0 ? (/^(.*):(\d+)$/.exec(text) ?? []) : [];
   const [host, port] = [hostIn(before), Number(digits)];
   if (host === null || port === 0 || port > 65535) return null;
-  // A dot at the end tells the resolver not to search.
+  // Keep a trailing dot, which stops the resolver from trying its search domains.
   return { host: before.endsWith(".") ? `${host}.` : host, port };
 }
 

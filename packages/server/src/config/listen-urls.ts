@@ -1,6 +1,4 @@
-/**
- * The URLs that a member listens on and those that it advertises, checked by etcd's rules and refused with its texts.
- */
+/** Parses and validates the URLs that a member listens on and advertises, with etcd's rules and error messages. */
 
 import { readFileSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
@@ -21,8 +19,10 @@ export interface Addresses {
 }
 
 /**
- * Throws {@link ConfigError}. `fromFile`: the settings are a file's, which need not say what to advertise. `defaultHost` gives
- * the host to advertise for a member that listens on all addresses.
+ * Returns the validated listen and advertise URLs. `fromFile` is true for settings from a configuration file, which may
+ * omit the advertise URLs. `defaultHost` returns the host to advertise if the member listens on all addresses.
+ *
+ * @throws ConfigError if a URL is invalid.
  */
 export function addressesOf(values: SettingValues, fromFile: boolean, defaultHost: () => string | null): Addresses {
   const listenPeerUrls = values.urls("listen-peer-urls");
@@ -34,7 +34,7 @@ export function addressesOf(values: SettingValues, fromFile: boolean, defaultHos
     if (problem !== null) throw new ConfigError(problem);
   }
   for (const url of listenClientHttpUrls) {
-    // Port 0 is another one each time.
+    // Port 0 selects a different free port each time, so it never conflicts.
     if (url.port !== 0 && listenClientUrls.some((each) => each.text === url.text)) {
       throw new ConfigError(`same address ${url.text} is used in both listen-client-urls and listen-client-http-urls`);
     }
@@ -74,8 +74,8 @@ function checkAdvertised(peer: readonly ServiceUrl[], client: readonly ServiceUr
 }
 
 /**
- * The URLs to advertise. The flags' default, "localhost", cannot be reached from another machine; a member that listens on
- * all addresses is meant to be reached, so the default becomes this machine's address.
+ * Returns the URLs to advertise. Other hosts cannot reach the flags' default, "localhost". If the member listens on all
+ * addresses, the default is therefore replaced by this host's address.
  */
 function advertisedBy(
   listen: readonly ServiceUrl[],
@@ -97,20 +97,20 @@ LOOPBACK.addSubnet("127.0.0.0", 8, "ipv4");
 LOOPBACK.addAddress("::1", "ipv6");
 
 /**
- * Under which host names web pages may ask a member that listens on this machine's own addresses alone. Any page can give itself a
- * name that leads there (DNS rebinding), and would otherwise count as the member's own. How others reach a member that listens
- * elsewhere is not known here, so there only --host-whitelist can say it.
+ * Returns the host names that browsers may use for a member that listens only on loopback addresses. Without this
+ * check, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. The names of
+ * a member that listens on other addresses are unknown, so only --host-whitelist restricts them.
  *
- * Names in lower case, besides those that always mean this machine. Null: every name.
+ * The names are lowercase and exclude those that always mean this host. Null allows every name.
  */
 export function pageHostsOf(
   values: SettingValues,
   { listenClientUrls, listenClientHttpUrls, advertiseClientUrls }: Addresses,
 ): readonly string[] | null {
   const ports = [...listenClientUrls, ...listenClientHttpUrls].filter(({ path }) => path === "");
-  // Pages come to a Unix socket only through a proxy.
+  // A browser can reach a Unix socket only through a proxy.
   if (ports.length === 0 || !ports.every(isLoopback)) return null;
-  // The list is held against every request, whoever sends it.
+  // --host-whitelist already applies to every request, from browsers or not.
   if (values.isSet("host-whitelist")) return null;
   const origins = values.isSet("cors") ? values.list("cors") : [];
   if (origins.includes("*")) return null;
@@ -119,16 +119,15 @@ export function pageHostsOf(
   return [...advertised, ...named].map((name) => name.toLowerCase());
 }
 
-/** Whether only this machine can reach the host. */
+/** True if the host is "localhost" or a loopback address. */
 export function isLoopback({ host }: Pick<ServiceUrl, "host">): boolean {
   const family = isIP(host);
   return host === "localhost" || (family !== 0 && LOOPBACK.check(host, family === 4 ? "ipv4" : "ipv6"));
 }
 
 /**
- * The feature gate SetMemberLocalAddr: a member dials the others from an address that it advertises, so that they know it.
- *
- * The first IP address in the URLs advertised to peers that is neither a loopback nor an unspecified one; null: there is none.
+ * Returns the source address for peer connections under the feature gate SetMemberLocalAddr: the first IP address in
+ * the advertised peer URLs that is neither loopback nor unspecified. Returns null if there is none.
  */
 export function localAddressIn(advertisePeerUrls: readonly string[]): string | null {
   const hosts = advertisePeerUrls.flatMap((url) => parseUrls(url)).map((url) => url.host);
@@ -140,11 +139,13 @@ export function localAddressIn(advertisePeerUrls: readonly string[]): string | n
 }
 
 /**
- * Finds the address at which other machines probably reach this one: that in the same subnet as `towards`, else that of the interface that
- * leads there, or by default of the one with the default route. A member advertises it if it listens on every address and no flag says what to
- * advertise. Only Linux has the routing table that we read; on other systems there is no such address, as with etcd.
+ * Returns the address at which other hosts can probably reach this one: the local address in the same subnet as
+ * `towards`, or else the address of the interface that routes to `towards` (by default, the interface of the default
+ * route). A member advertises this address if it listens on all addresses and has no advertise flag. The routing table
+ * is read only on Linux, as in etcd.
  *
- * Null if there is no such route, or if the interface has no IPv4 address. An IPv6 address is found only in the same subnet.
+ * Returns null if there is no such route, or if the interface has no IPv4 address. An IPv6 address is found only in the
+ * same subnet.
  */
 export function defaultHost(towards = "0.0.0.0"): string | null {
   const beside = addressInSameSubnet(towards, Object.values(networkInterfaces()).flat());
@@ -160,7 +161,7 @@ export function defaultHost(towards = "0.0.0.0"): string | null {
   return networkInterfaces()[name]?.find((each) => each.family === "IPv4")?.address ?? null;
 }
 
-/** The one of `own` whose subnet contains `address`; null if none does. */
+/** Returns the address in `own` whose subnet contains `address`, or null if there is none. */
 export function addressInSameSubnet(
   address: string,
   own: readonly (Pick<NetworkInterfaceInfo, "address" | "cidr" | "internal"> | undefined)[],
@@ -177,8 +178,9 @@ export function addressInSameSubnet(
 }
 
 /**
- * The interface of the narrowest route to an IPv4 address; 0.0.0.0 has only the default route. `table` is /proc/net/route: a heading, then
- * rows of "interface destination gateway flags … mask …", addresses in hex with their last byte first.
+ * Returns the interface of the most specific route to an IPv4 address; 0.0.0.0 matches only the default route. `table`
+ * is the text of /proc/net/route: a header, then rows of "interface destination gateway flags … mask …", with addresses
+ * in little-endian hex.
  */
 export function interfaceTowards(table: string, address: string): string | null {
   const wanted = Buffer.from(address.split(".").map(Number)).readUInt32LE();
@@ -188,16 +190,18 @@ export function interfaceTowards(table: string, address: string): string | null 
     if (name === undefined || maskText === "") continue;
     const mask = Number.parseInt(maskText, 16);
     const isOnTheWay = (wanted & mask) >>> 0 === Number.parseInt(destination, 16);
-    // The mask of a narrower route has all the bits of a wider one, and more.
+    // A more specific route has a numerically larger mask.
     if (isOnTheWay && (found === null || mask > found.mask)) found = { name, mask };
   }
   return found?.name ?? null;
 }
 
-/** Platforms where several processes may listen on one port (SO_REUSEPORT). On others Node refuses to listen that way. */
+/** The platforms that support SO_REUSEPORT. On other platforms Node rejects the option. */
 const PLATFORMS: ReadonlySet<string> = new Set(["linux", "freebsd", "dragonfly", "sunos", "aix"]);
 
-/** Why processes cannot share a port on `platform` with this version of Node; null if they can. */
+/**
+ * Returns the reason why SO_REUSEPORT is unavailable on `platform` with this Node version, or null if it is available.
+ */
 export function reusePortProblem(platform: string, nodeVersion: string = process.versions.node): string | null {
   if (!PLATFORMS.has(platform)) return `${platform} does not share ports among processes`;
   const [major = 0, minor = 0] = nodeVersion.split(".").map(Number);

@@ -1,17 +1,17 @@
-/** The flags about the server's own log: level, format, outputs and rotation. */
+/** Parses the logging flags: level, format, outputs and rotation. */
 import { fileURLToPath } from "node:url";
 import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
 export interface LogConfig {
   readonly level: "debug" | "info" | "warn" | "error" | "panic" | "fatal";
   readonly format: "json" | "console";
-  /** default, stderr, stdout, systemd/journal or paths of files. */
+  /** Each output is default, stderr, stdout, systemd/journal or a file path. */
   readonly outputs: readonly string[];
-  /** When the one file among the outputs is replaced by a new one; null: never. */
+  /** The rotation settings for the single file output, or null if rotation is disabled. */
   readonly rotation: LogRotation | null;
 }
 
-/** Throws {@link ConfigError}. */
+/** Returns the logging settings. Throws {@link ConfigError} for an invalid flag. */
 export function logOf(values: SettingValues): LogConfig {
   const logger = values.text("logger");
   if (logger === "capnslog") throw new ConfigError("--logger=capnslog is removed in v3.5");
@@ -37,7 +37,7 @@ export function logOf(values: SettingValues): LogConfig {
   return { level: levelOf(values.text("log-level")), format, outputs, rotation };
 }
 
-/** The outputs without repetitions. A file may also be given as a file: URL. */
+/** Returns the outputs without duplicates, with file: URLs converted to paths. */
 function outputsOf(texts: readonly string[]): string[] {
   if (texts.length === 0) return ["default"];
   return [
@@ -45,7 +45,7 @@ function outputsOf(texts: readonly string[]): string[] {
   ];
 }
 
-/** Takes levels in any case, and by the other names that Go's zap library has for them. */
+/** Parses a log level. It is case-insensitive and accepts the aliases of Go's zap library. */
 function levelOf(text: string): LogConfig["level"] {
   const level = text.toLowerCase();
   switch (level) {
@@ -68,15 +68,15 @@ function levelOf(text: string): LogConfig["level"] {
 }
 
 export interface LogRotation {
-  /** A log file that would grow beyond this is renamed, and a new one begins. */
+  /** The log file is rotated before it would exceed this size. */
   readonly maxBytes: number;
-  /** Renamed files older than this are deleted; 0: none are. */
+  /** Rotated files older than this are deleted. 0 means no age limit. */
   readonly maxAgeDays: number;
-  /** How many renamed files are kept; 0: all. */
+  /** The number of rotated files to keep. 0 keeps all. */
   readonly maxBackups: number;
-  /** The names of renamed files have local time instead of UTC. */
+  /** If true, the names of rotated files use local time instead of UTC. */
   readonly isLocalTime: boolean;
-  /** Renamed files are compressed with gzip. */
+  /** If true, rotated files are compressed with gzip. */
   readonly isCompressed: boolean;
 }
 
@@ -96,7 +96,7 @@ export function logRotationOf(outputs: readonly string[], json: string): LogRota
   }
   const values = valuesOf(json);
   const megabytes = values.number("maxsize");
-  // With such a size etcd starts, and loses every line.
+  // With a negative size etcd starts but loses every log line.
   if (megabytes < 0) throw invalid("maxsize must not be negative");
   return {
     maxBytes: (megabytes || MEGABYTES_DEFAULT) * MEGABYTE,
@@ -107,7 +107,7 @@ export function logRotationOf(outputs: readonly string[], json: string): LogRota
   };
 }
 
-/** A key that is missing or null has its type's zero, as in Go. */
+/** Returns typed accessors for the JSON object. As in Go, a missing or null key has its type's zero value. */
 function valuesOf(json: string): { number(name: string): number; truth(name: string): boolean } {
   const parsed = parse(json);
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) throw invalid("it must be an object");

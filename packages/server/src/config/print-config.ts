@@ -1,5 +1,5 @@
 /**
- * Prints what a start would use (--print-config) as a configuration file, with the origin of each value:
+ * Prints the effective configuration (--print-config) as a configuration file, with the source of each value:
  *
  *     name: m1                       # flag
  *     client-transport-security:
@@ -7,8 +7,8 @@
  *
  *     # heartbeat-interval: 100
  *
- * Settings that were given come first, and can be used as a --config-file. Comments hold the defaults, the settings that such a
- * file cannot have, and those with a secret, which is hidden.
+ * Explicit settings come first and can be used as a --config-file. Defaults, settings that a file cannot express, and
+ * settings with a redacted secret are printed as comments.
  */
 
 import { formatDuration, parseDurationMs } from "@quorate/platform";
@@ -18,10 +18,12 @@ import type { FoundSettings } from "./read-config.ts";
 import { redactedValue } from "./secret-redaction.ts";
 import { integerIn, isTrue, SettingValues } from "./settings.ts";
 
-/** Flags that make the process do something else than serve, or name the file with the settings. */
+/** Flags that are not printed, because they select another action than serving or name the configuration file. */
 const NOT_SETTINGS: ReadonlySet<string> = new Set(["config-file", "version", "print-config"]);
 
-/** The value in force for flags whose text may stand for another one: an empty text, 0, or an address found on this machine. */
+/**
+ * Computes the effective value of flags where an empty string or 0 selects a default, or where the address is detected.
+ */
 const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
   "data-dir": (config) => config.dataDirectory,
   "wal-dir": (config) => config.walDirectory,
@@ -40,10 +42,13 @@ const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
   "raft-write-timeout": (config) => `${config.raftWriteTimeoutMs}ms`,
 };
 
-/** Flags with a list for which etcd's configuration files have a text. */
+/** List flags that etcd's configuration file expresses as a single string. */
 const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
 
-/** No value of the flag says this, so its default would mislead. */
+/**
+ * Printed for the default retention of --address, which no flag value expresses. The flag's own default would be
+ * misleading.
+ */
 const KEEPS_A_DAY =
   "# Note: a day of history is kept, less if space is short, unless auto-compaction-retention is set.";
 
@@ -65,7 +70,7 @@ export function printedConfig(config: Config, found: FoundSettings): string {
   ].join("\n");
 }
 
-/** The settings that were given, grouped by section. */
+/** Returns the lines for the explicit settings, grouped by section. */
 function setLines(set: readonly Flag[], text: (flag: Flag) => string, found: FoundSettings): string[] {
   const lines: string[] = [];
   const open: string[] = [];
@@ -103,12 +108,12 @@ function originOf({ name }: Flag, { file, fromVariables }: FoundSettings): strin
   return fromVariables.has(name) ? environmentName(name) : "flag";
 }
 
-/** A value as people read it, on one line: durations as on the command line. */
+/** Formats a value for a comment, on one line, with durations in command-line syntax. */
 function readableText(flag: Flag, text: string): string {
   return flag.kind === "duration" ? formatDuration(parseDurationMs(text)!) : fileText(flag, text);
 }
 
-/** A value as YAML that etcd reads as well: durations are nanoseconds. */
+/** Formats a value as YAML that etcd can also read, with durations in nanoseconds. */
 function fileText(flag: Flag, text: string): string {
   switch (flag.kind) {
     case "boolean":

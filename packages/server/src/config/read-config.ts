@@ -1,4 +1,7 @@
-/** Finds the settings of a start: in a configuration file alone, or on the command line and in ETCD_* variables. */
+/**
+ * Reads the server's settings, either from a configuration file or from the command line and ETCD_* environment
+ * variables.
+ */
 import type { Log, LogFields } from "@quorate/platform";
 import { HIDDEN } from "@quorate/platform";
 import { type Config, configOf } from "./config.ts";
@@ -9,21 +12,25 @@ import { redactedVariable } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
 import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
 
-/** The settings that were given, and where. Everything else has its default. */
+/** The explicit settings and their sources. All other settings have their defaults. */
 export interface FoundSettings {
   readonly settings: Settings;
-  /** Path of the configuration file, which then gives all settings; null: there is none. */
+  /** The path of the configuration file, or null if there is none. A file is the only source of settings. */
   readonly file: string | null;
-  /** Names of the flags that were given as ETCD_* variables; the others were given on the command line. */
+  /** The names of the flags that were set by ETCD_* variables. The others were set on the command line. */
   readonly fromVariables: ReadonlySet<string>;
 }
 
-/** A log that can also say why the process ends. */
+/** A logger that also has the fatal level. */
 interface StartLog extends Log {
   fatal(message: string, fields?: LogFields): void;
 }
 
-/** `given`: the command line's. Resolves with null if the start is refused, after logging why. Throws {@link ConfigError}. */
+/**
+ * Combines the command-line settings `given` with the environment, or reads the configuration file. If a flag conflicts
+ * with its environment variable, it logs the conflict and resolves with null. Throws {@link ConfigError} for an invalid
+ * value.
+ */
 export async function findSettings(given: Settings, log: StartLog): Promise<FoundSettings | null> {
   const file = given.get("config-file") || process.env[environmentName("config-file")];
   if (file !== undefined && file !== "") {
@@ -55,7 +62,7 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
     });
   }
   for (const name of environment.unrecognized) {
-    // It may be a password for another program, or a secret flag that is misspelt.
+    // Hide the value: it may be another program's password, or a secret under a misspelled name.
     log.warn("unrecognized environment variable", { "environment-variable": `${name}=${HIDDEN}` });
   }
   return {
@@ -65,7 +72,10 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
   };
 }
 
-/** Throws {@link ConfigError}. */
+/**
+ * Builds the configuration and checks the directory paths for unexpanded variables. Throws {@link ConfigError} if it is
+ * invalid.
+ */
 export function configFrom({ settings, file }: FoundSettings): Config {
   const config = configOf(settings, file !== null, defaultHost);
   const notices = [...config.notices];
@@ -80,9 +90,9 @@ export function configFrom({ settings, file }: FoundSettings): Config {
 }
 
 /**
- * Turns argv into settings. The syntax is that of Go's flag package, which etcd's users and scripts rely on: `-x` or `--x`,
- * `=value` or the next argument, booleans only `=value`; of a repeated flag the last one counts. Rules between flags are checked
- * in config.ts.
+ * Parses argv into settings, with the syntax of Go's flag package, which etcd's users and scripts rely on: `-x` or
+ * `--x`; the value after `=` or in the next argument, for booleans only after `=`; the last of a repeated flag wins.
+ * config.ts checks the rules between flags.
  *
  * Throws {@link UsageError}, {@link HelpRequested}, or {@link ConfigError} for a stray argument.
  */
@@ -123,19 +133,22 @@ export function parseArguments(args: readonly string[]): Settings {
 
 interface EnvironmentSettings {
   readonly settings: Settings;
-  /** Variables that were used, for the log. */
+  /** The environment variables that were used, to be logged. */
   readonly recognized: readonly string[];
-  /** Variables whose value may not be what was meant, and why, for the log. */
+  /** The environment variables whose values look unintended, with the reasons, to be logged. */
   readonly suspicious: readonly SuspiciousVariable[];
-  /** ETCD_* variables that belong to no flag, for the log. */
+  /** The ETCD_* variables that match no flag, to be logged. */
   readonly unrecognized: readonly string[];
-  /** A variable whose flag is also on the command line. The start is refused, as by etcd: one of the two would silently lose. */
+  /**
+   * A variable whose flag is also on the command line. As in etcd, startup fails, because one of the two values would
+   * be silently ignored.
+   */
   readonly shadowed: string | null;
 }
 
 interface SuspiciousVariable {
   readonly name: string;
-  /** "with the quotes around it" */
+  /** The end of the warning's sentence, such as "with the quotes around it". */
   readonly why: string;
 }
 
@@ -146,18 +159,19 @@ const ENVIRONMENT_ONLY: ReadonlySet<string> = new Set([
   "ETCD_VERSION",
 ]);
 
-/** Flags that make the process do something else than serve. Their variables are ignored. */
+/** Flags that select another action than serving. Their environment variables are ignored. */
 export const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(["version", "print-config"]);
 
 /**
- * Turns ETCD_* variables into settings. What stands behind "=" in a file does not always arrive as it was meant:
+ * Parses ETCD_* variables into settings. Tools differ in how they read a value from an environment file:
  *
  *   ETCD_X="7"  # why     systemd: 7  # why        docker --env-file, kubectl --from-env-file: "7"  # why        Compose: 7
  *
- * So a value that its flag refuses only because of blanks or quotes around it is taken without them. Any text is a name or a path,
- * though, and a member may have run under it for long: that is taken as it stands, and a warning says so.
+ * If a value is invalid only because of surrounding whitespace or quotes, they are removed. Names and paths are used
+ * verbatim, with a warning, because any string is valid for them and a member may have long been running with that
+ * value.
  *
- * Throws {@link ConfigError} for a value of the wrong kind. An empty variable counts as unset.
+ * An empty variable counts as unset. Throws {@link ConfigError} for a value of the wrong type.
  */
 export function parseEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
@@ -172,7 +186,7 @@ export function parseEnvironment(
     const variable = environmentName(flag.name);
     if (flag.name === "address" && isUnrelatedAddressVariable(environment, given)) continue;
     known.add(variable);
-    // A file of variables with the line ends of Windows leaves them on every value.
+    // An environment file with Windows line endings leaves a carriage return on every value.
     const value = environment[variable]?.replace(/\r$/, "");
     if (value === undefined || value === "" || COMMAND_LINE_ONLY.has(flag.name)) continue;
     if (given.has(flag.name)) {
@@ -192,7 +206,10 @@ export function parseEnvironment(
   return { settings, recognized, suspicious, unrecognized, shadowed };
 }
 
-/** Texts of which config.ts refuses all but certain words, numbers, durations or URLs, or drops the quotes itself. */
+/**
+ * String flags whose value never includes quotes: config.ts accepts only certain words, numbers, durations or URLs for
+ * them, or strips the quotes itself.
+ */
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "auto-compaction-mode",
   "auto-compaction-retention",
@@ -206,7 +223,10 @@ const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "tls-min-version",
 ]);
 
-/** The value, without blanks and quotes around it if it is valid only so. Throws {@link ConfigError}. */
+/**
+ * Returns the value, without surrounding whitespace and quotes if that is needed to make it valid. Throws
+ * {@link ConfigError} if it is invalid.
+ */
 function intendedValue(value: string, flag: Flag, variable: string): string {
   const problem = valueProblem(flag, value);
   if (problem === null && !NEVER_QUOTED.has(flag.name)) return value;
@@ -222,19 +242,22 @@ function withoutQuotes(text: string): string {
   return /^(["']).*\1$/s.test(text) ? text.slice(1, -1) : text;
 }
 
-/** What in a valid value may not have been meant as a part of it; null if nothing looks so. */
+/** Describes the part of a valid value that looks unintended, or returns null if there is none. */
 function suspicionAbout(value: string, { kind }: Flag): string | null {
   if (COMMENT.test(value)) return "with what looks like a comment, which needs a line of its own";
   if (withoutQuotes(value.trim()) !== value.trim()) return "with the quotes around it";
-  // Blanks between the parts of a list do not count.
+  // Lists are trimmed anyway, so whitespace matters only in strings.
   return kind === "string" && value !== value.trim() ? "with the blanks around it" : null;
 }
 
-/** etcd's own flags for a member's addresses. */
+/** Matches etcd's flags for a member's addresses. */
 const OWN_ADDRESSES =
   /^((listen|advertise|initial-advertise)-(client|peer)-urls|initial-cluster|discovery-(srv|endpoints))$/;
 
-/** Scripts and applications around etcd have long had a variable ETCD_ADDRESS of their own, which must not change their members. */
+/**
+ * True if ETCD_ADDRESS should be ignored. Many scripts and applications around etcd define that variable for their own
+ * use, and it must not reconfigure their members.
+ */
 function isUnrelatedAddressVariable(
   environment: Readonly<Record<string, string | undefined>>,
   given: Settings,

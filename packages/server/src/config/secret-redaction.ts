@@ -1,27 +1,27 @@
-/** Hides passwords and discovery tokens where the configuration is shown: in the log and by --print-config. */
+/** Redacts passwords and tokens wherever the configuration is shown: in the log output and by --print-config. */
 import { HIDDEN, withoutUrlPasswords } from "@quorate/platform";
 import { environmentName } from "./flags.ts";
 
-/** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */
+/** Flags whose whole value is secret. Anyone who knows a discovery token or a join token can join the cluster. */
 const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join", "join-secret"]);
 
-/** A flag's value with its secret part hidden. */
+/** Returns a flag's value with its secret part redacted. */
 export function redactedValue(name: string, text: string): string {
   if (text === "") return text;
-  // Names are no secret. An invitation is longer than a label of one, also if its beginning is missing.
+  // Host names are not secret. A join token is longer than a DNS label, even if its prefix is missing.
   if (name === "join" && !/q1-|[\w-]{64}/.test(text)) return text;
   if (SECRETS.has(name)) return HIDDEN;
-  // user:password
+  // --discovery-user may have the form user:password.
   return name === "discovery-user" ? text.replace(/:.*$/s, `:${HIDDEN}`) : withoutUrlPasswords(text);
 }
 
-/** The value of an ETCD_* variable with its secret part hidden. */
+/** Returns the value of an ETCD_* variable with its secret part redacted. */
 export function redactedVariable(variable: string, text: string): string {
   const name = [...SECRETS, "discovery-user"].find((each) => environmentName(each) === variable);
   return redactedValue(name ?? "", text);
 }
 
-/** The arguments of a command line with their secret parts hidden. */
+/** Returns the command-line arguments with their secret parts redacted. */
 export function redactedArguments(args: readonly string[]): string[] {
   return args.map((argument, i) => {
     const [, flag, value] = /^(--?[^=]+=)(.*)$/s.exec(argument) ?? [];

@@ -1,31 +1,31 @@
 /**
- * The common form of all settings, whether from the command line, the environment or a file: which texts are valid, what they mean, and
- * the errors that refuse them. The rules are those of Go's flag package.
+ * The common representation of settings from the command line, the environment or a file, with their validation,
+ * parsing and errors. The rules are those of Go's flag package.
  */
 import { parseUrls, type ServiceUrl, urlListProblem } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { type Flag, SETTING_BY_NAME } from "./flags.ts";
 
-/** Texts by the name of their flag. Each text is a valid value of its flag's kind. */
+/** Maps flag names to values in command-line syntax. Each value is valid for its flag's type. */
 export type Settings = Map<string, string>;
 
-/** Bad syntax: usage is printed and the process exits with 2. */
+/** A command-line syntax error. The process prints its usage and exits with code 2. */
 export class UsageError extends Error {
   readonly kind = "Usage";
 }
 
-/** `--help` was asked for. */
+/** Thrown when the command line contains `--help`. */
 export class HelpRequested extends Error {
   readonly kind = "Help";
 }
 
-/** Well-formed but not acceptable: logged, and the process exits with 1. */
+/** A well-formed but invalid configuration. The process logs the error and exits with code 1. */
 export class ConfigError extends Error {
   readonly kind = "Config";
 }
 
-/** Reads settings as numbers, durations, lists and so on. A setting that was not given has its flag's default. */
+/** Typed accessors for settings. An unset setting has its flag's default. */
 export class SettingValues {
   readonly #settings: Settings;
 
@@ -41,12 +41,12 @@ export class SettingValues {
     return this.#settings.get(name) ?? SETTING_BY_NAME.get(name)!.default;
   }
 
-  /** null: the text is empty. */
+  /** Returns the value, or null if it is empty. */
   textOrNull(name: string): string | null {
     return this.text(name) || null;
   }
 
-  /** The parts between commas, without blanks around them. */
+  /** Returns the comma-separated elements, trimmed. */
   list(name: string): string[] {
     const text = this.text(name);
     return text === "" ? [] : text.split(",").map((each) => each.trim());
@@ -60,22 +60,22 @@ export class SettingValues {
     return Number(integerIn(this.text(name)));
   }
 
-  /** A number that is not above 0 means `otherwise`. */
+  /** Returns the number, or `otherwise` if it is not positive. */
   positive(name: string, otherwise: number): number {
     return orDefault(this.number(name), otherwise);
   }
 
-  /** In milliseconds. */
+  /** Returns the duration in milliseconds. */
   duration(name: string): number {
     return parseDurationMs(this.text(name))!;
   }
 
-  /** In milliseconds; a duration that is not above 0 means `otherwise`. */
+  /** Returns the duration in milliseconds, or `otherwise` if it is not positive. */
   positiveDuration(name: string, otherwise: number): number {
     return orDefault(this.duration(name), otherwise);
   }
 
-  /** Throws {@link ConfigError}. */
+  /** Returns the parsed URLs. Throws {@link ConfigError} if one is invalid. */
   urls(name: string): ServiceUrl[] {
     return asConfigError(() => parseUrls(this.text(name)));
   }
@@ -85,7 +85,7 @@ function orDefault(value: number, otherwise: number): number {
   return value > 0 ? value : otherwise;
 }
 
-/** Runs `parse`, and throws its error as a {@link ConfigError}. */
+/** Runs `parse` and rethrows any error as a {@link ConfigError}. */
 export function asConfigError<T>(parse: () => T): T {
   try {
     return parse();
@@ -94,19 +94,17 @@ export function asConfigError<T>(parse: () => T): T {
   }
 }
 
-/** Flags that take only these words on the command line. Values from a file are checked later, in config.ts. */
+/** The allowed values of enumerated flags on the command line. config.ts checks values from a file later. */
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
   "initial-cluster-state": ["new", "existing"],
   "discovery-fallback": ["exit", "proxy"],
 };
 
-/** The words that --v2-deprecation takes, one or several of them. */
+/** The allowed values of --v2-deprecation, which accepts one or several. */
 const V2_STAGES = ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"];
 
 /**
- * Checks by the rules of Go's flag package whether a text is a valid value of a flag.
- *
- * Why etcd would refuse `text` for this flag, in Go's words; null if it would not.
+ * Validates a flag value by the rules of Go's flag package. Returns Go's error message, or null if the value is valid.
  */
 export function valueProblem(flag: Flag, text: string): string | null {
   switch (flag.kind) {
@@ -166,9 +164,8 @@ const DIGITS = {
 } as const;
 
 /**
- * Reads integers as Go's flag package does: 1000, 1_000, 0x3e8, 0o1750, 0b1111101000, and 01750, which is octal.
- *
- * null: the text is not an integer.
+ * Parses an integer as Go's flag package does: 1000, 1_000, 0x3e8, 0o1750, 0b1111101000, or 01750 (octal). Returns null
+ * if the text is not an integer.
  */
 export function integerIn(text: string): bigint | null {
   const body = text.replace(/^[+-]/, "");

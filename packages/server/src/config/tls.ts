@@ -1,41 +1,44 @@
 /**
- * Turns the TLS flags of one port into one value: which certificate we show to those who connect and what we ask of theirs, and
- * the same for connections that we dial. The client port and the peer port follow the same rules, under different flags.
- * No file is read here; tls/credentials.ts does that.
+ * Converts the TLS flags of one port into a {@link TlsConfig}: the certificate to present and the checks on the remote
+ * certificate, for both inbound and outbound connections. The client port and the peer port have the same rules under
+ * different flags. No file is read here; tls/credentials.ts does that.
  */
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { isTrue } from "./settings.ts";
 
 export interface TlsConfig {
-  /** The certificate shown to those who connect; null: nobody can connect by TLS. */
+  /** The server certificate and key, or null if the port does not accept TLS. */
   readonly keyPair: KeyPairFiles | null;
-  /** The certificate shown when we dial; null: none. */
+  /** The client certificate and key for outbound connections, or null if there is none. */
   readonly dialKeyPair: KeyPairFiles | null;
-  /** Set if we make the key pair ourselves (--auto-tls) where its files are missing. Members that we dial are not verified then. */
+  /**
+   * Set if the member generates a self-signed key pair (--auto-tls) when its files are missing. Outbound connections
+   * then do not verify the peer.
+   */
   readonly selfSigned: SelfSigned | null;
-  /** Both --auto-tls and a certificate were given; the certificate is used. */
+  /** True if both --auto-tls and a certificate were given. The certificate is used. */
   readonly isAutoIgnored: boolean;
-  /** The authority of the other side's certificates; null: those that the system trusts. */
+  /** The CA file for verifying remote certificates, or null to use the system's trust store. */
   readonly trustedCaFile: string | null;
-  /** Those who connect must show a valid certificate. */
+  /** If true, inbound connections must present a valid client certificate (mTLS). */
   readonly requireClientCertificate: boolean;
-  /** The common name of that certificate is the name of the user. */
+  /** If true, the client certificate's common name is the user name. */
   readonly usesCommonNames: boolean;
-  /** A certificate revocation list, DER or PEM: certificates with a serial number on it are refused. */
+  /** A certificate revocation list, in DER or PEM. Certificates whose serial number is on it are rejected. */
   readonly crlFile: string | null;
-  /** If not empty, the other side's certificate has one of these common names, whichever side dials. */
+  /** If not empty, the remote certificate must have one of these common names, on inbound and outbound connections. */
   readonly allowedCommonNames: readonly string[];
-  /** A common name that is let in besides these, but only of those who connect. Default: none. */
+  /** An additional common name that is allowed only on inbound connections. Default: none. */
   readonly callersCommonName?: string;
-  /** If not empty, the other side's certificate is valid for one of these hosts or addresses. */
+  /** If not empty, the remote certificate must be valid for one of these host names or addresses. */
   readonly allowedHostnames: readonly string[];
-  /** If the certificate of those who connect names addresses, they must come from one of them. */
+  /** If true and a client certificate lists addresses, the connection must come from one of them. */
   readonly checksRemoteAddress: boolean;
-  /** The name that the certificate of a dialled member must be valid for; null: the host that was dialled. */
+  /** The name for which a dialed member's certificate must be valid, or null to use the dialed host. */
   readonly serverName: string | null;
   readonly minVersion: TlsVersion;
   readonly maxVersion: TlsVersion;
-  /** In OpenSSL's syntax. */
+  /** The cipher list, in OpenSSL's syntax. */
   readonly ciphers: string;
 }
 
@@ -47,15 +50,15 @@ export interface KeyPairFiles {
 }
 
 interface SelfSigned {
-  /** The hosts listened on, for which the certificate is valid. */
+  /** The hosts of the listen URLs, for which the certificate is valid. */
   readonly hosts: readonly string[];
-  /** Years have 365 days. */
+  /** The certificate's lifetime, in years of 365 days. */
   readonly validityYears: number;
 }
 
 export type TlsPort = "client" | "peer";
 
-/** The flags of each port. Only a configuration file can set `allowedCommonName` for clients. */
+/** The TLS flag names of each port. Only a configuration file can set `allowedCommonName` for clients. */
 const NAMES = {
   client: {
     certFile: "cert-file",
@@ -83,7 +86,10 @@ const NAMES = {
   },
 } as const;
 
-/** `text`: the value of a flag by its name. `listenUrls`: those of the port. Throws Error, with etcd's text where etcd has one. */
+/**
+ * Returns the TLS configuration of a port. `text` returns a flag's value by name, and `listenUrls` are the port's URLs.
+ * Throws an Error for invalid flags, with etcd's message where etcd has one.
+ */
 export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls: readonly ServiceUrl[]): TlsConfig {
   const names = NAMES[port];
   const shown = keyPairOf(text(names.certFile), text(names.keyFile));
@@ -114,13 +120,14 @@ export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls:
     allowedCommonNames,
     allowedHostnames,
     checksRemoteAddress: port === "peer" && !isTrue(text("peer-skip-client-san-verification")),
-    // Members found through a domain's records must belong to that domain, unless the cluster has an authority of its own.
+    // Members discovered by SRV records must have a certificate for that domain, unless a trusted CA file is
+    // configured.
     serverName: port === "peer" && trustedCaFile === null ? orNull(text("discovery-srv")) : null,
     ...versionsOf(text),
   };
 }
 
-/** Why we cannot listen on a peer URL, in etcd's words; null if we can. */
+/** Returns etcd's error message if a peer URL needs TLS but no certificate is configured, otherwise null. */
 export function peerListenProblem(url: ServiceUrl, tls: TlsConfig): string | null {
   if (!isTls(url) || tls.keyPair !== null) return null;
   const address = url.path === "" ? `${url.host}:${url.port}` : url.path;
@@ -144,7 +151,7 @@ function dialKeyPairOf(certFile: string, keyFile: string): KeyPairFiles | null {
   return certFile === "" ? null : { certFile, keyFile };
 }
 
-/** Refuses flags that etcd ignores when it makes the certificate itself, which silently lets everybody in. */
+/** Rejects the verification flags that etcd silently ignores with auto-TLS, which would admit every client. */
 function rejectWithAutoTls(port: TlsPort, text: (name: string) => string): void {
   const { auto, certFile, trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname } = NAMES[port];
   const isGiven = (name: string): boolean => (name === certAuth ? isTrue(text(name)) : text(name) !== "");
@@ -168,7 +175,7 @@ function selfSignedOf(text: (name: string) => string, listenUrls: readonly Servi
   return { hosts: [...new Set(listenUrls.map((url) => url.host).filter((host) => host !== ""))], validityYears };
 }
 
-/** Versions and cipher suites, which both ports share. */
+/** Returns the TLS versions and cipher suites, which both ports share. */
 function versionsOf(text: (name: string) => string): Pick<TlsConfig, "minVersion" | "maxVersion" | "ciphers"> {
   const version = (value: string, otherwise: TlsVersion): TlsVersion => {
     if (value === "") return otherwise;
@@ -210,12 +217,12 @@ const PERMITTED: ReadonlyMap<string, string> = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"],
   ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"],
   ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-RSA-CHACHA20-POLY1305"],
-  // Names of the same two suites from before they were standardised.
+  // Pre-standard names of the same two suites.
   ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "ECDHE-ECDSA-CHACHA20-POLY1305"],
   ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"],
 ]);
 
-/** Suites that etcd takes and HTTP/2 forbids. */
+/** Cipher suites that etcd accepts but HTTP/2 forbids. */
 const FORBIDDEN: ReadonlySet<string> = new Set([
   "TLS_RSA_WITH_RC4_128_SHA",
   "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
@@ -235,19 +242,21 @@ const FORBIDDEN: ReadonlySet<string> = new Set([
   "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
 ]);
 
-/** Those of `names` that are left out because HTTP/2 forbids them. */
+/** Returns the suites in `names` that are omitted because HTTP/2 forbids them. */
 export function forbiddenSuites(names: readonly string[]): string[] {
   return names.filter((name) => FORBIDDEN.has(name));
 }
 
 /**
- * Translates --cipher-suites from IANA's names, as Go spells them, to OpenSSL's.
+ * Translates --cipher-suites from Go's spelling of the IANA names to an OpenSSL cipher list. An empty list selects all
+ * permitted suites.
  *
- * We only offer suites that HTTP/2 permits (RFC 9113, section 9.2.2: ephemeral keys and AEAD), because a client may end an
- * HTTP/2 connection that settles on another one. Other suites that etcd knows are left out, and refused by name if the list has
- * nothing else. As in Go, the list is about TLS 1.2: the three suites of TLS 1.3 are always offered.
+ * Only suites that HTTP/2 permits are offered (RFC 9113, section 9.2.2: ephemeral keys and AEAD), because a client may
+ * close an HTTP/2 connection that negotiates another one. Other suites that etcd knows are omitted, and rejected by
+ * name if the list has nothing else. As in Go, the list applies to TLS 1.2: the three TLS 1.3 suites are always
+ * offered.
  *
- * OpenSSL's list for `names`; an empty list means all permitted suites. Throws Error, with etcd's text for an unknown name.
+ * @throws Error, with etcd's message for an unknown name.
  */
 function opensslCiphers(names: readonly string[]): string {
   const chosen = new Set<string>();

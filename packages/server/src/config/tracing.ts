@@ -1,14 +1,17 @@
-/** The flags about distributed tracing: where traces go, and how many requests are traced. */
+/** Parses the distributed tracing flags: the collector's address and the sampling rate. */
 import type { SettingValues } from "./settings.ts";
 import { ConfigError } from "./settings.ts";
 
 export interface TracingConfig {
-  /** The address of the collector, which takes OTLP over gRPC without TLS. */
+  /** The address of the collector, which accepts OTLP over gRPC without TLS. */
   readonly collector: { readonly host: string; readonly port: number } | { readonly path: string };
   readonly serviceName: string;
-  /** Empty: traces do not name this member. */
+  /** Identifies this member in traces. Omitted if empty. */
   readonly instanceId: string;
-  /** How many of a million requests start a trace. Requests that belong to a trace follow that trace's own decision. */
+  /**
+   * The number of requests per million that start a trace. A request that is already part of a trace follows that
+   * trace's sampling decision.
+   */
   readonly samplesPerMillion: number;
 }
 
@@ -16,7 +19,7 @@ const MILLION = 1_000_000;
 /** gRPC's default for an address without a port. */
 const PORT_DEFAULT = 443;
 
-/** null: off. Throws {@link ConfigError}. */
+/** Returns the tracing settings, or null if tracing is disabled. Throws {@link ConfigError} for an invalid flag. */
 export function tracingOf(values: SettingValues): TracingConfig | null {
   if (!values.boolean("enable-distributed-tracing")) return null;
   const samplesPerMillion = values.number("distributed-tracing-sampling-rate");
@@ -30,7 +33,7 @@ export function tracingOf(values: SettingValues): TracingConfig | null {
   };
 }
 
-/** Takes HOST, HOST:PORT or unix:PATH, as gRPC's targets are written; http:// in front changes nothing. */
+/** Parses a gRPC target: HOST, HOST:PORT or unix:PATH. An http:// prefix is ignored. */
 function collectorOf(text: string): TracingConfig["collector"] {
   const path = /^unix:(?:\/\/(?=\/))?(.+)$/.exec(text)?.[1];
   if (path !== undefined) return { path };
@@ -43,7 +46,7 @@ function collectorOf(text: string): TracingConfig["collector"] {
   return { host: (parts[1] ?? parts[2])!, port };
 }
 
-/** etcd's words, its slip included. */
+/** The message is etcd's, including its typo. */
 function invalid(problem: string): ConfigError {
   return new ConfigError(`distributed tracing configurition is not valid: (${problem})`);
 }

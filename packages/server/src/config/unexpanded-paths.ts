@@ -1,22 +1,26 @@
-/** Recognises paths that were written for a shell or a template, and have arrived as they were written. */
+/** Detects paths that still contain shell or template placeholders because nothing expanded them. */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 
-/** `$NAME` and `${NAME}`. The name is in the first or the second group. */
+/** Matches `$NAME` and `${NAME}`. The name is in the first or the second group. */
 export const VARIABLE: RegExp = /\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})/g;
 
-/** `${...}`, `$(NAME)` of Kubernetes and make, `%NAME%` of Windows, specifiers of systemd, backquotes, and `{{ }}` of templates. */
+/**
+ * Matches `${...}`, `$(NAME)` (Kubernetes, make), `%NAME%` (Windows), systemd specifiers, backquotes, and `{{ }}`
+ * (templates).
+ */
 const PLACEHOLDER = /\$[A-Za-z_{(]|%[A-Za-z_]\w*%|(?:^|\/)%[A-Za-z](?![A-Za-z\d])|`|\{\{/;
 
-/** What in `path` nothing has expanded, as a noun for a message; null if there is no such thing. */
+/** Describes the unexpanded placeholder in `path` for an error message, or returns null if there is none. */
 export function unexpandedIn(path: string): string | null {
   if (path.startsWith("~")) return 'a "~" that no shell has expanded';
   return PLACEHOLDER.test(path) ? "a variable or a command that nothing has expanded" : null;
 }
 
 /**
- * Why a new data or WAL directory should not get this path; null if it may. Such a path is never expanded, and an existing directory
- * is always accepted, also as a parent: a member may have its data under the literal name, and must not start empty at the expanded one.
+ * Returns the reason why a new data or WAL directory must not be created at this path, or null if it may be. These
+ * paths are never expanded, and an existing directory is always accepted, also as a parent: a member may have its data
+ * under the literal name, and must not start empty at the expanded one.
  */
 export function newDirectoryProblem(flag: string, path: string): string | null {
   if (unexpandedIn(path) === null) return null;
@@ -27,7 +31,7 @@ export function newDirectoryProblem(flag: string, path: string): string | null {
   return `--${flag} ${JSON.stringify(path)} has ${unexpanded}: write the path out, or create the directory first if that is its name`;
 }
 
-/** A warning about an existing directory with such a name; null if the path has none. */
+/** Returns a warning if the path of an existing directory contains an unexpanded placeholder, otherwise null. */
 export function literalDirectoryNotice(flag: string, path: string): string | null {
   const unexpanded = unexpandedIn(path);
   if (unexpanded === null) return null;

@@ -1,6 +1,6 @@
 /**
- * Parses a YAML or JSON text into a tree of values with their line numbers. Words stay text here, because `on` may be a name as
- * well as a boolean; config-file.ts knows which of them a flag wants. Of merged and repeated keys the last one counts, as in Go.
+ * Parses YAML or JSON into a tree of values with line numbers. Scalars remain strings, because `on` can be a name or a
+ * boolean, and only config-file.ts knows the flag's type. As in Go, the last of merged or repeated keys wins.
  *
  * This file is loaded only if there is a configuration file: the YAML library takes a seventh of an idle member's memory.
  */
@@ -22,7 +22,7 @@ export type FileValue = FileScalar | FileList | FileMap;
 export interface FileScalar {
   readonly kind: "scalar";
   readonly text: string;
-  /** The text has no quotes, so it may mean a number, a boolean or null. */
+  /** True if the scalar is unquoted, so it may be a number, a boolean or null. */
   readonly isPlain: boolean;
   readonly line: number;
 }
@@ -46,18 +46,20 @@ interface FileEntry {
 }
 
 export interface FileDocument {
-  /** null: the document has only comments. */
+  /** The top-level value, or null if the document has only comments. */
   readonly root: FileValue | null;
   readonly warnings: readonly FileWarning[];
 }
 
-/** A likely mistake: the text is read in another way than its author may have meant. */
+/** A warning about a likely mistake: the file may be interpreted differently than its author intended. */
 export interface FileWarning {
   readonly line: number;
   readonly text: string;
 }
 
-/** Reads only the first document of several, as etcd does. Throws {@link ConfigError}, which names the line. */
+/**
+ * Parses the first YAML document only, as etcd does. Throws {@link ConfigError} with the line number for invalid YAML.
+ */
 export function parseYaml(given: string): FileDocument {
   const { documents, text, lineAt } = parseText(given);
   const [first, second] = documents;
@@ -78,7 +80,10 @@ class DocumentReader {
   readonly #document: Document;
   readonly #text: string;
   readonly #lineAt: (offset: number) => number;
-  /** Values of nodes that were read, so that aliases do not repeat the work; null while a node is being read. */
+  /**
+   * Caches the value of each converted node, so that aliases do not repeat the work. Null marks a node whose conversion
+   * is in progress.
+   */
   readonly #read = new Map<Node, FileValue | null>();
 
   constructor(document: Document, text: string, lineAt: (offset: number) => number) {
@@ -134,7 +139,7 @@ class DocumentReader {
     return entries;
   }
 
-  /** The entries that `<<` merges in. If several maps have a key, the first of them counts. */
+  /** Returns the entries that the merge key `<<` adds. If several maps have the same key, the first map wins. */
   #merged(value: FileValue): ReadonlyMap<string, FileEntry> {
     if (value.kind === "map") return value.entries;
     if (value.kind !== "list" || value.items.some((each) => each.kind !== "map")) {
@@ -153,26 +158,26 @@ function nothingAt(line: number): FileScalar {
 }
 
 interface ParsedText {
-  /** Empty if the text has only comments. All scalars are text. */
+  /** The parsed documents, with all scalars as strings. Empty if the text has only comments. */
   readonly documents: readonly Document.Parsed[];
-  /** The text that the documents' offsets refer to. Its line numbers are those of the given text. */
+  /** The text that the documents' offsets refer to. It has the same line numbers as the original text. */
   readonly text: string;
   lineAt(offset: number): number;
 }
 
-/** How many lines within brackets may be indented too little; a file with more of them is refused. */
+/** The maximum number of under-indented lines inside brackets. A file with more is rejected. */
 const MOVED_LINES_MAX = 200;
 const FAR_ENOUGH = " ".repeat(40);
 
 /**
- * Calls the YAML library so that it takes all that Go's library takes, and explains why a text is not YAML.
+ * Calls the YAML library in a way that accepts everything Go's library accepts.
  *
- * Throws {@link ConfigError} with the line if the first document is no YAML.
+ * @throws ConfigError with the line number if the first document is not valid YAML.
  */
 function parseText(text: string): ParsedText {
   const given = parseOnce(text);
   let parsed = given;
-  // Go takes any indentation within brackets. This library does not, so such lines are moved to the right.
+  // Go accepts any indentation inside brackets. This library does not, so indent such lines further and retry.
   for (let i = 0; i < MOVED_LINES_MAX; i++) {
     const error = parsed.documents[0]?.errors[0];
     if (error?.code !== "BAD_INDENT" || !error.message.startsWith("Flow ")) break;
@@ -210,7 +215,10 @@ function rejectErrors({ documents, text, lineAt }: ParsedText): void {
   throw new ConfigError(`line ${line}: ${error.message}${hint}`, { cause: error });
 }
 
-/** Throws {@link ConfigError} for control characters, and for bytes that were no text in the file's encoding (config-file.ts). */
+/**
+ * Throws {@link ConfigError} if the text has control characters, or bytes that were invalid in the file's encoding (see
+ * config-file.ts).
+ */
 function rejectUnreadable(text: string, line: number): void {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
   if (!/[\0-\x08\x0b-\x1f\x7f-\x9f\ufffd]/.test(text)) return;
