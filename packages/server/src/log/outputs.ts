@@ -11,9 +11,9 @@ const STDOUT = 1;
 const STDERR = 2;
 
 /**
- * Resolves with a function that writes a line to every output. It writes synchronously, so that the last lines before an exit
- * are not lost. If a pipe is full or closed, lines are lost, and the server goes on. Rejects with ConfigError if a file
- * cannot be opened or there is no journal.
+ * Resolves with a function that writes a line to every output. It writes synchronously, so that the last lines before
+ * an exit are not lost. If a pipe is full or closed, lines are dropped and the server keeps running. Rejects with
+ * ConfigError if a file cannot be opened or there is no journal.
  */
 export async function openOutputs(
   { outputs, rotation }: Pick<LogConfig, "outputs" | "rotation">,
@@ -27,7 +27,7 @@ export async function openOutputs(
       try {
         write(line, level, caller);
       } catch {
-        // There is no place left to report it.
+        // A failure to log cannot be logged.
       }
     }
   };
@@ -66,16 +66,17 @@ function writingTo(descriptor: number): (line: string) => void {
 
 const JOURNAL_SOCKET = "/run/systemd/journal/socket";
 
-/** Syslog's numbers for the levels. */
+/** The syslog priority of each log level. */
 const PRIORITY: Readonly<Record<ZapLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3, panic: 2, fatal: 2 };
 
 /**
- * Writes log lines to the systemd journal by its native protocol, one datagram each, with the same fields as etcd:
+ * Opens the systemd journal. Each log line is sent as one datagram of its native protocol, with the same fields as in
+ * etcd:
  *
  *   PRIORITY=6 ⏎ MESSAGE ⏎ length (8 bytes) the line ⏎ PACKAGE=member ⏎ SYSLOG_IDENTIFIER=quorate ⏎
  *
- * Resolves with the function that writes a line. A line that the journal does not take at once, because it is gone or behind
- * or the line is too long for a datagram, goes to `otherwise`. Rejects with ConfigError if there is no journal.
+ * Resolves with the function that writes a line. If the journal is down or backlogged, or the line is too long for a
+ * datagram, the line goes to `otherwise`. Rejects with ConfigError if there is no journal.
  */
 export async function openJournal(socketPath: string, otherwise: (line: string) => void): Promise<WriteLine> {
   try {

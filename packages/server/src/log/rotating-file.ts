@@ -1,6 +1,6 @@
 /**
- * A log file that is renamed before it grows too large, so that a new one begins, as etcd's are by the library lumberjack.
- * Writing and renaming are synchronous. Old files are deleted and compressed in the background.
+ * A log file with size-based rotation, compatible with lumberjack, the library that etcd uses. Writing and renaming are
+ * synchronous. Rotated files are deleted and compressed in the background.
  */
 import {
   chownSync,
@@ -20,7 +20,7 @@ import { createGzip } from "node:zlib";
 import type { Clock } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
 
-/** The rights of a new log file. */
+/** The permissions of a new log file. */
 const PRIVATE = 0o600;
 
 export class RotatingFile {
@@ -29,10 +29,13 @@ export class RotatingFile {
   readonly #clock: Pick<Clock, "wallMs">;
   #descriptor: number;
   #sizeBytes: number;
-  /** Whether old files are being deleted and compressed; "again": another one has come since that began. */
+  /**
+   * Whether rotated files are being deleted and compressed. "again" means that another rotation has happened since the
+   * cleanup began.
+   */
   #cleanupState: "no" | "yes" | "again" = "no";
 
-  /** Appends to an existing file. Throws the system's error if it cannot be opened. */
+  /** Opens the file for appending. Throws the system error if it cannot be opened. */
   constructor(path: string, rotation: LogRotation, clock: Pick<Clock, "wallMs">) {
     this.#path = path;
     this.#rotation = rotation;
@@ -43,25 +46,30 @@ export class RotatingFile {
     this.#cleanUp();
   }
 
-  /** `line` is a whole line. Throws the system's error if it cannot be written. */
+  /** Appends a complete line, rotating first if needed. Throws the system error if the write fails. */
   write(line: string): void {
     const bytes = Buffer.from(line);
     if (this.#sizeBytes + bytes.length > this.#rotation.maxBytes && this.#isFull(bytes.length)) this.#rotate();
     this.#sizeBytes += writeSync(this.#descriptor, bytes);
   }
 
-  /** Asks the system for the size, because another program may have truncated the file (logrotate's `copytruncate`). */
+  /**
+   * True if the file must be rotated. Rereads the size, because another program may have truncated the file
+   * (logrotate's `copytruncate`).
+   */
   #isFull(moreBytes: number): boolean {
     this.#sizeBytes = fstatSync(this.#descriptor).size;
     return this.#sizeBytes > 0 && this.#sizeBytes + moreBytes > this.#rotation.maxBytes;
   }
 
-  /** A file that cannot be renamed goes on growing; the next try is when it has grown by the same size again. */
+  /**
+   * Rotates the file. If renaming fails, the file keeps growing, and the next attempt follows after another `maxBytes`.
+   */
   #rotate(): void {
     this.#sizeBytes = 0;
     try {
       const { mode, uid, gid } = fstatSync(this.#descriptor);
-      // It is missing if another program has moved it away.
+      // The file is missing if another program has moved it.
       if (existsSync(this.#path)) renameSync(this.#path, this.#freePath());
       const descriptor = openSync(this.#path, "a", mode);
       closeSync(this.#descriptor);
@@ -73,7 +81,7 @@ export class RotatingFile {
     this.#cleanUp();
   }
 
-  /** A path that is free: two files may be renamed within a millisecond. */
+  /** Returns an unused path for the rotated file. Two rotations can happen within one millisecond. */
   #freePath(): string {
     for (let wallMs = this.#clock.wallMs(); ; wallMs++) {
       const path = oldLogPath(this.#path, wallMs, this.#rotation.isLocalTime);
@@ -81,7 +89,7 @@ export class RotatingFile {
     }
   }
 
-  /** Old files that cannot be deleted or compressed stay; the next rotation tries again. */
+  /** Deletes and compresses rotated files in the background. After a failure, the next rotation retries. */
   #cleanUp(): void {
     if (this.#cleanupState !== "no") {
       this.#cleanupState = "again";
@@ -101,12 +109,10 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 const COMPRESSED = ".gz";
 
 /**
- * Names the log files that rotation has renamed, and deletes or compresses old ones. Names and rules are those of lumberjack, the
- * library that etcd uses, so that etcd and Quorate recognise each other's files.
+ * Returns the path to which the log file at `path` is renamed if it is rotated at `wallMs`. The names are lumberjack's,
+ * so etcd and Quorate recognize each other's rotated files:
  *
  *   etcd.log   etcd-2026-12-23T13-57-04.466.log   etcd-2026-12-21T08-00-00.000.log.gz
- *
- * The new path of the log file at `path` when it is renamed at this time.
  */
 export function oldLogPath(path: string, wallMs: number, isLocalTime: boolean): string {
   const offsetMs = isLocalTime ? new Date(wallMs).getTimezoneOffset() * 60_000 : 0;
@@ -115,10 +121,10 @@ export function oldLogPath(path: string, wallMs: number, isLocalTime: boolean): 
   return join(dirname(path), `${before}${time}${after}`);
 }
 
-/** Deletes or compresses the old files of the log at `path`, as `rotation` says. Stops at the first error and rejects with it. */
+/** Deletes or compresses the rotated files of the log at `path` according to `rotation`. Rejects at the first error. */
 async function cleanUpOldLogs(path: string, rotation: LogRotation, wallMs: number): Promise<void> {
   if (rotation.maxBackups === 0 && rotation.maxAgeDays === 0 && !rotation.isCompressed) return;
-  // Importing it would load node:readline with every start.
+  // A static import would load node:readline at every startup.
   const { readdir, rm } = process.getBuiltinModule("node:fs/promises");
   const directory = dirname(path);
   const { remove, compress } = sortOldLogs(path, await readdir(directory), rotation, wallMs);
@@ -126,7 +132,7 @@ async function cleanUpOldLogs(path: string, rotation: LogRotation, wallMs: numbe
   for (const name of compress) await compressFile(join(directory, name));
 }
 
-/** Which of a directory's files to delete, and which to compress. */
+/** Selects the rotated files to delete and those to compress. */
 export function sortOldLogs(
   path: string,
   names: readonly string[],
@@ -138,7 +144,7 @@ export function sortOldLogs(
     .filter(({ timeMs }) => !Number.isNaN(timeMs))
     .sort((a, b) => b.timeMs - a.timeMs);
   const oldestMs = maxAgeDays === 0 ? Number.NEGATIVE_INFINITY : wallMs - maxAgeDays * DAY_MS;
-  // While a file is being compressed, the directory has both forms of it, which count as one.
+  // During compression both the plain and the .gz file exist. They count as one.
   const kept = new Set<string>();
   const remove: string[] = [];
   const compress: string[] = [];
@@ -150,7 +156,10 @@ export function sortOldLogs(
   return { remove, compress };
 }
 
-/** Removes the original only when the compressed file is complete. An interrupted compression begins anew. */
+/**
+ * Compresses a file, and removes the original only once the compressed file is complete. An interrupted compression is
+ * redone.
+ */
 async function compressFile(path: string): Promise<void> {
   const { chown, rm, stat } = process.getBuiltinModule("node:fs/promises");
   const { mode, uid, gid } = await stat(path);
@@ -165,7 +174,7 @@ async function compressFile(path: string): Promise<void> {
   await rm(path);
 }
 
-/** When this file was renamed; NaN if it is not an old file of the log at `path`. */
+/** Returns the rotation time in a file name, or NaN if it is not a rotated file of the log at `path`. */
 function timeOf(path: string, name: string, isLocalTime: boolean): number {
   const { before, after } = partsOf(path);
   const plain = name.endsWith(`${after}${COMPRESSED}`) ? withoutSuffix(name) : name;
@@ -180,7 +189,7 @@ function withoutSuffix(name: string): string {
   return name.endsWith(COMPRESSED) ? name.slice(0, -COMPRESSED.length) : name;
 }
 
-/** The parts before and after the time in the names of old files. */
+/** Returns the parts of a rotated file's name before and after the timestamp. */
 function partsOf(path: string): { readonly before: string; readonly after: string } {
   const name = basename(path);
   const after = extname(name);

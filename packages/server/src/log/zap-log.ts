@@ -1,10 +1,10 @@
 /**
- * Writes log lines in the form of etcd's (the production encoder of Go's library zap), because operators' tools read that form:
+ * Writes log lines in etcd's format (the production encoder of Go's zap library), because operators' tools parse it:
  *
  *   {"level":"info","ts":"2026-08-20T10:00:00.000000Z","logger":"raft","caller":"member/member.ts","msg":"...",...}
  *
- * or with the same columns separated by tabs in `console` format. Of lines with the same message only the first 100 in a
- * second are written, and then every 100th, as zap does. A library for this would cost 10 MB of a 90 MB budget
+ * The `console` format has the same columns, separated by tabs. Lines are sampled as in zap: the first 100 per second
+ * with the same message are written, then every 100th. A logging library would cost 10 MB of a 90 MB memory budget
  * (decision 0003).
  */
 import {
@@ -29,10 +29,12 @@ interface ZapLogOptions {
   readonly write: WriteLine;
 }
 
-/** Gets a whole line, with its newline, and the values of two of its columns. Must not throw. */
+/**
+ * Writes a complete log line, including its newline. The level and caller are also passed separately. Must not throw.
+ */
 export type WriteLine = (line: string, level: ZapLevel, caller: string) => void;
 
-/** Shared by a log and its named children: where lines go, and how often each message came in this second. */
+/** The output and the per-second sampling counters, shared by a logger and its children. */
 class Sink {
   readonly options: ZapLogOptions;
   readonly #seen = new Map<string, number>();
@@ -70,7 +72,10 @@ export class ZapLog implements Log {
     this.#minRank = RANK[this.#sink.options.level];
   }
 
-  /** A log for one room; `caller` is the room's file as zap's caller column, `logger` zap's logger name if any. */
+  /**
+   * Returns a child logger for one component. `caller` fills zap's caller column, and `logger` is zap's optional logger
+   * name.
+   */
   for(caller: string, logger = ""): ZapLog {
     return new ZapLog(this.#sink, logger, caller);
   }
@@ -90,7 +95,7 @@ export class ZapLog implements Log {
   error(message: string, fields?: LogFields | FieldsOf): void {
     this.log("error", message, fields);
   }
-  /** Only writes the line; the caller ends the process. */
+  /** Logs at the fatal level. Unlike zap, it does not exit; the caller does. */
   fatal(message: string, fields?: LogFields | FieldsOf): void {
     this.log("fatal", message, fields);
   }
@@ -115,7 +120,7 @@ export class ZapLog implements Log {
   }
 }
 
-/** RFC 3339 with microseconds in the local zone, "Z" for UTC, as zap's layout prints it. */
+/** Formats a time as zap does: RFC 3339 with microseconds, in the local time zone, with "Z" for UTC. */
 function timestamp(wallMs: number): string {
   const date = new Date(wallMs);
   const offsetMinutes = -date.getTimezoneOffset();
@@ -127,7 +132,10 @@ function timestamp(wallMs: number): string {
   return `${local.slice(0, 19)}.${micros}${sign}${hours}${String(Math.abs(offsetMinutes) % 60).padStart(2, "0")}`;
 }
 
-/** `"a":1,"b":"x"`. A value that cannot be rendered becomes "(unprintable)", because a log line must never end the process. */
+/**
+ * Serializes fields as `"a":1,"b":"x"`. A value that cannot be serialized becomes "(unprintable)", because logging must
+ * never crash the process.
+ */
 function fieldsJson(fields: LogFields): string {
   let text = "";
   for (const name of Object.keys(fields)) {

@@ -1,11 +1,17 @@
-/** Prepares the move of a member with the cluster's own CA to the address that it has now. lifecycle/src/address/move.ts decides. */
+/**
+ * Prepares the address change of a member that uses the built-in CA. The `Move` class of the lifecycle package makes
+ * the decisions.
+ */
 import { Move, type MoveOptions } from "@quorate/lifecycle/address/move";
 import { decodeJoinToken, FOR_OBSERVERS } from "@quorate/lifecycle/join/join-token";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { peerUrlOf } from "../config/join-flags.ts";
 import { BuiltInCa, isValidForHost } from "../pki/built-in-ca.ts";
 
-/** Call after the member's certificate was renewed for its address, if it has the CA key. */
+/**
+ * Creates the {@link Move}. If the member has the CA key, call this after its certificate has been renewed for the new
+ * address.
+ */
 export function moveOf(
   { directory, autoBootstrap, host, joinToken, newPeerUrls }: BuiltInCaConfig,
   options: Omit<MoveOptions, "hasCertificate" | "joinsAs" | "newUrls" | "seeds">,

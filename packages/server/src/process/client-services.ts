@@ -1,4 +1,4 @@
-/** Puts together what answers a member's clients: the methods of all services, the HTTP endpoints and the web. */
+/** Assembles the client-facing components: the gRPC services, the monitoring endpoints and the HTTP router. */
 
 import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
@@ -30,9 +30,9 @@ import { loadFrontEnds } from "../web/front-ends.ts";
 import { HttpRouter } from "../web/http-router.ts";
 import { combineHooks, type ServerHooks } from "./server-hooks.ts";
 
-/** For the log, another member has as long to tell how it is as for `cluster status`. */
+/** The timeout for a peer's report in the periodic diagnosis, the same as in `cluster status`. */
 const REPORT_LIMIT_MS = 2000;
-/** A message has room for a request of the greatest size and what is around it. */
+/** The space that a gRPC message may use for overhead, beyond the maximum request size. */
 const MESSAGE_EXTRA_BYTES = 512 * 1024;
 
 export interface ServiceDeps {
@@ -134,7 +134,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   return { rpc, endpoints, web, findingLog };
 }
 
-/** Flags say "never" by 0, as etcd's do. */
+/** Converts a duration flag in which 0 means "never", as in etcd. */
 function orNever(durationMs: number): number {
   return durationMs === 0 ? Number.POSITIVE_INFINITY : durationMs;
 }

@@ -1,4 +1,7 @@
-/** The time in which a process has no open member and waits for its cluster: probes are answered, and the log says what it waits for. */
+/**
+ * Manages the time during which the process has no open member and waits for its cluster: it responds to health probes
+ * and logs the reason for the wait.
+ */
 import type { Platform } from "@quorate/member";
 
 /** An unchanged reason is logged again after this time. */
@@ -11,20 +14,23 @@ export class ClusterWait {
   readonly #platform: ClusterWaitDeps;
   readonly #notify: (text: string) => void;
   readonly #answeringProbes: AnsweringProbes;
-  /** Settles when the probes' listeners are closed; null outside of a wait. */
+  /** Settles when the probe listeners have closed. Null while no wait is in progress. */
   #probes: Promise<void> | null = null;
   #stopProbes: () => void = () => {};
   #wake: () => void = () => {};
   #logged = { why: "", atMs: 0 };
 
-  /** `notify` gets each line that is logged, for the service manager. */
+  /** `notify` receives each logged message, to forward it to systemd. */
   constructor(platform: ClusterWaitDeps, notify: (text: string) => void, answeringProbes: AnsweringProbes) {
     this.#platform = platform;
     this.#notify = notify;
     this.#answeringProbes = answeringProbes;
   }
 
-  /** Answers probes until {@link end}. May be called again. Rejects with ListenError. */
+  /**
+   * Starts responding to health probes until {@link end}. Idempotent. Rejects with ListenError if a port cannot be
+   * bound.
+   */
   begin(): Promise<void> {
     if (this.#probes !== null) return Promise.resolve();
     const stopped = new Promise<void>((resolve) => {
@@ -39,7 +45,7 @@ export class ClusterWait {
     });
   }
 
-  /** Resolves after the delay, or at {@link end}. Rejects as {@link begin} does. */
+  /** Logs the reason for the wait, and resolves after the delay or at {@link end}. Rejects like {@link begin}. */
   async pause({ delayMs, why }: { readonly delayMs: number; readonly why: string }): Promise<void> {
     const { clock, log, timers } = this.#platform;
     await this.begin();
@@ -59,7 +65,7 @@ export class ClusterWait {
     });
   }
 
-  /** Frees the probes' ports. */
+  /** Ends the wait and closes the probe listeners. */
   async end(): Promise<void> {
     const probes = this.#probes;
     this.#probes = null;

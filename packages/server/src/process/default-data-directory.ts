@@ -1,4 +1,7 @@
-/** Reads the working directory for the choice of a data directory (lifecycle/src/address/default-directory.ts), and words the outcome. */
+/**
+ * Chooses the data directory when --data-dir is not set. This file inspects the working directory and formats the
+ * messages; `chooseDirectory` makes the decision.
+ */
 import { existsSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -15,8 +18,8 @@ import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 
 /**
- * Returns `config` with the data directory to use, and with a notice if the working directory has other members. Changes no file. Rejects
- * with {@link ConfigError} if only the operator can choose.
+ * Returns `config` with the data directory to use, plus a warning if the working directory contains other members.
+ * Modifies no file. Rejects with {@link ConfigError} if the choice is ambiguous.
  */
 export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
   const { builtInCa, dataDirectory } = config;
@@ -68,14 +71,17 @@ function directoriesHere(): string[] {
   return (namesIn(".") ?? []).filter((name) => name.endsWith(".etcd")).sort();
 }
 
-/** A rejected first start leaves only a lock and empty directories. A directory that this user may not read counts as a member's. */
+/**
+ * True if the directory contains a member's data. A failed first start leaves only a lock and empty directories, which
+ * do not count. An unreadable directory does count.
+ */
 function holdsMember(path: string): boolean {
   if (existsSync(`${path}/authority/has-run`)) return true;
   const names = namesIn(`${path}/member/wal`);
   return names === null || names.some((name) => !name.startsWith("lock"));
 }
 
-/** Null if this user may not list the directory. */
+/** Lists a directory. Returns null if permission is denied. */
 function namesIn(directory: string): string[] | null {
   try {
     return readdirSync(directory);
@@ -101,7 +107,7 @@ function isGone(host: string): boolean {
   return isIP(host) !== 0 && !isLoopback({ host }) && own.every(({ address }) => address !== host);
 }
 
-/** Null for a malformed token, which the start rejects later. */
+/** Returns the member ID in a join token, or null for a malformed token, which startup rejects later. */
 function memberIdIn(token: string): bigint | null {
   try {
     return decodeJoinToken(token).memberId;

@@ -1,10 +1,10 @@
 /**
- * Takes a member in another program's process from its start to its end. It runs in a thread of its own (member-thread.ts), which
- * stands to it as the process does to `quorate serve`: the member may end it at any moment, and whatever was open is closed with
- * it. The program hears why.
+ * Manages the life cycle of a member that is embedded in another program. The member runs in its own worker thread
+ * (member-thread.ts), which plays the role that the process has for `quorate serve`: the member can exit the thread at
+ * any time, which closes all of its resources. The host program is notified of the reason.
  *
- *   starting ──▶ serving ──── the program's order, removal ──▶ stopping ──▶ the thread ends
- *       └──────── the same, at any moment ────────────▲
+ *   starting ──▶ serving ──── stop request, removal ──▶ stopping ──▶ the thread exits
+ *       └──────── the same, at any moment ────────────────▲
  */
 import { resolve } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
@@ -22,7 +22,7 @@ import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 class EmbeddedMember {
   readonly #options: MemberThreadOptions;
   readonly #report: (report: MemberReport) => void;
-  /** null until the member is open. */
+  /** The supervised server, or null until the member is open. */
   #server: SupervisedServer | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
 
@@ -55,7 +55,7 @@ class EmbeddedMember {
   }
 
   async #serve(config: Config, log: ZapLog): Promise<void> {
-    // Loaded here, so that a refused configuration does not wait for it.
+    // Imported lazily, so that an invalid configuration fails without loading the server.
     const { SupervisedServer } = await import("./supervised-server.ts");
     const failed = (error: Error): never => {
       log.fatal("server failed", { error });
@@ -74,7 +74,7 @@ class EmbeddedMember {
       if (this.#phase === "serving") failed(withAdvice(error));
       throw error;
     });
-    // A member that leaves at its stop hears that it was removed.
+    // A member that leaves the cluster while stopping also exits as removed, which is not a failure.
     if (this.#phase === "stopping" || exit.kind === "stopped") return;
     const reason =
       exit.kind === "superseded"
@@ -90,7 +90,7 @@ class EmbeddedMember {
   async #serving(server: SupervisedServer): Promise<void> {
     if (this.#phase !== "starting") return;
     this.#phase = "serving";
-    // The program is about to write, which a learner refuses.
+    // Wait for the promotion: the program is about to write, and a learner rejects writes.
     await server.current.untilVoter();
     if (this.#phase !== "serving") return;
     const { advertiseClientUrls: clientUrls, listenClientUrls, dataDirectory: dataDir } = server.current.config;
@@ -101,7 +101,7 @@ class EmbeddedMember {
     });
   }
 
-  /** Stops in order. A member that is not open yet has answered nobody, and ends at once. */
+  /** Shuts down gracefully. A member that is not open yet has served no request, so it exits immediately. */
   stop(): void {
     if (this.#server === null) process.exit(0);
     this.#stop(() => process.exit(0));
@@ -115,7 +115,7 @@ class EmbeddedMember {
     );
   }
 
-  /** Ends the thread before anything else is answered. */
+  /** Reports the failure and exits the thread before any further response is sent. */
   #fail(failure: Failure): never {
     this.#report(failure);
     process.exit(1);
@@ -127,7 +127,8 @@ class EmbeddedMember {
     if (forwardsLog) {
       return new ZapLog({ level, format: "json", clock, write: (line) => this.#report({ kind: "logged", line }) });
     }
-    // The program's standard error is its own: nothing is written to it, or even made, unless the program asks for it.
+    // Standard error belongs to the host program, so nothing is logged, or even formatted, unless the program asks for
+    // it.
     if (!settings.has("log-outputs")) return new ZapLog({ level: "fatal", format, clock, write: () => {} });
     return new ZapLog({ level, format, clock, write: await openOutputs({ outputs, rotation }, clock) });
   }
@@ -138,7 +139,7 @@ export async function runMemberThread(): Promise<void> {
   const port = parentPort!;
   const data = workerData as MemberThreadOptions;
   const member = new EmbeddedMember(data, (report) => port.postMessage(report));
-  // There is one message: STOP.
+  // The host program sends only one message: STOP.
   port.on("message", () => member.stop());
   await member.start();
 }
@@ -147,7 +148,10 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** As {@link embeddedConfig}, but a member without a directory or a name finds its data after a change of address, as `quorate serve` does. */
+/**
+ * Like {@link embeddedConfig}, but a member without a configured directory or name finds its data after an address
+ * change, as with `quorate serve`.
+ */
 async function withChosenDirectory(given: Settings): Promise<Config> {
   const config = embeddedConfig(given);
   if (config.builtInCa === null || given.has("data-dir") || given.has("name")) return config;
@@ -157,19 +161,19 @@ async function withChosenDirectory(given: Settings): Promise<Config> {
   return { ...embeddedConfig(new Map([...given, ["data-dir", dataDirectory]])), notices };
 }
 
-/** Another member on this machine, or another test, may have etcd's ports. */
+/** The default listen URL. It uses a free port, because another member or test on this host may have etcd's ports. */
 const FREE_PORT = "http://127.0.0.1:0";
 
 /**
- * The configuration of a member in another program's process. What is not given has the flag's default, except where that would
- * surprise a program: ports are free ones, and nothing is written to the program's standard error.
+ * Returns the configuration of an embedded member. Unset flags have their usual defaults, with two exceptions: the
+ * member listens on free ports, and it does not log to the host program's standard error.
  *
  * Throws ConfigError.
  */
 export function embeddedConfig(given: Settings): Config {
-  // These stand for fixed ports, by which other machines find the member.
+  // --address and --join imply fixed ports, at which other hosts reach the member.
   if (given.has("address") || given.has("join")) {
-    // The program may change its working directory later.
+    // Resolve the path now, because the host program may change its working directory later.
     const directory = resolve(configOf(given, false, defaultHost).dataDirectory);
     return configOf(new Map([...given, ["data-dir", directory]]), false, defaultHost);
   }
@@ -183,7 +187,10 @@ export function embeddedConfig(given: Settings): Config {
   return configOf(settings, false, defaultHost);
 }
 
-/** The URLs by which others reach a member that listens on `urls`: one that stands for all addresses names none of them. */
+/**
+ * Returns the advertise URLs for a member that listens on `urls`, replacing wildcard addresses with this host's
+ * address.
+ */
 function reachable(urls: string): string {
   const hostOf = ({ host }: ServiceUrl): string | null =>
     ["", "0.0.0.0", "::"].includes(host) ? (defaultHost() ?? "127.0.0.1") : null;

@@ -1,6 +1,7 @@
 /**
- * All ports of a member: binds the addresses that the flags name, opens them when the member is ready, and closes them.
- * URLs of one address share a {@link Listener}, which tells protocols apart by their first bytes.
+ * Manages all ports of a member: binds the configured addresses, starts serving when the member is ready, and closes
+ * them. URLs with the same address share a {@link Listener}, which detects the protocol from a connection's first
+ * bytes.
  */
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
@@ -21,7 +22,10 @@ import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts
 import type { PortCredentials } from "../tls/credentials.ts";
 import type { HttpRouter } from "../web/http-router.ts";
 
-/** What an address is for, by the flag that names it: --listen-client-urls, -client-http-, -metrics- and -peer-urls. */
+/**
+ * The purpose of a listen address, after its flag: --listen-client-urls, --listen-client-http-urls,
+ * --listen-metrics-urls or --listen-peer-urls.
+ */
 type Traffic = "client" | "http" | "metrics" | "peer";
 
 export type TrafficHandlers = Readonly<Record<Traffic, ListenerHandlers>>;
@@ -72,8 +76,8 @@ export class Listeners {
   }
 
   /**
-   * Binds every address, and rejects with a ListenError at the first that cannot be had. Connections wait until
-   * {@link openToPeers} or {@link openToClients}. An observer leaves out the peer port, and may call again with it.
+   * Binds every address, and rejects with a ListenError at the first failure. Accepted connections wait until
+   * {@link openToPeers} or {@link openToClients}. An observer omits the peer port, and may call this again to add it.
    */
   async listen({ withPeers }: { readonly withPeers: boolean } = { withPeers: true }): Promise<void> {
     for (const bound of this.#all) {
@@ -83,17 +87,23 @@ export class Listeners {
     }
   }
 
-  /** Lets other members ask while this one finds out who it is. The requests that it cannot answer wait for {@link openToPeers}. */
+  /**
+   * Accepts peer requests while this member is still bootstrapping. Requests that it cannot handle yet wait for
+   * {@link openToPeers}.
+   */
   openToEarlyPeers(): void {
     this.#openEarly((request, response) => this.#early.handle(request, response));
   }
 
-  /** Tells probes that this machine lives, while it waits for its place in a cluster or converts or mends its database. */
+  /** Responds to liveness probes while this host waits to join a cluster, or converts or repairs its database. */
   openToEarlyProbes(): void {
     this.#open("metrics", { raw: answerProbe });
   }
 
-  /** Tells `onRequest` who asks while this member looks for others. All requests wait for {@link openToPeers}. */
+  /**
+   * Passes the headers of each peer request to `onRequest` while this member searches for other members. All requests
+   * wait for {@link openToPeers}.
+   */
   listenForPeers(onRequest: (headers: IncomingHttpHeaders) => void): void {
     this.#openEarly((request, response) => {
       onRequest(request.headers);
@@ -101,12 +111,12 @@ export class Listeners {
     });
   }
 
-  /** Answers questions of identity, and no others, while the member waits to move. */
+  /** Serves only identity requests on the peer port while the member waits to change its address. */
   openToIdentityRequests({ peer }: TrafficHandlers): void {
     this.#openEarly((request, response) => {
       if (request.url === ROUTES.identity.path && "raw" in peer) peer.raw(request, response);
       else if (request.url === ROUTES.members.path) this.#early.handle(request, response);
-      // The wait has no limit, and the other members dial ten times a second.
+      // Drop other requests instead of queuing them: the wait is unbounded, and peers redial ten times a second.
       else response.destroy();
     });
   }
@@ -115,12 +125,18 @@ export class Listeners {
     this.#open("peer", { raw, isMember: ({ headers }) => headers["x-etcd-cluster-id"] !== undefined });
   }
 
-  /** From now on `accept` gets the connections to the peer port that show no certificate: machines that want to become members. */
+  /**
+   * Passes peer-port connections without a client certificate to `accept`. They come from hosts that want to join the
+   * cluster.
+   */
   openToJoiners(accept: (socket: TLSSocket) => void): void {
     this.#acceptJoiner = accept;
   }
 
-  /** Other members take an answer for one of the member's, and 403 for the news that they were removed. So they get none. */
+  /**
+   * Returns the options for handling a rejected client certificate. Clients get an explanation. Peers get no response,
+   * because they would treat it as this member's, and a 403 would mean that they were removed.
+   */
   #rejectionOptions(
     traffic: Traffic,
     { builtInCa }: Config,
@@ -137,14 +153,16 @@ export class Listeners {
     };
   }
 
-  /** The port that a URL of the configuration is served on. If the URL has port 0, the system has chosen one. */
+  /**
+   * Returns the bound port of a configured URL. For a URL with port 0, that is the port chosen by the operating system.
+   */
   portOf(url: ServiceUrl): number {
     return this.#all.find(({ listener }) => listener.urls.includes(url))!.listener.port;
   }
 
   /**
-   * Lets the other members in, who are needed to elect a leader, and those who ask for health and metrics: a container whose
-   * member waits for others must not pass for dead.
+   * Starts serving the peer port, which is needed to elect a leader, and the metrics port, so that a container does not
+   * fail its liveness probe while its member waits for peers.
    */
   openToPeers({ peer, metrics }: TrafficHandlers): void {
     this.#open("peer", peer);
@@ -152,7 +170,7 @@ export class Listeners {
     this.#open("metrics", metrics);
   }
 
-  /** Lets in everybody else. */
+  /** Starts serving the client and HTTP ports. */
   openToClients({ client, http }: TrafficHandlers): void {
     this.#open("client", client);
     this.#open("http", http);
@@ -162,12 +180,12 @@ export class Listeners {
     for (const bound of this.#all) if (bound.traffic === traffic) bound.listener.open(handlers);
   }
 
-  /** Takes no new connections, except from other members. Those that are open stay. */
+  /** Stops accepting connections on all but the peer ports. Open connections are kept. */
   stopClients(): void {
     for (const { traffic, listener } of this.#all) if (traffic !== "peer") listener.stop();
   }
 
-  /** Closes all ports and connections at once. */
+  /** Closes all ports and connections immediately. */
   abandon(): void {
     for (const { listener } of this.#all) {
       listener.stop();
@@ -177,8 +195,9 @@ export class Listeners {
 }
 
 /**
- * URLs grouped by the address they are bound to, so that http and https may name the same one. `sharesLoopback`: a port that is bound on
- * all addresses cannot be bound again on 127.0.0.1, so plain text there is left to the same listener, as a name for --address needs it.
+ * Groups URLs by bind address, so that http and https can share one. A port that is bound on all addresses cannot also
+ * be bound on 127.0.0.1. With `sharesLoopback`, which --address with a DNS name needs, the wildcard listener therefore
+ * serves the plaintext loopback URL too.
  */
 function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): ServiceUrl[][] {
   const groups = new Map<string, ServiceUrl[]>();
@@ -202,16 +221,15 @@ interface RequestHandlers {
   readonly rpc: RpcServer;
   readonly endpoints: Endpoints;
   readonly web: HttpRouter;
-  /** Answers a request of another member. */
+  /** Handles a request from another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
-  /** Observers' lines take their places here. */
+  /** The limiter that observers' replication streams count against. */
   readonly observersLimiter: ConnectionLimiter;
 }
 
 /**
- * Who answers on which port: the gRPC server, the HTTP endpoints (/health, /metrics, …) or the transport between members.
- *
- * `clusterId`: in hexadecimal, as members write it into their requests' headers.
+ * Returns the handlers for each kind of port: the gRPC server, the HTTP endpoints (/health, /metrics, …) and the peer
+ * transport. `clusterId` is in hexadecimal, as in the headers of peer requests.
  */
 export function trafficHandlers(
   { tls, listenClientHttpUrls }: Pick<Config, "tls" | "listenClientHttpUrls">,
@@ -228,7 +246,7 @@ export function trafficHandlers(
     (traffic: "grpc" | "http" | "grpc+http") =>
     (socket: Socket, received: Buffer): ConnectionUse =>
       rpc.accept(socket, received, { ...accepted(socket), traffic });
-  /** Answers requests over HTTP/1.1 by `handler`. */
+  /** Serves HTTP/1.1 requests with `handler`. */
   const http1 =
     (handler: HttpHandler): ClientHandlers["http"] =>
     (socket, received, terms) => {
@@ -257,7 +275,10 @@ export function trafficHandlers(
   };
 }
 
-/** The common name in the certificate that a client had to show, "" if it has none; null if there is no certificate. */
+/**
+ * Returns the common name of the client certificate, "" if the certificate has none, or null if there is no
+ * certificate.
+ */
 function nameOfClient(socket: TLSSocket): string | null {
   const leaf = socket.getPeerX509Certificate();
   return leaf === undefined ? null : commonNameOf(leaf.raw);
@@ -266,11 +287,11 @@ function nameOfClient(socket: TLSSocket): string | null {
 type Handle = (request: IncomingMessage, response: ServerResponse) => void;
 
 /**
- * Requests that reach the peer port of a member at its first start, before it knows who it is.
+ * Queues the requests that reach the peer port during a member's first start, before it knows its ID.
  *
- * Members of a new cluster that start together ask each other who is in it, to find out whether the cluster runs already. This
- * member cannot know, and says so at once: each of the others would wait for its answer as long as that question may take, a
- * second. All other requests wait until the member can answer them.
+ * Members that start together request each other's member list to find out whether the cluster is already running. This
+ * member has no list yet and responds with 503 immediately, or each peer would wait for its one-second timeout. All
+ * other requests are queued until the member has started.
  */
 export class EarlyRequests {
   #waiting: { readonly request: IncomingMessage; readonly response: ServerResponse }[] = [];
@@ -284,7 +305,7 @@ export class EarlyRequests {
     this.#waiting.push({ request, response });
   }
 
-  /** Gives the requests that wait to the member, which has started. */
+  /** Passes the queued requests to the handler of the started member. */
   passTo(handle: Handle): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -293,15 +314,13 @@ export class EarlyRequests {
 }
 
 /**
- * Port 0 in a URL to listen on asks the system for any free port. Other members and clients need the one it chose, so that port
- * takes the place of 0 wherever the configuration names this member.
- *
- * `portOf`: the port that a URL of `config` is listened on.
+ * Returns the configuration with port 0 replaced by the port that the operating system chose, wherever a URL refers to
+ * this member. Peers and clients need the real port. `portOf` returns the bound port of a listen URL.
  */
 export function withBoundPorts(config: Config, portOf: (url: ServiceUrl) => number): Config {
   const listened = (urls: readonly ServiceUrl[]): ServiceUrl[] =>
     urls.map((url) => (isOpen(url) ? withPort(url, portOf(url)) : url));
-  /** An advertised URL with port 0 means the URL with port 0 that is listened on, of the same host if there are several. */
+  /** Resolves each advertised URL with port 0 to a listen URL with port 0, preferring one with the same host. */
   const advertised = (texts: readonly string[], urls: readonly ServiceUrl[]): string[] => {
     const chosen = urls.filter(isOpen);
     return texts.map((text) => {

@@ -1,13 +1,13 @@
 /**
- * Runs a member in a thread of another program's process. The thread has an event loop, an exit and a heap of its own: neither the
- * program nor the member has to wait for the other's work, and a member that cannot go on ends without taking the program along.
+ * Runs an embedded member in a worker thread. The thread has its own event loop and heap, so the host program and the
+ * member do not block each other, and a failing member exits without terminating the program.
  */
 import { rmSync } from "node:fs";
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
 import type { Settings } from "../config/settings.ts";
 
-/** Where a member that serves is found. */
+/** The URLs and the data directory of a serving member. */
 interface MemberAddresses {
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
@@ -16,18 +16,20 @@ interface MemberAddresses {
 }
 
 interface MemberThreadListener {
-  /** A line of the log, in etcd's JSON. */
+  /** Receives a log line in etcd's JSON format. */
   logged(line: string): void;
-  /** Clients may come. */
+  /** Called when the member is ready to serve clients. */
   serving(place: MemberAddresses): void;
-  /** The thread is gone, with everything that it had open. null: the member has stopped because it was told to. */
+  /** Called when the thread has exited and its resources are closed. `failure` is null after a requested stop. */
   ended(failure: Failure | null): void;
 }
 
 const MEBIBYTE = 1024 * 1024;
 
 export class MemberThread {
-  /** Those of this process, with one handler of its end for all, because Node warns of more than ten. */
+  /**
+   * All running member threads. They share one process exit handler, because Node warns about more than ten listeners.
+   */
   static readonly #running = new Set<MemberThread>();
   static readonly #onProcessExit = (): void => {
     for (const thread of MemberThread.#running) thread.#cleanUpAtExit();
@@ -39,14 +41,14 @@ export class MemberThread {
 
   constructor(options: MemberThreadOptions, listener: MemberThreadListener) {
     this.#options = options;
-    // Compiled code has a compiled worker beside it.
+    // The worker script has the same extension as this file: .ts in the sources, .js in the build.
     const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
     this.#worker = new Worker(new URL(`./member-worker.${extension}`, import.meta.url), {
       name: "quorate-member",
       workerData: options,
-      // The program's hooks for loading modules, and what else it was started with, are not for our code.
+      // Do not inherit the host program's Node options, such as module loader hooks.
       execArgv: [],
-      // A thread would get less than the process, whatever the machine has.
+      // By default a worker has a lower heap limit than the process, however much memory the host has.
       resourceLimits: { maxOldGenerationSizeMb: Math.floor(getHeapStatistics().heap_size_limit / MEBIBYTE) },
     });
     this.#worker.on("message", (report: MemberReport) => {
@@ -54,7 +56,7 @@ export class MemberThread {
       else if (report.kind === "logged") listener.logged(report.line);
       else listener.serving(report.addresses);
     });
-    // What the thread itself could not report: it has no memory left, or its code cannot be loaded.
+    // Handles failures that the thread cannot report itself: it ran out of memory, or its code failed to load.
     this.#worker.on("error", (error) => {
       this.#failure ??= failureOf(`the member's thread failed: ${error.message.split("\n")[0]}`, error);
     });
@@ -71,52 +73,48 @@ export class MemberThread {
     });
   }
 
-  /** Tells the member to stop in order, even if it has yet to start. Further calls change nothing. */
+  /** Requests a graceful shutdown, even if the member has not started yet. Idempotent. */
   stop(): void {
     if (!this.#isStopRequested) this.#worker.postMessage(STOP);
     this.#isStopRequested = true;
   }
 
-  /** The program ends and has not closed its member. */
+  /** Removes temporary data when the host program exits without having stopped the member. */
   #cleanUpAtExit(): void {
     if (!this.#options.isTemporary) return;
     try {
       rmSync(this.#options.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
     } catch {
-      // The member may be writing into it at this moment.
+      // The member may still be writing to the directory.
     }
   }
 }
 
-/**
- * The messages between a program and the thread that a member of it runs in.
- *
- * What the thread is started with.
- */
+/** The options with which the host program starts the member's thread. */
 export interface MemberThreadOptions {
   readonly settings: Settings;
-  /** The data is removed after the member's end, so nothing needs to be forced to the disk. */
+  /** True if the data is deleted after the member stops, so fsync is unnecessary. */
   readonly isTemporary: boolean;
-  /** Lines of the log are reported. */
+  /** If true, the thread sends its log lines to the host program. */
   readonly forwardsLog: boolean;
 }
 
-/** The only message to the thread: the member is to stop. */
+/** The only message that is sent to the thread: a request to stop the member. */
 export const STOP = "stop";
 
 export type MemberReport =
-  /** A line of the log, in etcd's JSON. */
+  /** A log line in etcd's JSON format. */
   | { readonly kind: "logged"; readonly line: string }
-  /** Clients may come. */
+  /** The member is ready to serve clients. */
   | { readonly kind: "serving"; readonly addresses: MemberAddresses }
   | Failure;
 
-/** The start is refused, or the member has ended by itself. */
+/** Reports that the member failed to start or exited unexpectedly. */
 export interface Failure {
   readonly kind: "failed";
-  /** One sentence, which names flags as on a command line. */
+  /** A one-sentence explanation, which refers to settings by their flag names. */
   readonly reason: string;
-  /** The error as it was thrown. Only its texts, because not everything that an error may hold can pass between threads. */
+  /** The original error, reduced to strings because not every value can be passed between threads. */
   readonly cause: { readonly message: string; readonly stack: string; readonly code: string | null };
 }
 

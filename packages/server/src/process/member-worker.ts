@@ -1,4 +1,4 @@
-/** The thread in which a member runs that another program has started in its process. */
+/** The entry point of the worker thread that runs an embedded member. */
 import { runMemberThread } from "./embedded-member.ts";
 
 await runMemberThread();

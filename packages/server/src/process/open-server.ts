@@ -1,5 +1,5 @@
 /**
- * Opens a member with everything around it, up to the point where it would begin to work:
+ * Creates a member and all components around it, without starting them:
  *
  *   configuration ─▶ certificates ─▶ ports ─▶ directory ─▶ member ─▶ services, metrics, web
  *
@@ -74,55 +74,55 @@ import { openTls, probeListenersOf, processResourcesOf, releaseResources } from 
 import type { ServerHooks } from "./server-hooks.ts";
 import { logStart } from "./startup-log.ts";
 
-/** Everything that has been opened, and that is started and stopped. */
+/** All components of an opened server, which {@link RunningServer} starts and stops. */
 export interface OpenedServer {
   readonly config: Config;
   readonly log: ZapLog;
   readonly platform: Platform;
   readonly locks: readonly DirectoryLock[];
   readonly listeners: Listeners;
-  /** Makes listeners for --listen-metrics-urls alone. */
+  /** Creates listeners for --listen-metrics-urls only. */
   readonly probeListeners: () => Listeners;
   readonly handlers: TrafficHandlers;
   readonly tracing: Tracing | null;
   readonly member: Member;
-  /** The member's log had entries before this start. */
+  /** True if the member's WAL had entries before this start. */
   readonly isInitialized: boolean;
   readonly passwords: Passwords;
   readonly rpc: RpcServer;
   readonly askHash: FetchHash;
   readonly corruption: CorruptionMonitor;
   readonly findingLog: FindingLog;
-  /** Null without --backup-to. */
+  /** Takes the automatic backups. Null without --backup-to. */
   readonly backups: BackupController | null;
-  /** Null without --keep-quorum. */
+  /** Delays shutdown while the quorum needs this member. Null without --keep-quorum. */
   readonly guard: QuorumGuard | null;
-  /** Null unless this is a member of a cluster with an authority of its own. */
+  /** Manages joins and certificates. Null unless this is a member of a cluster with a built-in CA. */
   readonly joinController: JoinController | null;
-  /** Null unless this is an observer. It has no `joinController` then. */
+  /** Null unless this is an observer, which has no `joinController`. */
   readonly observerController: ObserverController | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
   readonly identityMonitor: IdentityMonitor;
-  /** The members once the log is applied, as it was at the start; none unless this member can move to another address. */
+  /** The member list at the end of the WAL, as of startup. Empty unless this member can change its address. */
   readonly listedMembers: readonly ListedMember[];
 }
 
-/** Hears from the member, which says nothing before it is started. */
+/** Callbacks for the member's life cycle events. None is called before the member is started. */
 export interface OpenedServerListener {
   ready(): void;
   failed(error: Error): void;
-  /** An observer's database is damaged. */
+  /** Called when an observer's database is corrupt. */
   corrupted(text: string): void;
   removed(): void;
-  /** As IdentityMonitorOptions.interrupt. */
+  /** Called when the member must stop taking part in the cluster; see IdentityMonitorOptions.interrupt. */
   fenced(interruption: Interruption): void;
-  /** As PeerNews.streamRejected. */
+  /** Called when the peer `by` has rejected a Raft stream because this member's cluster has been superseded. */
   streamRejected(by: bigint, supersession: string): void;
 }
 
-/** Rejects with the reason if the start is refused; ports and directories are free then. */
+/** Opens the server. If that fails, it releases all ports and directory locks and rejects with the cause. */
 export async function openServer(
   wanted: Config,
   log: ZapLog,
@@ -136,8 +136,9 @@ export async function openServer(
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
   rejectEtcdData(wanted, platform.disk);
 
-  // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
-  // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
+  // Bind the addresses before writing anything, so that a port conflict leaves the disk untouched. Connections wait
+  // until the member is ready. Only generated certificates (--auto-tls, --address) are written earlier, because the
+  // listeners need them.
   const observerController = observes
     ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
     : null;
@@ -159,7 +160,7 @@ export async function openServer(
       await listeners.listen({ withPeers });
       return withBoundPorts(wanted, (url) => listeners.portOf(url));
     };
-    // Nobody dials an observer, unless it turns out that it has to be a learner.
+    // An observer needs no peer port, unless it turns out that it must run as a learner.
     let config = await bind(!observes);
     const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
 
@@ -190,12 +191,12 @@ export async function openServer(
     if (!directory.parts.isObserver) config = await bind(true);
     const tracing = await tracingOf(config, platform, log);
 
-    // No function below may use `directory`: its state would stay in memory when a snapshot has taken its place.
+    // No closure below may capture `directory`, or its state would stay in memory after a snapshot has replaced it.
     const { id: memberId, isInitialized, isObserver } = directory.parts;
     const { clusterId } = directory.parts.state.membership;
     const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
     const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
-    // The member makes it while it is built.
+    // The Member constructor creates the transport through the `network` callback.
     let transport: PeerTransport | null = null;
     const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
     const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
@@ -284,7 +285,7 @@ export async function openServer(
     );
 
     restoreCorruptionState(member, config, log);
-    // It is never an observer's turn, and it must not remove backups by what it knows.
+    // An observer never takes backups, and must not delete any based on its own view of the cluster.
     const backups: BackupController | null = isObserver
       ? null
       : await backupSchedulerOf(config, member, client, log.for("backups"));
@@ -330,7 +331,7 @@ export async function openServer(
       });
     let router: RequestListener | null = null;
     const peers: RequestListener = (request, response) => {
-      // An observer has neither.
+      // An observer has neither a transport nor a peer port.
       assert(transport !== null, "a member has its transport before its peer port opens");
       router ??= routerOf(transport.port);
       router(request, response);
@@ -390,7 +391,10 @@ function splitDetectorOf(
   });
 }
 
-/** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
+/**
+ * Starts the join controller. Returns null, without loading its code, unless --address or --join enables the built-in
+ * CA.
+ */
 async function joinControllerOf(config: Config, platform: Platform, log: Log): Promise<JoinController | null> {
   const { builtInCa } = config;
   if (builtInCa === null) return null;
@@ -411,7 +415,7 @@ async function observerControllerOf(
   return ObserverController.begin(config, { ...platform, log }, (text) => hooks.waiting?.(text));
 }
 
-/** Null, and nothing loaded, without --backup-to. */
+/** Creates the backup controller. Returns null, without loading its code, unless --backup-to is set. */
 async function backupSchedulerOf(
   { backups, dataDirectory, forceNewCluster }: Config,
   member: Member,
@@ -423,7 +427,7 @@ async function backupSchedulerOf(
   return new BackupController({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
 }
 
-/** Null, and nothing loaded, without --keep-quorum. */
+/** Creates the quorum guard. Returns null, without loading its code, unless --keep-quorum is set. */
 async function guardOf(
   config: Config,
   member: Member,
@@ -444,7 +448,7 @@ async function guardOf(
   });
 }
 
-/** Null, and nothing loaded, unless the configuration asks for tracing. */
+/** Starts distributed tracing. Returns null, without loading its code, unless tracing is enabled. */
 async function tracingOf({ tracing }: Config, platform: Platform, log: ZapLog): Promise<Tracing | null> {
   if (tracing === null) return null;
   const { startTracing } = await import("../tracing/tracing.ts");

@@ -1,4 +1,7 @@
-/** What a member's process has before it has a member: the machine, the doors of its ports, its certificates, and answers to probes. */
+/**
+ * Creates the process resources that exist before the member: the platform, connection limiters, TLS credentials and
+ * probe listeners.
+ */
 import type { Platform } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
@@ -16,12 +19,15 @@ import { ensureSelfSigned } from "../tls/self-signed.ts";
 import { Listeners } from "./listeners.ts";
 
 /**
- * Segments of the log are filled before they are used, so that each sync costs less. Without syncs that only makes the start
- * slower, and a test's folder larger.
+ * The WAL segment size without fsync. Segments are preallocated to make each fsync cheaper. Without fsync, large
+ * segments would only slow down startup and enlarge a test's directory.
  */
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
-/** The machine as the member sees it, and the doors that divide its file descriptors. A disk that finds none free takes one from a client. */
+/**
+ * Creates the platform and the connection limiters. If the disk runs out of file descriptors, it closes a client
+ * connection to free one.
+ */
 export function processResourcesOf(
   config: Config,
   log: ZapLog,
@@ -44,7 +50,7 @@ export function processResourcesOf(
   return { platform, limiters };
 }
 
-/** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */
+/** Loads the TLS certificates, generating them first for --auto-tls. Throws if a file is invalid. */
 export function openTls(config: Config, platform: Platform, log: Log): PortCredentials {
   const { clock } = platform;
   const open = (tls: TlsConfig): Credentials => {
@@ -75,7 +81,7 @@ export async function answerProbesDuring<T>(listeners: Listeners, work: () => Pr
   }
 }
 
-/** Frees ports and directories after a start that was refused. */
+/** Releases the ports and directory locks after a failed start. */
 export function releaseResources(listeners: Listeners, locks: readonly DirectoryLock[]): void {
   listeners.abandon();
   for (const lock of locks) lock.release();

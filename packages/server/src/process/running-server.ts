@@ -1,9 +1,9 @@
 /**
- * One member with everything around it, in the order of events:
+ * Runs a member and its surrounding components through three phases:
  *
  *   open    configuration ─▶ ports ─▶ directory ─▶ member ─▶ services, metrics, web (open-server.ts)
- *   serve   corruption check ─▶ member elects itself, or waits for others, and publishes ─▶ "ready to serve"
- *   stop    listeners close ─▶ calls drain ─▶ waiters fail ─▶ flush, mark, checkpoint ─▶ locks released
+ *   serve   corruption check ─▶ leader election ─▶ the member publishes its attributes ─▶ "ready to serve"
+ *   stop    listeners close ─▶ calls drain ─▶ waiters fail ─▶ flush, snapshot marker, checkpoint ─▶ locks released
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
@@ -30,37 +30,45 @@ import { publishServing, type ServerHooks } from "./server-hooks.ts";
 import { logReady } from "./startup-log.ts";
 import { StartupProgress } from "./startup-progress.ts";
 
-/** When the server stops, calls under way get this long to end; watches and keep-alives do not end by themselves. */
+/**
+ * The time that in-flight calls have to finish at shutdown. Watches and keep-alive streams never finish on their own.
+ */
 const DRAIN_MS = 1000;
-/** A start waits for the warm-up no longer than this; a quiet machine needs half of it. */
+/** The longest time that startup waits for the JIT warm-up. An idle host needs half of it. */
 const WARM_UP_MS = 300;
-/** The warm-up begins after this time, in which the member connects: its leader can prepare what it has missed meanwhile. */
+/**
+ * The delay before the warm-up, during which the member connects to its peers. The leader can then prepare the missing
+ * entries concurrently.
+ */
 const CONNECT_MS = 30;
-/** A leader that stops waits no longer than this for another member to lead. */
+/** The longest time that a stopping leader waits for the leadership transfer. */
 const LEADER_TRANSFER_MS = 1000;
 const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
 
 export class RunningServer {
-  /** Called when the member cannot go on; the process must end. */
+  /** Called on a fatal error of the member. The process must exit. */
   onFailure: (error: Error) => void = () => {};
-  /** Called at most once, when the member cannot go on as it is; it should be stopped. */
+  /** Called at most once, when the member cannot continue in its current state and should be stopped. */
   onInterrupted: (interruption: Interruption) => void = () => {};
-  /** Called every now and then while the start waits, with a line for people that says for what. */
+  /** Called periodically during startup with a message that describes what the member is waiting for. */
   onWaiting: (text: string) => void = () => {};
   readonly #opened: OpenedServer;
   readonly #intervals: Intervals;
   readonly #recovery: RecoveryMonitor;
-  /** The member was removed or replaced, or is being stopped: a start under way ends, and no client is served. */
+  /**
+   * True once the member has been removed or replaced, or is shutting down. Startup is then aborted, and no client is
+   * served.
+   */
   #isStopping = false;
   #hasStarted = false;
-  /** Settles when the member is ready, is ending, or has failed. */
+  /** Settles when the member is ready, is stopping, or has failed. */
   readonly #ready: Promise<void>;
   #becameReady: () => void = () => {};
-  /** Has no effect once the start has succeeded. */
+  /** Rejects `#ready`. Has no effect once startup has succeeded. */
   #failedStart: (error: Error) => void = () => {};
 
-  /** Does everything up to the point where the member would begin to work. Rejects with the reason if the start is refused. */
+  /** Opens the server without starting the member. Rejects with the cause if that fails. */
   static async open(wanted: Config, log: ZapLog, hooks: ServerHooks = {}): Promise<RunningServer> {
     const opened = await openServer(wanted, log, hooks, {
       ready: () => server.#becameReady(),
@@ -91,43 +99,46 @@ export class RunningServer {
     });
   }
 
-  /** With the ports that the system has chosen. */
+  /** The configuration, with port 0 replaced by the bound ports. */
   get config(): Config {
     return this.#opened.config;
   }
 
-  /** Keeps the member from being stopped for a repair during this time. */
+  /** Prevents the member from being stopped for a repair during the next `delayMs`. */
   delayRepair(delayMs: number): void {
     this.#recovery.repairs.backOff(delayMs);
   }
 
-  /** Where the other members reach this one. Empty for an observer that is no learner. */
+  /** The advertised peer URLs. Empty for an observer, unless it runs as a learner. */
   get peerUrls(): readonly string[] {
     const { member, config } = this.#opened;
     return member.upstream === null ? config.advertisePeerUrls : [];
   }
 
-  /** The other members of the cluster, as far as this one knows. */
+  /** The other members of the cluster, according to the local member list. */
   get otherMembers(): readonly ClusterMember[] {
     const { id, state } = this.#opened.member;
     return state.membership.members().filter((each) => each.id !== id);
   }
 
-  /** Whether this member's own log says that it was removed; after the interruption "removed" it may be that only others say so. */
+  /**
+   * True if this member's own Raft log records its removal. After the interruption "removed" it may be false, if only
+   * peers reported the removal.
+   */
   get isRemoved(): boolean {
     const { id, state } = this.#opened.member;
     return state.membership.isRemoved(id);
   }
 
   /**
-   * Resolves with true when clients may come, and with false if the member is to end instead. Rejects with the reason if the
-   * start is refused.
+   * Starts the member. Resolves with true when it serves clients, or with false if it has to stop instead. Rejects with
+   * the cause if startup fails.
    */
   async serve(): Promise<boolean> {
     try {
       return await this.#serve();
     } catch (error) {
-      // Then {@link stop} is under way, which needs the locks until the files are in order, and releases them itself.
+      // {@link stop} is in progress. It needs the locks until the files are consistent, and releases them itself.
       if (this.#isStopping) return false;
       releaseResources(this.#opened.listeners, this.#opened.locks);
       throw error;
@@ -154,11 +165,12 @@ export class RunningServer {
     if (this.#isStopping) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isStopping) return false;
-    // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
+    // Starting registers the peers. If the peer port opened first, their requests would be rejected as coming from
+    // unknown members.
     member.start();
     this.#hasStarted = true;
     if (this.#isStopping) return false;
-    // The other members are needed to become ready at all; clients come afterwards.
+    // Open the peer port first, because the member needs its peers to become ready. The client ports open afterwards.
     listeners.openToPeers(handlers);
     joinController?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.builtInCa?.autoBootstrap) this.#openToJoiners();
@@ -169,7 +181,8 @@ export class RunningServer {
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartupProgress(member, platform.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
-    // Members that return after a rescue may have elected a leader among themselves. No client must find them.
+    // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
+    // before serving clients.
     if (!this.#isStopping) await Promise.all([isMember && this.#recovery.askOthers(), identityMonitor.ready()]);
     if (this.#isStopping) return false;
     if (isMember) this.#recovery.saveMemberList();
@@ -183,7 +196,10 @@ export class RunningServer {
     return true;
   }
 
-  /** Resolves when the member may take part in Raft at the address that it has now, or is ending. Null: it cannot move. */
+  /**
+   * Resolves when the member may take part in Raft at its current address, or is stopping. Resolves with null if there
+   * is no address change to perform.
+   */
   async #fenceOldAddress(): Promise<Move | null> {
     const { config, joinController, member, identity, identityMonitor, listedMembers, listeners, handlers, log } =
       this.#opened;
@@ -203,7 +219,7 @@ export class RunningServer {
         listeners.openToEarlyProbes();
       },
       waiting: (text) => {
-        // A rescue may have replaced the cluster, here or on another machine.
+        // A disaster recovery may have replaced the cluster, on this host or another one.
         this.#recovery.checkForStagedDirectory();
         void this.#recovery.askOthers();
         if (text === lastLogged) return;
@@ -223,7 +239,10 @@ export class RunningServer {
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
-  /** Resolves when a member that has come by an invitation has its vote, and so takes writes, or is ending. */
+  /**
+   * Resolves when a member that joined with a join token has been promoted to voter, and so accepts writes, or when it
+   * is stopping.
+   */
   async untilVoter(): Promise<void> {
     const { member, joinController, platform } = this.#opened;
     const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
@@ -233,12 +252,13 @@ export class RunningServer {
   }
 
   /**
-   * Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; that interrupts the member. With
-   * --keep-quorum it resolves only when the quorum does not need this member, or `isUrgent` returns true.
+   * Call before the final {@link stop}. If the member's StatefulSet was scaled down, the member leaves the cluster,
+   * which interrupts it. With --keep-quorum, this resolves only when the quorum no longer needs the member, or when
+   * `isUrgent` returns true.
    */
   async prepareStop(isUrgent: () => boolean): Promise<void> {
     const { guard } = this.#opened;
-    // The StatefulSet may shrink during the wait.
+    // Check again in each iteration, because the StatefulSet may be scaled down during the wait.
     do await this.#leave();
     while (guard !== null && this.#hasStarted && !this.#isStopping && !isUrgent() && !(await guard.tryToStop()));
   }
@@ -251,7 +271,10 @@ export class RunningServer {
     this.#interrupt({ kind: "removed" });
   }
 
-  /** Rejects if this member's keys differ from those of the other members. An observer begins anew instead. */
+  /**
+   * Runs the initial corruption check. Rejects if this member's keys differ from its peers'. An observer resyncs
+   * instead.
+   */
   #checkBeforeServing(): Promise<void> {
     const { member, askHash, log } = this.#opened;
     return new Promise((resolve, reject) => {
@@ -264,8 +287,9 @@ export class RunningServer {
   }
 
   /**
-   * Compiles hot code while the member waits for a leader. A lone member or an observer waits for nobody, and would only start
-   * later. So would one that does not sync: it is there for a test, which wants it soon and asks little of it.
+   * Runs the JIT warm-up while the member waits for a leader. A single member or an observer has no such wait, so the
+   * warm-up would only delay it. It is also skipped without fsync, which indicates a test that wants a fast start and
+   * sends little load.
    */
   async #warmUp(): Promise<void> {
     const { config, log, platform, rpc, member } = this.#opened;
@@ -283,7 +307,7 @@ export class RunningServer {
   #failed(error: Error): void {
     const interruption = interruptionOf(error, this.#opened.member.upstream !== null);
     if (interruption !== null) {
-      // Its state may hold a part of an entry, or another history, which no client must read.
+      // Disconnect all clients: the state may contain a partly applied entry or a diverged history.
       this.#opened.listeners.abandon();
       if (interruption.kind === "diverged") this.#recovery.saveMemberList();
       if (interruption.kind === "rolledBack") {
@@ -297,13 +321,13 @@ export class RunningServer {
     this.onFailure(error);
   }
 
-  /** An observer's clients are cut off at once: what it has is not what its cluster has. */
+  /** Interrupts an observer whose data differs from its cluster's, and disconnects its clients immediately. */
   #obsolete(cause: ResyncCause, why: string): void {
     this.#opened.listeners.abandon();
     this.#interrupt({ kind: "obsolete", cause, why });
   }
 
-  /** No client gets another answer, because the cluster goes on elsewhere. */
+  /** Interrupts a fenced member and disconnects its clients, because the cluster continues without it. */
   #fenced(interruption: Interruption): void {
     if (this.#isStopping) return;
     this.#opened.listeners.abandon();
@@ -311,7 +335,7 @@ export class RunningServer {
   }
 
   async #removed(): Promise<void> {
-    // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
+    // A cluster that has superseded this member's also responds "removed", and may expect the member under another ID.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
     if (!this.#isStopping && this.isRemoved) this.#opened.joinController?.removed();
     this.#interrupt({ kind: "removed" });
@@ -324,19 +348,25 @@ export class RunningServer {
     this.onInterrupted(interruption);
   }
 
-  /** Call after {@link stop}. Tells probes that the process lives for as long as `work` takes, so that it is not ended for being slow. */
+  /**
+   * Responds to liveness probes while `work` runs, so that the process is not killed for being slow. Call it after
+   * {@link stop}.
+   */
   answeringProbes<T>(work: () => Promise<T>): Promise<T> {
     return answerProbesDuring(this.#opened.probeListeners(), work);
   }
 
-  /** The same after {@link open} has failed at the data directory. */
+  /** Like the instance method, for use after {@link open} has failed on the data directory. */
   static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
     const { platform, limiters } = processResourcesOf(config, log);
     const tls = openTls(config, platform, log.for("tls"));
     return answerProbesDuring(probeListenersOf(config, tls, limiters, platform, log), work);
   }
 
-  /** Resolves when everything acknowledged is where the next start finds it. A start under way ends. */
+  /**
+   * Shuts down gracefully, aborting a startup in progress. Resolves when all acknowledged writes are on disk for the
+   * next start.
+   */
   async stop(): Promise<void> {
     const { config, log, locks, listeners, tracing, member, corruption, passwords, rpc } = this.#opened;
     this.#isStopping = true;

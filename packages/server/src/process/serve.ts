@@ -1,10 +1,10 @@
 /**
- * `quorate serve`: one member as a process. Reads the configuration, opens the member, serves until a signal, and ends
- * with etcd's exit codes: 0 help and version, 1 anything refused at start, 2 bad syntax or a broken invariant, and by the
- * signal itself after SIGINT or SIGTERM.
+ * Implements `quorate serve`: reads the configuration, opens the member, and serves until a signal arrives. The exit
+ * codes are etcd's: 0 for help and version, 1 for a failed start, 2 for a syntax error or a broken invariant. After
+ * SIGINT or SIGTERM the process exits by that signal.
  *
- * Only this file ends the process or writes to its standard streams. Signals that must not end it are ignored from the command's
- * first line on (cli/src/main.ts), before this file is loaded.
+ * Only this file exits the process or writes to its standard streams. Signals that must not terminate the process are
+ * already ignored by cli/src/main.ts, before this file is loaded.
  */
 
 import { returnAdvice } from "@quorate/lifecycle/bootstrap/advice";
@@ -27,14 +27,14 @@ import type { ServerExit, ServerListener, SupervisedServer } from "./supervised-
 import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 
 /**
- * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
- * `hooks` see every request of clients and of other members. `isNamedEtcd`: the program was started under the name `etcd`, which makes
- * --import-etcd the default.
+ * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
+ * process. `hooks` observe all client and peer requests. `isNamedEtcd` is true if the program was invoked as `etcd`,
+ * which enables --import-etcd by default.
  */
 export async function serve(args: readonly string[], hooks: ServerHooks = {}, isNamedEtcd = false): Promise<number> {
   let settings: Settings;
   const clock = new MachineClock();
-  // Lines go to standard error, as etcd's first ones do, until the configuration is known.
+  // As in etcd, log to standard error until the configuration is known.
   let log = new ZapLog({ level: "info", format: "json", clock, write: (line) => process.stderr.write(line) });
   try {
     settings = parseArguments(args);
@@ -52,7 +52,8 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
   try {
     const found = await findSettings(settings, log);
     if (found === null) return 1;
-    // The flag also counts beside a configuration file that does not mention it, so that one file can serve etcd and Quorate.
+    // --import-etcd also applies with a configuration file that does not set it, so that etcd and Quorate can share one
+    // file.
     const importsEtcd =
       found.settings.get("import-etcd") ?? settings.get("import-etcd") ?? (isNamedEtcd ? "true" : null);
     if (importsEtcd !== null) found.settings.set("import-etcd", importsEtcd);
@@ -92,7 +93,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
   exitOnUncaught(log);
   hardenProcess(log.for("main"));
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
-  // Loaded here, so that --help and a refused configuration do not wait for it.
+  // Imported lazily, so that --help and an invalid configuration do not wait for the server's code to load.
   const { SupervisedServer } = await import("./supervised-server.ts");
   const allHooks: ServerHooks = {
     resting: releaseMemory,
@@ -133,17 +134,17 @@ interface ProcessLifecycleOptions {
 }
 
 /**
- * Takes a member from its start to the process's exit code:
+ * Drives a member from startup to the process's exit code:
  *
- *   opening ──▶ starting ──▶ serving ──── SIGTERM, SIGINT, removal ──▶ stopping ──▶ ended: by the signal, or with 0
+ *   opening ──▶ starting ──▶ serving ──── SIGTERM, SIGINT, removal ──▶ stopping ──▶ exited: by the signal, or with 0
  *                  └──────────── the same, at any moment ─────────────────▲
  *
- * Before the member is open it has answered nobody and has nothing to put in order, so no handler is installed yet, and a
- * signal ends the process at once, however busy it is (cli/src/main.ts sees to that for process 1). Further signals while it
- * stops change nothing, as with etcd, except that SIGINT ends the wait of --keep-quorum.
+ * Before the member is open it has served no request and has nothing to flush. No signal handler is installed yet, so a
+ * signal terminates the process immediately, however busy it is (cli/src/main.ts ensures that for PID 1). As in etcd,
+ * further signals during shutdown are ignored, except that SIGINT aborts the wait of --keep-quorum.
  */
 class ProcessLifecycle implements ServerListener {
-  /** Resolves with the exit code; never resolves if a signal ends the process. */
+  /** Resolves with the exit code, or never if a signal terminates the process. */
   readonly ended: Promise<number>;
   readonly #server: SupervisedServer;
   readonly #options: ProcessLifecycleOptions;
@@ -198,7 +199,7 @@ class ProcessLifecycle implements ServerListener {
   }
 
   #signalled(signal: StopSignal): void {
-    // A second SIGTERM does not count, because a container runtime repeats it when it is restarted.
+    // Only SIGINT forces the stop. A container runtime repeats SIGTERM when the runtime itself restarts.
     this.#isInterrupted ||= signal === "SIGINT";
     if (this.#phase === "stopping") return;
     this.#options.log.info("received signal; shutting down", {
@@ -227,7 +228,10 @@ class ProcessLifecycle implements ServerListener {
       });
   }
 
-  /** The parent process learns which signal ended us, as with etcd. Process 1 of a container has no parent, and exits with 0. */
+  /**
+   * Re-raises the signal so that the parent process sees it, as with etcd. PID 1 of a container has no parent and exits
+   * with 0.
+   */
   #exitBySignal(signal: StopSignal): void {
     if (process.pid === 1) {
       this.#exit(0);
@@ -240,8 +244,8 @@ class ProcessLifecycle implements ServerListener {
 }
 
 /**
- * Node writes its compile cache when a process ends by itself, which a member does not: a signal ends it. Of no effect where
- * nothing new was compiled, where the cache is off, and with Node 20, which has none.
+ * Writes Node's compile cache. Node does so only at a normal exit, but a member exits by a signal. Has no effect if
+ * nothing new was compiled, if the cache is disabled, or on Node 20, which has none.
  */
 function flushCompileCache(): void {
   process.getBuiltinModule("node:module").flushCompileCache?.();

@@ -1,12 +1,12 @@
 /**
- * Hooks for tracing. A program that embeds a server can follow every client's call, and every request between members, from
- * beginning to end, with a slot to keep a span in. Hooks that are not set cost nothing.
+ * Hooks for tracing. A program that embeds the server can observe the start and end of every client call and peer
+ * request, and has a slot in which to store a span. Unset hooks cost nothing.
  *
  *   client ─▶ rpc ── callStarted, callEnded ───────▶ calls
  *   member ◀▶ peers ── requestStarted, requestEnded ─▶ peers
  *
- * The server uses both itself: calls for its metrics, the log of slow ones and distributed tracing (tracing/), requests between
- * members for the debug log.
+ * The server also uses these hooks: call hooks for metrics, slow request logging and distributed tracing (tracing/),
+ * and peer hooks for debug logging.
  */
 
 import { channel } from "node:diagnostics_channel";
@@ -18,13 +18,16 @@ export interface ServerHooks {
   readonly peers?: PeerHooks;
   /** Called when nothing has been written for a while: a good moment to release memory. */
   readonly resting?: () => void;
-  /** Called every few seconds while a start converts the database of an earlier release or of etcd, with a line for people. */
+  /**
+   * Called with a progress message every few seconds while startup converts a database from an earlier release or from
+   * etcd.
+   */
   readonly converting?: (text: string) => void;
-  /** Called now and then while an observer without data waits for its cluster, with a line for people. */
+  /** Called periodically with a status message while the member or observer waits for its cluster. */
   readonly waiting?: (text: string) => void;
 }
 
-/** Hooks that call both: `first`, which must not use the slot, and then `second`. */
+/** Returns hooks that call `first` and then `second`. `first` must not use the call's slot. */
 export function combineHooks(first: RpcHooks, second: RpcHooks | undefined): RpcHooks {
   if (second === undefined) return first;
   return {
@@ -51,10 +54,10 @@ export function combineHooks(first: RpcHooks, second: RpcHooks | undefined): Rpc
   };
 }
 
-/** The name of the diagnostics channel that says it. */
+/** The name of the Node diagnostics channel on which {@link publishServing} publishes. */
 export const SERVING = "quorate.serving";
 
-/** Tells whoever has loaded the server when a member in this thread begins to serve clients. */
+/** Notifies the code that loaded the server that a member in this thread has started serving clients. */
 export function publishServing(): void {
   channel(SERVING).publish(null);
 }

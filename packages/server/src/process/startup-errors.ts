@@ -26,7 +26,7 @@ export function logStartupError(error: unknown, config: Config, log: ZapLog): vo
   } else log.fatal(explanation, { error });
 }
 
-/** One line that says what is wrong, and what can be done about it if that is known. */
+/** Returns a one-line description of a startup error, with advice for the operator if there is any. */
 export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
@@ -57,7 +57,7 @@ function isImplied(flag: string, { builtInCa }: Config): boolean {
   return builtInCa?.impliedFlags.includes(flag) === true;
 }
 
-/** The flags with which a member listens on all of its addresses, and still advertises the one of --address. */
+/** Returns the flags that make a member behind NAT listen on all addresses while it still advertises --address. */
 function natFlags(config: Config): string {
   const flags = {
     "listen-peer-urls": config.listenPeerUrls,
@@ -72,7 +72,7 @@ function natFlags(config: Config): string {
     .join(" ");
 }
 
-/** For a new member that reaches the cluster, but which the cluster does not reach. */
+/** Returns advice for a joining member that can reach the cluster but is unreachable from it. */
 function reachAdvice(config: Config): string {
   const { host } = config.builtInCa!;
   const chosen = isImplied("address", config) ? `The address ${host} was detected` : `--address is ${host}`;
@@ -147,7 +147,7 @@ function listenUrls(config: Config): (readonly [flag: string, url: ServiceUrl])[
   return Object.entries(flags).flatMap(([flag, urls]) => urls.map((url) => [flag, url] as const));
 }
 
-/** The flag that names the TLS file which `message` complains of; null if it complains of none. */
+/** Returns the flag of the TLS file that `message` refers to, or null if it refers to none. */
 function flagOfFileIn(message: string, { tls, peerTls }: Config): string | null {
   const files: readonly (readonly [flag: string, file: string | null | undefined])[] = [
     ["cert-file", tls.keyPair?.certFile],

@@ -1,10 +1,10 @@
-/** The lines with which a start begins and ends. Tools wait for them, so they have etcd's words. */
+/** The log lines at the beginning and end of startup. Tools wait for them, so they use etcd's wording. */
 import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 
-/** Logs the versions and the settings that matter most, under etcd's names. */
+/** Logs the versions and the most important settings, with etcd's field names. */
 export function logStart(config: Config, log: Log): void {
   log.info("starting an etcd server", {
     "etcd-version": VERSIONS.etcd,

@@ -1,6 +1,6 @@
 /**
- * Says in plain words what a started member waits for before it serves clients. Without this, an operator who starts the first of
- * three members would see nothing happen until the second one runs.
+ * Logs what a starting member is waiting for before it can serve clients. Otherwise an operator who starts the first of
+ * three members would see no output until the second one runs.
  */
 
 import type { Consensus, PeerNetwork, UpstreamConnection } from "@quorate/member";
@@ -9,18 +9,18 @@ import type { Log, Timers } from "@quorate/platform";
 import { Intervals } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 
-/** The first look, and the time between two. A faster start says nothing. */
+/** The delay before the first check, and the interval between checks. A faster startup logs nothing. */
 const CHECK_INTERVAL_MS = 3000;
-/** An unchanged text is repeated after this many looks. */
+/** An unchanged message is logged again after this many checks. */
 const REPEAT_CHECKS = 10;
 
-/** The parts of a member, which is not ready yet, that say what it waits for. */
+/** The parts of a starting member that show what it is waiting for. */
 export interface StartedMember {
   readonly id: bigint;
   readonly consensus: Pick<Consensus, "leader">;
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
-  /** Null or absent unless it is an observer. */
+  /** The connections to members. Null or absent unless the member is an observer. */
   readonly upstream?: { readonly connections: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
 }
 
@@ -29,7 +29,7 @@ export class StartupProgress {
   #text = "";
   #checks = 0;
 
-  /** Logs what `member` waits for, and passes it to `notify`, whenever it changes, until {@link end}. */
+  /** Logs what `member` is waiting for whenever that changes, and passes the message to `notify`, until {@link end}. */
   constructor(member: StartedMember, timers: Timers, log: Log, notify: (text: string) => void) {
     this.#intervals = new Intervals(timers);
     this.#intervals.every(CHECK_INTERVAL_MS, () => {
@@ -37,7 +37,7 @@ export class StartupProgress {
       if (text === this.#text && ++this.#checks % REPEAT_CHECKS !== 0) return;
       if (text !== this.#text) this.#checks = 0;
       this.#text = text;
-      // Only a wait that needs the operator is a warning; the others end by themselves, later on a busy machine.
+      // Warn only if the operator has to act. The other waits resolve on their own, though more slowly on a busy host.
       if (isStuck) log.warn(text, fields);
       else log.info(text, fields);
       notify(text);
@@ -51,12 +51,12 @@ export class StartupProgress {
 
 export interface Wait {
   readonly text: string;
-  /** It lasts until the operator starts more members. */
+  /** True if the wait lasts until the operator starts more members. */
   readonly isStuck: boolean;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** What `member`, which is not ready yet, waits for. */
+/** Describes what a member that is not ready yet is waiting for. */
 export function waitOf(member: StartedMember): Wait {
   if (member.upstream) return observersWaitOf(member.upstream, member.consensus.leader !== NO_NODE);
   const voters = member.state.membership.voters();

@@ -1,6 +1,6 @@
 /**
- * The member of one data directory, for as long as its process or thread lives. The supervisor of packages/lifecycle decides what
- * happens to the member; this file carries the actions out, with the machine's files, locks and sockets.
+ * Runs the member of one data directory for the lifetime of its process or thread. The supervisor in packages/lifecycle
+ * decides on each action (open, repair, rejoin, …); this file performs the actions with real files, locks and sockets.
  */
 import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
@@ -16,17 +16,23 @@ import { ClusterWait } from "./cluster-wait.ts";
 import { RunningServer } from "./running-server.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 
-/** Hears how the member is doing. `opened` and `serving` are called again whenever another member has replaced it. */
+/**
+ * Callbacks for the member's state. `opened` and `serving` are called again each time the member is reopened or
+ * replaced.
+ */
 export interface ServerListener {
-  /** From here on the member has files to put in order, so the process should exit by {@link SupervisedServer.stop}. */
+  /**
+   * Called when the member is open. It now has files to flush, so the process should exit through
+   * {@link SupervisedServer.stop}.
+   */
   opened(): void;
-  /** Clients may come. */
+  /** Called when the member is ready to serve clients. */
   serving(): void;
-  /** The running member has failed, and the process must exit before it answers anything else. */
+  /** Called when the running member has failed. The process must exit before it sends another response. */
   failed(error: Error): void;
 }
 
-/** Why the process should exit. A failed start is a rejection instead. */
+/** The reason why the process should exit. A failed start rejects the promise instead. */
 export type ServerExit = Extract<Exit, { kind: "stopped" | "removed" | "superseded" }>;
 
 type ActionOf<Kind extends Action["kind"]> = Extract<Action, { kind: Kind }>;
@@ -42,11 +48,11 @@ export class SupervisedServer implements Host {
   readonly #platform: Platform;
   readonly #supervisor: Supervisor;
   readonly #wait: ClusterWait;
-  /** With the ports that the system has chosen, once a member has been opened. */
+  /** The configuration. Once a member has been opened, it contains the bound ports. */
   #config: Config;
-  /** The member that was opened last; null before the first. */
+  /** The most recently opened server, or null before the first. */
   #server: RunningServer | null = null;
-  /** Null until that member is told to stop. */
+  /** Settles when that server has stopped. Null until its shutdown begins. */
   #closed: Promise<void> | null = null;
 
   constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
@@ -72,15 +78,15 @@ export class SupervisedServer implements Host {
     return this.#config.importsEtcd;
   }
 
-  /** The member that was opened last. */
+  /** The most recently opened server. */
   get current(): RunningServer {
     assert(this.#server !== null, "a member has been opened");
     return this.#server;
   }
 
   /**
-   * Call once. Resolves when the process should exit, which the caller does after {@link stop}; it need not settle once that has been
-   * called. Rejects with the reason if no member can be started.
+   * Runs the supervisor; call it once. Resolves when the process should exit, which the caller does after {@link stop}.
+   * The promise may never settle once `stop` has been called. Rejects with the cause if no member can be started.
    */
   async run(): Promise<ServerExit> {
     const exit = await this.#supervisor.run().finally(() => this.#wait.end());
@@ -94,8 +100,8 @@ export class SupervisedServer implements Host {
   }
 
   /**
-   * As {@link RunningServer.stop}. A member that is being opened is not waited for, because it has nothing to put in order.
-   * `isUrgent`: see {@link RunningServer.prepareStop}.
+   * Like {@link RunningServer.stop}. It does not wait for a member that is still opening, which has nothing to flush.
+   * For `isUrgent`, see {@link RunningServer.prepareStop}.
    */
   async stop(isUrgent: () => boolean = () => true): Promise<void> {
     this.#supervisor.stop();
@@ -170,7 +176,7 @@ export class SupervisedServer implements Host {
     const server = this.current;
     let hasServed = false;
     return new Promise((resolve, reject) => {
-      // During the start, serve() rejects with the same error.
+      // During startup, serve() rejects with the same error.
       server.onFailure = (error) => (hasServed ? this.#listener.failed(error) : reject(error));
       server.onWaiting = (text) => this.#hooks.waiting?.(text);
       server.onInterrupted = (interruption) => resolve({ kind: "interrupted", interruption, hasServed });
@@ -192,7 +198,7 @@ export class SupervisedServer implements Host {
     const config = this.#config;
     if (this.#server !== null) {
       this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
-      // The new cluster may have another CA than the join token by which this machine once came.
+      // Drop the original join token, because the new cluster may have a different CA.
       this.#config = { ...config, builtInCa: config.builtInCa && { ...config.builtInCa, joinToken: null } };
     }
     if (staged === "rescued")
@@ -207,7 +213,7 @@ export class SupervisedServer implements Host {
     if (kind === "convert") checkImport(config, log);
     else if (config.builtInCa !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
-    // Manifests that were written for etcd also probe its client port.
+    // Manifests written for etcd also probe the client port.
     const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
     await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
       kind === "convert" ? importInPlace(config, log, onProgress) : finishInPlace(config, log),
@@ -232,12 +238,13 @@ export class SupervisedServer implements Host {
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
     const { log } = this.#platform;
     const { rejoin } = await import("../recovery/member-rejoin.ts");
-    // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
+    // With a join secret the process waits for its cluster instead of exiting, so log the cause now.
     if (error !== null && this.#config.builtInCa?.autoBootstrap) {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
-    // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
+    // Respond to probes, because contacting the peers may take long. With a join secret, the wait for a join token
+    // opens its own listeners.
     await (error === null || this.#config.builtInCa?.autoBootstrap ? this.#wait.end() : this.#wait.begin());
     const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#close());
     if (admitted === null) return DECLINED;

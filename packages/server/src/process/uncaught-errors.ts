@@ -1,9 +1,10 @@
-/** Ends a member at the first error that nothing has caught: a member that doubts its own state must not answer. */
+/** Exits on the first uncaught error, because a member whose state may be inconsistent must not respond to requests. */
 import { BrokenInvariant } from "@quorate/platform";
 import type { ZapLog } from "../log/zap-log.ts";
 
 /**
- * Ends the process, or the thread if this is not the main one, with the code 2. `notify` is called before that, and must not throw.
+ * Installs handlers that log an uncaught error and exit the process, or the worker thread, with code 2. `notify` is
+ * called before the exit and must not throw.
  */
 export function exitOnUncaught(log: ZapLog, notify: (error: unknown) => void = () => {}): void {
   const end = (error: unknown): void => {

@@ -1,28 +1,28 @@
 /**
- * How much address space is left for threads. V8 ends the process if it finds no room for one. Most machines have plenty; a limit
- * (`ulimit -v`), or a small board whose processes have 39 bits of addresses, leaves less.
+ * Measures the virtual address space that is left for new threads. V8 aborts the process if it cannot reserve a
+ * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
 import { readFileSync } from "node:fs";
 
 /**
- * With less free address space than this, {@link codeRangeLimit} limits what a thread reserves for compiled code to
- * CODE_RANGE_MB, which is enough for ours.
+ * Below this much free address space, {@link codeRangeLimit} caps a thread's reservation for compiled code at
+ * CODE_RANGE_MB, which is enough for Quorate's code.
  */
 const SHORT_BYTES = 16 * 1024 ** 3;
 const CODE_RANGE_MB = 32;
-/** Address space that a thread then needs in all. */
+/** The total address space that a thread needs with that cap. */
 const THREAD_LEAST_BYTES = 256 * 1024 ** 2;
-/** Addresses from here on are the kernel's, and too large to be exact as numbers. */
+/** Addresses at or above this one belong to the kernel, and are too large to be exact as numbers. */
 const USER_SPACE_END = 2 ** 52;
 
-/** What Linux states about the process's address space: the texts of files in /proc/self. */
+/** The contents of the files in /proc/self that describe the process's address space. */
 interface AddressSpaceFacts {
   readonly maps: string;
   readonly limits: string;
   readonly status: string;
 }
 
-/** The largest new mapping that the process could make; infinite where the system does not state it. */
+/** Returns the size of the largest mapping that the process could create, or Infinity if that is unknown. */
 export function freeAddressBytes(): number {
   try {
     const read = (name: string): string => readFileSync(`/proc/self/${name}`, "latin1");
@@ -39,8 +39,8 @@ export function freeAddressBytesOf({ maps, limits, status }: AddressSpaceFacts):
 }
 
 /**
- * The largest gap between two mappings, which are listed in ascending order. The stack is the last one of the process
- * itself.
+ * Returns the largest gap between two mappings, which `maps` lists in ascending order. The stack is the last user-space
+ * mapping.
  */
 function largestGap(maps: string): number {
   let end = 0;
@@ -55,14 +55,17 @@ function largestGap(maps: string): number {
 }
 
 /**
- * Limits what a new thread reserves for compiled code where address space is short: V8's own choice is half a gigabyte,
- * and the process ends if there is no room for it. With the limit, code runs up to a fifth slower.
+ * Returns a worker resource limit that caps the reservation for compiled code if address space is short. V8 reserves
+ * half a gigabyte by default, and aborts the process if that fails. With the cap, code runs up to 20% slower.
  */
 export function codeRangeLimit(freeBytes: number = freeAddressBytes()): { readonly codeRangeSizeMb?: number } {
   return freeBytes < SHORT_BYTES ? { codeRangeSizeMb: CODE_RANGE_MB } : {};
 }
 
-/** Throws an Error with the code "ENOMEM" if there is no room for a thread: V8 would end the process. */
+/**
+ * Throws an Error with the code "ENOMEM" if there is too little address space for a thread, where V8 would abort the
+ * process.
+ */
 export function checkThreadSpace(freeBytes: number = freeAddressBytes()): void {
   if (freeBytes >= THREAD_LEAST_BYTES) return;
   const need = `a thread needs ${THREAD_LEAST_BYTES / 1024 ** 2} MiB, free are ${Math.ceil(freeBytes / 1024 ** 2)} MiB`;

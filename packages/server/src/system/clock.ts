@@ -1,9 +1,9 @@
-/** The machine's clocks and timers. The process makes them once and hands them to every part that needs the time. */
-// The global of this name is a getter, which costs as much as reading the clock.
+/** The real clocks and timers. The process creates them once and passes them to every component that needs the time. */
+// `performance` is imported because the global is a getter, which costs as much as reading the clock.
 import { performance } from "node:perf_hooks";
 import type { Clock, Timer, Timers } from "@quorate/platform";
 
-/** setTimeout takes at most this many milliseconds, 24.8 days, and fires at once when given more. */
+/** The longest delay that setTimeout accepts, 24.8 days. With a longer one it fires immediately. */
 const DELAY_MS_MAX = 2_147_483_647;
 
 export class MachineClock implements Clock {
@@ -16,7 +16,7 @@ export class MachineClock implements Clock {
   }
 
   cpuTimeMs(): number {
-    // Node 20 and early releases of Node 22 cannot tell it.
+    // Node 20 and early releases of Node 22 cannot report a thread's CPU time.
     const usage = process.threadCpuUsage?.();
     return usage === undefined ? this.monotonicMs() : (usage.user + usage.system) / 1000;
   }
@@ -40,7 +40,7 @@ class MachineTimer implements Timer {
     this.#timeout = delayMs > DELAY_MS_MAX ? this.#startPart(delayMs, fire) : setTimeout(fire, delayMs);
   }
 
-  /** A longer delay than setTimeout takes passes in parts. */
+  /** Splits a delay that is too long for setTimeout into consecutive timeouts. */
   #startPart(delayMs: number, fire: () => void): NodeJS.Timeout {
     const partMs = Math.min(delayMs, DELAY_MS_MAX);
     return setTimeout(() => {

@@ -1,10 +1,11 @@
 /**
- * Keeps two processes from sharing a data directory. A process takes this lock before it touches anything in the directory.
+ * Prevents two processes from using the same data directory. A process acquires this lock before it touches anything in
+ * the directory.
  *
  *   lock       an empty file that is never removed; the process that has locked it (file-lock.ts) holds the directory
- *   lock.*     exist while the directory is held, to keep out earlier releases, which use another lock (see {@link excludeSocketLock})
+ *   lock.*     marker files that exist while the directory is held, to exclude builds older than 0.1.0 (see {@link excludeSocketLock})
  *
- * Both are plain files, which every file system takes, and every tool that copies the directory.
+ * All are regular files, which every file system and every copying tool supports.
  */
 import fs from "node:fs";
 import net from "node:net";
@@ -15,7 +16,7 @@ import { lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
 
-/** Another process holds the directory, or the lock cannot be made in it. */
+/** Another process holds the directory, or the lock cannot be created in it. */
 export class DirectoryLockError extends Error {
   readonly kind = "DirectoryLock";
   readonly directory: string;
@@ -32,18 +33,18 @@ export function isLockName(name: string): boolean {
   return name === FILE || isSocketLockName(name);
 }
 
-/** Held until {@link release}, or until the process ends, however it does. */
+/** An exclusive lock on a directory, held until {@link release} or until the process exits or is killed. */
 export class DirectoryLock {
   readonly #directory: string;
   readonly #file: FileLock;
 
-  /** The directory must exist. Rejects with {@link DirectoryLockError}. */
+  /** Locks an existing directory. Rejects with {@link DirectoryLockError} if that fails. */
   static async acquire(directory: string): Promise<DirectoryLock> {
     const path = `${directory}/${FILE}`;
     let file: FileLock | null = null;
     try {
       file = await FileLock.tryAcquire(path);
-      // The system does not list processes of other containers; those have written their id into a file.
+      // /proc/locks omits processes in other containers, so fall back to the process ID in the marker file.
       const holder =
         file === null
           ? (writerOf(path) ?? holderInMarkerFile(directory) ?? "unknown")
@@ -57,15 +58,19 @@ export class DirectoryLock {
     }
   }
 
-  /** Whether any process holds the directory, also one in another container. False if that cannot be found out. Changes no file. */
+  /**
+   * True if any process holds the directory, even in another container. False if that cannot be determined. Modifies no
+   * file.
+   */
   static async isHeld(directory: string): Promise<boolean> {
     const path = `${directory}/${FILE}`;
-    // Only a holder that runs, or was killed, leaves this file. Without it the lock is not tried, which could fail another process's start.
+    // Only a running or killed holder leaves this marker. Without it, do not try the lock, which could make another
+    // process's start fail.
     const mayBeHeld = fs.existsSync(`${directory}/${HIGHEST}`) && fs.existsSync(path);
     try {
       if (lockedFiles([path])?.length) return true;
       if (!mayBeHeld) return false;
-      // The system lists neither the locks of other containers nor those of other machines.
+      // /proc/locks omits the locks of other containers and other hosts, so try the lock.
       const file = await FileLock.tryAcquire(path);
       file?.release();
       return file === null;
@@ -79,10 +84,10 @@ export class DirectoryLock {
     this.#file = file;
   }
 
-  /** Another process may take the lock from now on. */
+  /** Releases the lock, so that another process can acquire it. */
   release(): void {
     try {
-      // If the directory was removed and made anew, the files in it belong to another process.
+      // If the directory was removed and recreated, the files in it belong to another process.
       if (this.#file.isInPlace()) removeMarkerFiles(this.#directory);
     } finally {
       this.#file.release();
@@ -93,21 +98,26 @@ export class DirectoryLock {
 const HIGHEST = "lock.999999999999999";
 const BEYOND = "lock.1000000000000000";
 const GENERATION_NAME = /^lock\.[0-9]{1,16}$/;
-/** Sockets of an earlier release that is just starting. */
+/** Matches the temporary socket of a pre-0.1.0 build that is starting. */
 const OWN_NAME = /^lock\.own\./;
-/** The longest path of a socket that every system takes. */
+/** The longest Unix socket path that every operating system accepts. */
 const SOCKET_PATH_BYTES_MAX = 103;
 const RESPONSE_TIMEOUT_MS = 1000;
 const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
-/** If other users may write to the directory, they could have left a link or a pipe under our file's name. */
+/**
+ * Do not follow links or block: another user with write access could have put a symlink or a FIFO at the marker's path.
+ */
 const MARKER_FLAGS = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK;
 
-/** True for names of files and sockets that this lock has in a directory, in this or an earlier release. */
+/** True for the names of the socket lock's sockets and of the marker files. */
 function isSocketLockName(name: string): boolean {
   return GENERATION_NAME.test(name) || OWN_NAME.test(name);
 }
 
-/** The id of the process that holds the directory by a socket; "unknown" if it does not say, null if there is none. */
+/**
+ * Returns the ID of the process that holds the directory through a socket lock, "unknown" if it does not send its ID,
+ * or null if there is none.
+ */
 async function findListener(directory: string): Promise<string | null> {
   for (const name of fs.readdirSync(directory)) {
     if (!GENERATION_NAME.test(name) || name === HIGHEST) continue;
@@ -118,22 +128,23 @@ async function findListener(directory: string): Promise<string | null> {
 }
 
 /**
- * Keeps earlier releases out of a directory that this release has locked, and notices if one of them holds it. They lock a
- * directory by listening on a socket in it, `lock.N`. The socket with the highest number is the lock: the next process
- * connects to it and, if nobody answers, takes the next number.
+ * Excludes builds older than 0.1.0 from a directory whose file lock this process holds. Those builds lock a directory
+ * by listening on a Unix socket `lock.N` in it. The socket with the highest number is the lock: the next process
+ * connects to it and, if nothing is listening, takes the next number.
  *
- * We leave no socket, because tools that copy directories stumble over those, but plain files with the highest numbers:
+ * Sockets break tools that copy directories, so this function creates regular marker files with the highest numbers
+ * instead:
  *
- *   lock.999999999999999     does not answer, so an earlier release tries the next number,
- *   lock.1000000000000000    which exists, and whose name is too long for it to count: it gives up
+ *   lock.999999999999999     refuses connections, so an old build tries the next number,
+ *   lock.1000000000000000    which exists but has too many digits to be recognized, so the old build gives up
  *
- * Each side first leaves its file and then looks for the other's, so at most one of them goes on. {@link excludeSocketLock} and
- * {@link removeMarkerFiles} are for the process that holds the directory's file lock, so only one process at a time uses the files.
+ * Each side creates its own file before it checks for the other's, so at most one proceeds. Only the holder of the file
+ * lock calls {@link excludeSocketLock} and {@link removeMarkerFiles}, so one process at a time uses the markers.
  *
- * A killed process leaves the files behind. This release ignores them, but an earlier one starts only after they are deleted;
- * their text says so.
+ * A killed process leaves the markers behind. This release ignores them, but an old build starts only after they are
+ * deleted, as their text explains.
  *
- * Keeps earlier releases out, and returns null; or returns the process that holds the directory, as {@link findListener}.
+ * Returns null on success, or the process that holds the directory, like {@link findListener}.
  */
 async function excludeSocketLock(directory: string): Promise<string | null> {
   let holder = await findListener(directory);
@@ -144,7 +155,7 @@ async function excludeSocketLock(directory: string): Promise<string | null> {
     removeMarkerFiles(directory);
     return holder;
   }
-  // The remaining sockets are dead, or their process gives up as soon as it sees the highest number.
+  // The remaining sockets are stale, or their process gives up as soon as it sees the highest number.
   for (const name of fs.readdirSync(directory)) {
     if (isSocketLockName(name) && name !== HIGHEST) fs.rmSync(`${directory}/${name}`, { force: true });
   }
@@ -152,12 +163,15 @@ async function excludeSocketLock(directory: string): Promise<string | null> {
   return null;
 }
 
-/** Lets earlier releases in again. */
+/** Removes the marker files, so that builds older than 0.1.0 can lock the directory again. */
 function removeMarkerFiles(directory: string): void {
   for (const name of [HIGHEST, BEYOND]) fs.rmSync(`${directory}/${name}`, { force: true });
 }
 
-/** The process that has left the files, as "5", or "5 on host-a" if it ran on another host; null if there are none. */
+/**
+ * Returns the process named in the marker file, as "5", or as "5 on host-a" if it ran on another host. Returns null if
+ * there is no marker.
+ */
 function holderInMarkerFile(directory: string): string | null {
   try {
     const [, id, host] = /^process ([0-9]+) on (\S+)/.exec(fs.readFileSync(`${directory}/${HIGHEST}`, "utf8")) ?? [];
@@ -168,7 +182,10 @@ function holderInMarkerFile(directory: string): string | null {
   }
 }
 
-/** Only the file's name matters. Its text may be missing, if the disk is full or another user owns the file. */
+/**
+ * Creates a marker file. Only its name matters: the text may be missing if the disk is full or another user owns the
+ * file.
+ */
 function writeMarkerFile(file: string): void {
   const note = `process ${process.pid} on ${hostname()} uses this directory.
 
@@ -189,7 +206,7 @@ then delete ${HIGHEST} and ${BEYOND}.
 }
 
 function ask(directory: string, name: string): Promise<string | null> {
-  // On Linux the directory is also reachable by a descriptor, whose path is short however deep the directory is.
+  // On Linux, go through /proc/self/fd, which keeps the socket path short however deep the directory is.
   const descriptor = fs.existsSync("/proc/self/fd") ? fs.openSync(directory, fs.constants.O_RDONLY) : -1;
   const socketPath = descriptor >= 0 ? `/proc/self/fd/${descriptor}/${name}` : shortPath(directory, name);
   return new Promise<string | null>((resolve, reject) => {
@@ -199,8 +216,8 @@ function ask(directory: string, name: string): Promise<string | null> {
     socket.setEncoding("latin1");
     socket.on("connect", () => {
       isConnected = true;
-      // Not before: connecting ends at once, but on a busy machine the time could be up before this process hears how. The socket
-      // would be destroyed without an error, and nobody would be told.
+      // Start the timeout only after connecting. On a busy host it could otherwise fire before the connect result is
+      // delivered, and destroy the socket without an error, so that the promise would never settle.
       socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy());
     });
     socket.on("data", (part: string) => {
@@ -211,9 +228,9 @@ function ask(directory: string, name: string): Promise<string | null> {
     });
     socket.on("error", (error: NodeJS.ErrnoException) => {
       if (isConnected) return;
-      // Linux refuses connections to plain files like those to dead sockets; other systems say that the file is no socket.
+      // For a regular file Linux returns ECONNREFUSED, as for a stale socket. Other systems return ENOTSOCK.
       if (error.code === "ECONNREFUSED" || error.code === "ENOENT" || error.code === "ENOTSOCK") resolve(null);
-      // A full queue of connections means that a process is listening.
+      // A full accept queue means that a process is listening.
       else if (error.code === "EAGAIN") resolve("unknown");
       else reject(error);
     });

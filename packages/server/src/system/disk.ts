@@ -1,8 +1,10 @@
 /**
- * The machine's disk, through `node:fs`. The process makes one and hands it to every room that keeps files.
+ * The `Disk` implementation on top of `node:fs`. The process creates one and passes it to every component that stores
+ * files.
  *
- * Errors of the system are thrown as they are, but see {@link withQuotaCode}. Most calls block the event loop, and are meant for starts and rare work. The calls
- * on hot paths, `writeDurably` and `syncDirectoryInBackground`, work in a thread of libuv's pool.
+ * System errors are thrown unchanged, except for {@link withQuotaCode}. Most calls block the event loop and are meant
+ * for startup and rare work. The hot-path calls, `writeDurably` and `syncDirectoryInBackground`, run in libuv's thread
+ * pool.
  */
 import fs, { openSync } from "node:fs";
 import { constants } from "node:os";
@@ -10,12 +12,13 @@ import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/p
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /**
- * How `writeDurably` gets bytes to the disk. "dsync" is one write to a descriptor opened with O_DSYNC, so one hop through
- * the thread pool; "fdatasync" is a write and then fdatasync, two hops, which cost the event loop about a third more
- * (`packages/wal/bench/save.ts`). Outside Linux O_DSYNC need not reach the medium, while libuv's fdatasync does.
+ * How `writeDurably` persists bytes. "dsync" is a single write to a file descriptor opened with O_DSYNC, so one trip
+ * through the thread pool. "fdatasync" is a write followed by fdatasync, so two trips, which cost the event loop about
+ * a third more (`packages/wal/bench/save.ts`). Outside Linux, O_DSYNC need not reach the storage medium, while libuv's
+ * fdatasync does.
  *
- * "none" (--unsafe-no-fsync) leaves all writes to the system's cache, also in `sync` and `syncDirectory`: they survive a
- * crash of the process, but not of the machine.
+ * "none" (--unsafe-no-fsync) leaves all writes in the page cache, also in `sync` and `syncDirectory`. They survive a
+ * process crash, but not a host crash.
  */
 export type DurableWriteMethod = "dsync" | "fdatasync" | "none";
 
@@ -35,7 +38,7 @@ export class NodeDisk implements Disk {
     this.#method = options.durableWriteMethod ?? (process.platform === "linux" ? "dsync" : "fdatasync");
   }
 
-  /** The parent must exist, the directory must not. Only the owner may enter it. */
+  /** Creates a directory with mode 0700. The parent must exist, and the directory must not. */
   makeDirectory(path: string): void {
     fs.mkdirSync(path, { mode: 0o700 });
   }
@@ -57,7 +60,7 @@ export class NodeDisk implements Disk {
     }
   }
 
-  /** A file or an empty directory. */
+  /** Removes a file or an empty directory. */
   remove(path: string): void {
     if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path);
     else fs.unlinkSync(path);
@@ -110,7 +113,9 @@ export class NodeDisk implements Disk {
   }
 }
 
-/** Node has no name for EDQUOT, and calls it an unknown error. Gives such an error its code and the system's words. */
+/**
+ * Sets the code and message of an EDQUOT error, which Node reports as an unknown error. Returns other errors unchanged.
+ */
 export function withQuotaCode(error: NodeJS.ErrnoException): Error {
   if (error.errno !== -constants.errno.EDQUOT) return error;
   return Object.assign(error, { code: "EDQUOT", message: `EDQUOT: disk quota exceeded, ${error.syscall}` });
@@ -121,11 +126,11 @@ class NodeDiskFile implements DiskFile {
   readonly #method: DurableWriteMethod;
   readonly #openFile: OpenFile;
   readonly #descriptor: number;
-  /** For `writeDurably` with "dsync", opened when first needed; -1 until then. */
+  /** The O_DSYNC file descriptor for `writeDurably`, opened on first use. -1 until then. */
   #syncedDescriptor = -1;
   #isOpen = true;
 
-  // The state of the durable write under way. `#done` is null if there is none.
+  // The state of the durable write in progress. `#done` is null if there is none.
   #from: Uint8Array = NO_BYTES;
   #start = 0;
   #end = 0;
@@ -214,13 +219,13 @@ class NodeDiskFile implements DiskFile {
     }
     this.#start += written;
     this.#position += written;
-    // The system may take less than it was given, when a signal or a full disk interrupts it.
+    // A signal or a full disk can cause a short write, so continue with the rest.
     if (this.#start < this.#end) this.#writeOn();
     else if (this.#method === "fdatasync") fs.fdatasync(this.#descriptor, this.#onSynced);
     else this.#finish(null);
   }
 
-  /** Forgets the write first, because `done` may begin the next. */
+  /** Completes the write. It clears the state first, because `done` may start the next write. */
   #finish(error: Error | null): void {
     const done = this.#done!;
     this.#done = null;
@@ -229,15 +234,15 @@ class NodeDiskFile implements DiskFile {
   }
 }
 
-/** Has the contract of fs.openSync. */
+/** A function with the same contract as fs.openSync. */
 export type OpenFile = (path: string, flags: number, mode?: number) => number;
 
 /**
- * Opens files even when the process has run out of file descriptors, by closing a connection first: a member that cannot open its
- * next log file must end. http/connection-limiter.ts keeps descriptors back, but the limit may be lowered while the member runs, and the whole
- * machine may run out.
+ * Returns an open function that frees a file descriptor and retries on EMFILE or ENFILE, because a member that cannot
+ * open its next WAL file must exit. http/connection-limiter.ts reserves file descriptors, but the limit may be lowered
+ * at runtime, and the whole host may run out.
  *
- * `freeDescriptor` closes one descriptor that the member can do without, at once; false: there is none left.
+ * `freeDescriptor` synchronously closes one nonessential file descriptor, and returns false if there is none left.
  */
 export function openingWith(freeDescriptor: () => boolean): OpenFile {
   return (path, flags, mode) => {

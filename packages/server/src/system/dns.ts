@@ -1,7 +1,7 @@
 import { lookup, resolveSrv } from "node:dns/promises";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
 
-/** DNS through this machine's resolver. */
+/** DNS lookups through the host's resolver. */
 export const machineNames: NameService = {
   async services(name) {
     const records = await resolveSrv(name);

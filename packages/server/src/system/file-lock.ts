@@ -1,11 +1,10 @@
 /**
- * An exclusive lock on a file, held until it is released or the process ends, however it does. The kernel keeps the lock with
- * the file, so that it excludes processes in other containers, too. It is one of fcntl's, which nearly every
- * file system has.
+ * An exclusive file lock, held until it is released or the process exits or is killed. It is an fcntl lock, which
+ * nearly every file system supports and which also excludes processes in other containers.
  *
- * Node cannot take such a lock, but the SQLite in it can, and where Node has none, the system's own calls do.
- * The two kinds exclude each other. In another program's process the second kind comes first: that program
- * may copy the directory, which would end SQLite's lock.
+ * Node has no API for such locks. They are taken through Node's built-in SQLite or, where that is missing, through a
+ * system call. The two kinds exclude each other. An embedded member prefers the system call, because the host program
+ * might copy the directory, which would drop SQLite's lock.
  */
 import { accessSync, closeSync, constants, fchmodSync, fchownSync, openSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -13,20 +12,20 @@ import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
 
-/** SQLite's longest path. Without SQLite it is the limit, too, so that a directory does not depend on the version of Node. */
+/** SQLite's maximum path length. It also applies without SQLite, so that a directory works with every Node version. */
 const PATH_BYTES_MAX = 511;
-/** How often the file may be removed between opening and locking it before we give up. */
+/** The maximum number of attempts, if the file keeps being removed between opening and locking it. */
 const ATTEMPTS_MAX = 20;
 
 export class FileLock {
   readonly #path: string;
   readonly #identity: string | null;
-  /** Null after the release. */
+  /** Releases the lock. Null once it has been released. */
   #unlock: (() => void) | null;
 
   /**
-   * Makes the file if it is missing; an existing one must be empty. Returns null if the lock is taken, by another process or by
-   * this one. Rejects with the system's error, or with an Error that says why there can be no lock.
+   * Locks the file, creating it if needed. An existing file must be empty. Returns null if this or another process
+   * already holds the lock. Rejects with a system error, or with an Error that explains why locking is impossible.
    */
   static async tryAcquire(name: string): Promise<FileLock | null> {
     const path = resolve(name);
@@ -38,7 +37,7 @@ export class FileLock {
       const unlock = lockFile(path);
       if (unlock === null) return null;
       const lock = new FileLock(path, unlock, identity);
-      // The process that held the lock before may have removed the file after we opened it.
+      // The previous holder may have removed the file after this process opened it.
       if (lock.isInPlace()) return lock;
       lock.release();
     }
@@ -51,7 +50,10 @@ export class FileLock {
     this.#identity = identity;
   }
 
-  /** False if it was released, or if the file was removed or replaced, so that others can lock what is at its path. */
+  /**
+   * True while the lock is held and its file is still at its path. If the file was removed or replaced, others can lock
+   * that path.
+   */
   isInPlace(): boolean {
     if (this.#unlock === null) return false;
     const identity = identityOf(this.#path);
@@ -69,24 +71,27 @@ export class FileLock {
 async function locker(): Promise<LockFile> {
   const sqlite = sqliteLocker();
   if (sqlite === null) return descriptionLocker();
-  // Only members in other programs run in a thread. Without koffi they have to do with SQLite's lock.
+  // Only embedded members run in a worker thread. Without koffi they fall back to SQLite's lock.
   return isMainThread ? sqlite : descriptionLocker().catch(() => sqlite);
 }
 
-/** Identifies the file as long as it is open; null if there is no file. */
+/** Returns the file's device and inode, which identify it while it is open, or null if it does not exist. */
 function identityOf(path: string): string | null {
   const status = statSync(path, { bigint: true, throwIfNoEntry: false });
   return status === undefined ? null : `${status.dev}:${status.ino}`;
 }
 
-/** Makes the file for all who may write to the directory: on a shared volume the next process may run as another user. */
+/**
+ * Creates the lock file, accessible to all users who can write to the directory. On a shared volume the next process
+ * may run as another user.
+ */
 function createFile(path: string): void {
   let descriptor: number;
   try {
     descriptor = openSync(path, "wx", 0o600);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-    // Checked here because the system's errors, and ours, say more than SQLite's.
+    // Check access here, because these errors are more informative than SQLite's.
     accessSync(path, constants.R_OK | constants.W_OK);
     const status = statSync(path);
     if (!status.isFile() || status.size > 0) throw new Error(`${path} is no lock of ours: it is not an empty file`);
@@ -97,17 +102,18 @@ function createFile(path: string): void {
   closeSync(descriptor);
 }
 
-/** Lets those who may write to the directory read and write the file. */
+/** Grants read and write access to the file to all users who can write to the directory. */
 function shareAs(directory: string, descriptor: number): void {
   const { uid, gid, mode } = statSync(directory);
   const ownId = process.getuid?.();
   try {
     fchmodSync(descriptor, 0o600 | ((mode & 0o022) * 3));
-    // If root runs a tool on a user's directory, that user must be able to lock the file afterwards. If others may write to the
-    // directory, too, root keeps the file: it may lack the right to open one that it has given away.
+    // If root runs a tool on a user's directory, that user must be able to lock the file afterwards. If others can also
+    // write to the directory, root stays the owner, because it may lack permission to open a file that it has given
+    // away.
     if (ownId === 0) fchownSync(descriptor, (mode & 0o022) === 0 ? uid : ownId, gid);
   } catch {
-    // Some file systems and containers do not have such an owner.
+    // Some file systems and containers do not support this owner.
   }
 }
 
@@ -116,32 +122,33 @@ const BUSY = 5;
 const IO_ERROR = 10;
 
 /**
- * Keeps connections from being closed by the garbage collector, which would release their locks. They belong to the process: so do
- * the locks, which last until it ends if nobody releases them.
+ * Keeps the SQLite connections reachable, because garbage collection would close them and release their locks. The set
+ * is process-wide, like the locks, which last until exit unless they are released.
  */
 const heldConnections = new Set<DatabaseSync>();
 
 /**
- * Locks an existing, empty file. Returns the function that releases the lock, or null if the lock is taken, by another process or
- * by this one. Throws the system's error, or an Error that says why there can be no lock.
+ * Locks an existing, empty file. Returns a function that releases the lock, or null if this or another process already
+ * holds it. Throws a system error, or an Error that explains why locking is impossible.
  */
 type LockFile = (path: string) => (() => void) | null;
 
 /**
- * Takes the lock with the SQLite that is built into Node. SQLite locks a database's file for each writing
- * transaction, so a transaction that is begun on the empty file and never committed is the lock. Nothing is ever written.
+ * Returns a locker that uses Node's built-in SQLite. SQLite locks the database file for each write transaction, so an
+ * uncommitted transaction on the empty file serves as the lock. Nothing is ever written.
  *
- * These locks have a trap: the kernel drops them when their process closes *any* descriptor of the file. SQLite takes care of its
- * own descriptors; no other code in this process may open the file, not even to read or to copy it.
+ * Caution: the kernel drops such a lock when the process closes *any* file descriptor of the file. SQLite manages its
+ * own descriptors, but no other code in this process may open the file, not even to read or copy it.
  *
- * Null where Node has no SQLite (before 22.13), or an early one that opens no URL (before 22.16, which brought `location`).
+ * Returns null if Node has no SQLite (before 22.13), or one that cannot open URLs (before 22.16, which added
+ * `location`).
  */
 export function sqliteLocker(): LockFile | null {
   const Database = loadSqlite()?.DatabaseSync;
   if (Database?.prototype.location === undefined) return null;
   return (path) => {
     const url = pathToFileURL(path);
-    // SQLite must not create the file, because it would give it other rights.
+    // SQLite must not create the file, because it would set different permissions.
     url.search = "?mode=rw";
     const connection = new Database(url, { timeout: 0 });
     if (!isLockedBy(connection)) return null;
@@ -153,11 +160,11 @@ export function sqliteLocker(): LockFile | null {
   };
 }
 
-/** Closes the connection if the lock is taken, or cannot be had. */
+/** Tries to take the lock through `connection`, and closes the connection on failure. */
 function isLockedBy(connection: DatabaseSync): boolean {
   try {
-    // IMMEDIATE is decided by one lock; for EXCLUSIVE, several that try at once can all be refused. On a file that may only
-    // be read SQLite would begin without any, and fail at the last of these.
+    // IMMEDIATE needs a single lock, whereas concurrent EXCLUSIVE attempts can all fail. On a read-only file SQLite
+    // would begin without any lock, so the last statement forces an error.
     connection.exec("PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE; PRAGMA user_version=1");
     return true;
   } catch (error) {
@@ -170,7 +177,7 @@ function isLockedBy(connection: DatabaseSync): boolean {
 }
 
 function loadSqlite(): typeof import("node:sqlite") | undefined {
-  // Node 22 and early releases of Node 24 warn that the module is experimental. Operators need not see that.
+  // Suppress the warning of Node 22 and early Node 24 that the module is experimental. Operators need not see it.
   const { emitWarning } = process;
   process.emitWarning = () => {};
   try {
@@ -186,20 +193,20 @@ function sqliteCode(error: unknown): number {
 }
 
 const { O_NONBLOCK, O_RDWR } = constants;
-/** macOS locks a file while it opens it with this flag, for which Node has no name. */
+/** The macOS flag that locks a file while opening it. Node has no constant for it. */
 const O_EXLOCK = 0x20;
 
 /**
- * Takes the lock where Node has no SQLite for it. The whole file is locked, and with it the bytes that SQLite
- * locks, so that processes on old and new versions of Node exclude each other.
+ * Returns a locker that does not need SQLite. It locks the whole file, including the bytes that SQLite locks, so
+ * processes on old and new Node versions exclude each other.
  *
- * The lock belongs to the open file (its "description"), not to the process as SQLite's does. So a second member in the same
- * process is refused, too, and the lock stays when other code opens and closes the file.
+ * The lock belongs to the open file description, not to the process as SQLite's does. It therefore also excludes a
+ * second member in the same process, and survives when other code opens and closes the file.
  *
- *   Linux    fcntl(F_OFD_SETLK), which Node cannot call, but the package koffi can
- *   macOS    open(O_EXLOCK), whose locks exclude fcntl's there
+ *   Linux    fcntl(F_OFD_SETLK), called through the package koffi
+ *   macOS    open(O_EXLOCK), whose locks also exclude fcntl locks there
  *
- * Rejects with an Error that says what is missing.
+ * Rejects with an Error that names what is missing.
  */
 export async function descriptionLocker(): Promise<LockFile> {
   if (process.platform === "darwin") return lockByOpening;

@@ -1,7 +1,7 @@
 /**
- * How much more memory this process and its children can use before Linux kills one of them: the least that the machine, the process's
- * control group or one of its ancestors has left. The page cache counts as free, because the kernel reclaims it first. Node's own
- * process.availableMemory() counts it as used, and does not look at ancestors.
+ * Measures how much more memory this process and its children can use before the Linux OOM killer acts: the minimum
+ * that is left on the host, in the process's cgroup, and in its ancestor cgroups. The page cache counts as free,
+ * because the kernel reclaims it first. Node's process.availableMemory() counts it as used, and ignores ancestors.
  *
  * The files are those of the kernel's admin-guide/cgroup-v2.rst and admin-guide/cgroup-v1/memory.rst.
  */
@@ -17,7 +17,10 @@ export interface FreeMemory {
 /** Without a limit cgroup v1 reports nearly 2^63. */
 const NO_LIMIT_BYTES = 2 ** 60;
 
-/** Null where there is no /proc. `root`: the directory that has proc/ and sys/. Never rejects. */
+/**
+ * Returns the free memory under the tightest limit, or null without /proc. `root` is the directory that contains proc/
+ * and sys/. Never rejects.
+ */
 export async function freeMemory(root = "/"): Promise<FreeMemory | null> {
   const groups = await textOf(join(root, "proc/self/cgroup"));
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
@@ -25,7 +28,7 @@ export async function freeMemory(root = "/"): Promise<FreeMemory | null> {
   const found = [await ofMachine(root)];
   const mount = join(root, v1 === undefined ? "sys/fs/cgroup" : "sys/fs/cgroup/memory");
   const names = (v1 ?? v2 ?? "").split("/").filter((name) => name !== "" && name !== "..");
-  // A container may have its own group mounted as the root, while the path is still the host's. The walk ends there too.
+  // A container may have its own cgroup mounted as the root while the path is still the host's, so walk up to the root.
   for (let depth = names.length; depth >= 0; depth--) {
     found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth))));
   }
@@ -39,7 +42,10 @@ async function ofMachine(root: string): Promise<FreeMemory | null> {
   return { freeBytes: 1024 * (available + (swap ?? 0)), limitBytes: 1024 * total, limitedBy: "machine" };
 }
 
-/** Above memory.high nothing is killed, but the member would be throttled along with the process that caused it. */
+/**
+ * Reads a cgroup v2. memory.high counts as a limit: exceeding it kills nothing, but throttles the member along with the
+ * process that caused it.
+ */
 async function ofV2(directory: string): Promise<FreeMemory | null> {
   const limits = [await numberIn(directory, "memory.max"), await numberIn(directory, "memory.high")];
   const limitBytes = Math.min(...limits.map((limit) => limit ?? NO_LIMIT_BYTES));
@@ -50,13 +56,16 @@ async function ofV2(directory: string): Promise<FreeMemory | null> {
 
 async function ofV1(directory: string): Promise<FreeMemory | null> {
   const stat = await textOf(join(directory, "memory.stat"));
-  // This includes the limits of ancestors that a container cannot see.
+  // hierarchical_memory_limit includes the limits of ancestor cgroups that a container cannot see.
   const limitBytes = fieldOf(stat, "hierarchical_memory_limit") ?? (await numberIn(directory, "memory.limit_in_bytes"));
   if (limitBytes === undefined || limitBytes >= NO_LIMIT_BYTES) return null;
   return leftOf(limitBytes, await numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
 }
 
-/** Files in tmpfs cannot be reclaimed, and are on neither of the two lists. */
+/**
+ * Returns the memory left in a cgroup, counting the page cache as free. tmpfs files cannot be reclaimed, and are in
+ * neither active_file nor inactive_file.
+ */
 function leftOf(limitBytes: number, usedBytes: number | undefined, stat: string, prefix: string): FreeMemory | null {
   if (usedBytes === undefined) return null;
   const cacheBytes = (fieldOf(stat, `${prefix}active_file`) ?? 0) + (fieldOf(stat, `${prefix}inactive_file`) ?? 0);
@@ -68,7 +77,7 @@ function fieldOf(text: string, name: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** Undefined for "max", and for a missing file. */
+/** Reads a number from a cgroup file. Returns undefined for "max" or a missing file. */
 async function numberIn(directory: string, name: string): Promise<number | undefined> {
   const text = (await textOf(join(directory, name))).trim();
   return /^\d+$/.test(text) ? Number(text) : undefined;

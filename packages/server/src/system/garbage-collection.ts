@@ -1,8 +1,10 @@
 /**
- * Gives memory back to the system that Node would keep: {@link releaseMemory} runs the garbage collection that V8 runs before
- * it fails for lack of memory. That also drops code which only the start needed, and saves 9 MB of an idle member. It blocks
- * the event loop for some tens of milliseconds, so a member calls it once when nothing has happened for a while. With a large
- * heap, as of many connected clients, it would take far longer and free little, so then it does nothing.
+ * Tunes V8's garbage collector, and returns unused memory to the operating system.
+ *
+ * {@link releaseMemory} runs V8's last-resort collection. That also drops code that only startup needed, and saves 9 MB
+ * in an idle member. It blocks the event loop for tens of milliseconds, so a member calls it once, after being idle for
+ * a while. It does nothing with a large heap, such as with many clients, where it would take far longer and free
+ * little.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -13,27 +15,28 @@ interface CollectOptions {
   readonly flavor: "last-resort";
 }
 
-/** An idle member's heap is a third of this. */
+/** The largest heap that {@link releaseMemory} collects. An idle member's heap is a third of this. */
 const LARGEST_HEAP_BYTES = 48 * 1024 * 1024;
 
 export function releaseMemory(): void {
   if (getHeapStatistics().used_heap_size > LARGEST_HEAP_BYTES) return;
-  // V8 offers this to embedders only under a flag; a context made while the flag is on has the function.
+  // V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function.
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as (options?: CollectOptions) => void;
   setFlagsFromString("--no-expose-gc");
-  // With options, Node 20 collects young objects only.
+  // If options are passed, Node 20 collects only the young generation.
   if (process.version.startsWith("v20.")) collect();
   else collect({ type: "major", execution: "sync", flavor: "last-resort" });
 }
 
 /**
- * Sets the garbage collector for a process through which many bytes flow (bench/pods.ts, bench/node-leases.ts).
+ * Tunes the garbage collector for high throughput (bench/pods.ts, bench/node-leases.ts).
  *
- * - The young generation grows to 64 MB twice over, because log entries outlive a collection or two. Collected when a quarter is full,
- *   the rest never becomes resident, and the pauses are shorter.
- * - V8 collects everything after each 64 MB of buffers, which at 200 MB a second takes a quarter of the processor time. With the second
- *   flag buffers count as a part of the heap, whose limit follows its size. Only Node 24 is known to have it.
+ * - The young generation grows to two semispaces of 64 MB, because Raft entries survive a collection or two. Collecting
+ *   at 25% keeps the rest from becoming resident, and shortens the pauses.
+ * - V8 runs a full collection after every 64 MB of buffers, which at 200 MB a second uses a quarter of the CPU time.
+ *   With the second flag, buffers count toward the heap limit, which grows with the heap. Only Node 24 is known to have
+ *   that flag.
  */
 export function tuneGarbageCollector(): void {
   setFlagsFromString("--minor-gc-task-trigger=25");

@@ -1,6 +1,6 @@
 /**
- * The system's C library, called through `koffi`, for what Node cannot do. Import this file only when it is needed, because it
- * costs 9 MB of memory, and the package is optional.
+ * Calls the C library through `koffi`, for system calls that Node lacks. Import this file lazily: it costs 9 MB of
+ * memory, and the package is optional.
  */
 
 import { closeSync } from "node:fs";
@@ -10,7 +10,7 @@ import koffi, { type LibraryHandle } from "koffi";
 
 export const libc: LibraryHandle = koffi.load(null);
 
-/** Why the last call failed, in the system's words, with its number as `errno`. */
+/** Returns an Error for the last failed call, with the system's message and `errno`. */
 function lastError(): NodeJS.ErrnoException {
   const errno = koffi.errno();
   const [, message = `error ${errno}`] = getSystemErrorMap().get(-errno) ?? [];
@@ -18,21 +18,20 @@ function lastError(): NodeJS.ErrnoException {
 }
 
 const { EACCES, EAGAIN } = constants.errno;
-/** Sets a lock that belongs to the open file, and does not wait for it. */
+/** The fcntl command that takes an open file description lock without blocking. */
 const F_OFD_SETLK = 37;
 const F_WRLCK = 1;
-/** At least the size of `struct flock` on any machine. */
+/** An upper bound on the size of `struct flock` on any architecture. */
 const FLOCK_BYTES = 64;
 
 const fcntl = libc.func("int fcntl(int descriptor, int command, ...)");
 
 /**
- * Locks open files with Linux's fcntl. Import this file only when it is needed, because it loads koffi (see libc.ts).
- *
- * Locks the whole file until the descriptor is closed, which must allow writing. False if another open file has a lock on it.
+ * Locks the whole file with Linux's fcntl until the file descriptor is closed. The descriptor must be writable. Returns
+ * false if another open file description holds a lock.
  */
 export function lockDescriptor(descriptor: number): boolean {
-  // The type of the lock stands first. Zeros in all other fields mean "from the first byte to the last possible one".
+  // The lock type is the first field. Zeros in all other fields select the whole file.
   const request = new Int16Array(FLOCK_BYTES / 2);
   request[0] = F_WRLCK;
   if (fcntl(descriptor, F_OFD_SETLK, "void *", request) === 0) return true;
@@ -46,7 +45,7 @@ const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
-/** The longest path or name, with the zero byte before or after it. */
+/** The maximum length of a socket path or abstract name, including its zero byte. */
 const ADDRESS_BYTES_MAX = 108;
 
 const openSocket = libc.func("int socket(int domain, int type, int protocol)");
@@ -55,11 +54,10 @@ const sendTo = libc.func(
 );
 
 /**
- * Sends datagrams to a Unix socket, which Node cannot. Linux only. Import this file only when it is needed, because it loads
- * koffi (see libc.ts).
+ * Sends one datagram to a Unix socket without blocking, which Node cannot do. Linux only. `address` is a path, or "@"
+ * followed by an abstract socket name.
  *
- * Sends one datagram without waiting. `address` is a path, or "@" and a name that has no file. Throws an Error with the system's
- * reason if the datagram is not taken at once.
+ * @throws Error with the system's message if the datagram cannot be sent immediately.
  */
 export function sendDatagram(address: string, content: string | Uint8Array): void {
   const message = typeof content === "string" ? Buffer.from(content) : content;
@@ -75,14 +73,14 @@ export function sendDatagram(address: string, content: string | Uint8Array): voi
 }
 
 /**
- * The address as a `struct sockaddr_un`. A path ends with a zero byte; a name without a file does not, or that would be part
- * of it.
+ * Encodes the address as a `struct sockaddr_un`. A path ends with a zero byte. An abstract name does not, because the
+ * byte would be part of the name.
  */
 export function socketAddress(address: string): Buffer {
   const isNamed = address.startsWith("@");
   const path = Buffer.from(isNamed ? `\0${address.slice(1)}` : `${address}\0`);
   if (path.length > ADDRESS_BYTES_MAX) throw new Error(`its address is longer than ${ADDRESS_BYTES_MAX - 1} bytes`);
-  // In the machine's byte order.
+  // The address family is in native byte order.
   const family = new Uint8Array(Uint16Array.of(AF_UNIX).buffer);
   return Buffer.concat([family, path]);
 }

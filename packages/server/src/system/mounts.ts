@@ -1,19 +1,26 @@
-/** Tells mount points and symbolic links from plain directories. */
+/** Distinguishes mount points and symbolic links from plain directories. */
 import { lstatSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
-/** Null if the path is neither, or does not exist. Throws the system's error. */
+/**
+ * Returns whether the path is a mount point or a symbolic link, or null if it is neither or does not exist. Throws
+ * system errors.
+ */
 export function mountKindOf(path: string): "mount" | "link" | null {
   const status = lstatSync(path, { throwIfNoEntry: false });
   if (status === undefined) return null;
   if (status.isSymbolicLink()) return "link";
   const real = realpathSync(path);
-  // On overlayfs a plain file may have another device than its directory. A bind mount may have the same.
+  // The device alone is not enough: on overlayfs a regular file may differ from its directory, and a bind mount may
+  // not.
   const hasOwnDevice = status.isDirectory() && status.dev !== statSync(dirname(real)).dev;
   return hasOwnDevice || mountPoints().includes(real) ? "mount" : null;
 }
 
-/** The fifth field of each line of mountinfo, in which space, tab, newline and backslash are octal escapes. Empty without /proc. */
+/**
+ * Returns all mount points, or an empty list without /proc. They are the fifth field of mountinfo, with octal escapes
+ * for space, tab, newline and backslash.
+ */
 function mountPoints(): string[] {
   try {
     const unescaped = (text: string): string =>

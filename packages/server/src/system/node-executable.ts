@@ -1,15 +1,15 @@
-/** Finds a Node for child processes, also after an upgrade has removed the directory of the one that runs this process. */
+/** Finds a Node executable for child processes, even if an upgrade has removed the one that runs this process. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 
 const PROBE_MS = 5000;
 
 /**
- * The program to pass to `spawn`: process.execPath, or else the first of these that starts:
- *  - /proc/self/exe, by which Linux runs this very Node although it has no name any more. That fails if its libraries are gone too;
- *  - `node` on the PATH.
+ * Returns the executable to pass to `spawn`: process.execPath if it exists, otherwise the first of these that starts:
+ * - /proc/self/exe, through which Linux can run the deleted executable, unless its libraries are gone too;
+ * - `node` on the PATH.
  *
- * Blocks for the start of a process if process.execPath is gone. Null if none starts.
+ * If process.execPath is gone, this blocks while it tries to start a process. Returns null if none starts.
  */
 export function nodeProgram(): string | null {
   if (existsSync(process.execPath)) return process.execPath;

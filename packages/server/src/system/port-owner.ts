@@ -1,6 +1,6 @@
 /**
- * Finds the process that listens on a port which is in use, from the system's tables alone: it connects to nobody. It sees only
- * processes of the same user, and only on Linux.
+ * Finds the process that listens on a port, using only /proc and without connecting to it. It works only on Linux, and
+ * only for processes of the same user.
  *
  *   /proc/net/tcp, tcp6, unix ──▶ the listening socket's inode ──▶ /proc/PID/fd/* that is "socket:[inode]" ──▶ PID
  */
@@ -9,13 +9,15 @@ import { basename } from "node:path";
 
 export interface PortOwner {
   readonly pid: number;
-  /** The program's file name, without arguments, which may hold secrets. */
+  /** The executable's file name. Arguments are omitted, because they may contain secrets. */
   readonly program: string;
 }
 
 const LISTENING = "0A";
 
-/** `at`: a TCP port on any address, or the path of a Unix socket. null: no process was found. */
+/**
+ * Returns the process that listens on a TCP port (at any address) or on a Unix socket path, or null if none is found.
+ */
 export function portOwnerOf(at: { readonly port: number } | { readonly path: string }): PortOwner | null {
   try {
     const inodes = "port" in at ? [...tcpInodes("tcp", at.port), ...tcpInodes("tcp6", at.port)] : unixInodes(at.path);
@@ -25,7 +27,10 @@ export function portOwnerOf(at: { readonly port: number } | { readonly path: str
   }
 }
 
-/** `sl local_address rem_address st tx:rx tr:tm retrnsmt uid timeout inode`, addresses as HEX:PORT. */
+/**
+ * Returns the inodes of the sockets that listen on `port`. The columns are `sl local_address rem_address st tx:rx tr:tm
+ * retrnsmt uid timeout inode`, with addresses as HEX:PORT.
+ */
 function tcpInodes(table: "tcp" | "tcp6", port: number): string[] {
   const hexPort = port.toString(16).toUpperCase().padStart(4, "0");
   return rowsOf(table)
@@ -33,7 +38,9 @@ function tcpInodes(table: "tcp" | "tcp6", port: number): string[] {
     .map((row) => row[9]!);
 }
 
-/** `Num RefCount Protocol Flags Type St Inode Path`. */
+/**
+ * Returns the inodes of the Unix sockets at `path`. The columns are `Num RefCount Protocol Flags Type St Inode Path`.
+ */
 function unixInodes(path: string): string[] {
   return rowsOf("unix")
     .filter((row) => row.slice(7).join(" ") === path)
@@ -45,7 +52,7 @@ function rowsOf(table: string): string[][] {
   try {
     text = readFileSync(`/proc/net/${table}`, "latin1");
   } catch {
-    // Without IPv6 there is no tcp6.
+    // /proc/net/tcp6 is missing if IPv6 is disabled.
     return [];
   }
   return text.split("\n").map((line) => line.trim().split(/\s+/));
@@ -59,13 +66,13 @@ function ownerOf(sockets: ReadonlySet<string>): PortOwner | null {
       const isHolder = readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(linkOf(`/proc/${pid}/fd/${fd}`)));
       if (isHolder) return { pid: Number(pid), program: basename(readlinkSync(`/proc/${pid}/exe`)) };
     } catch {
-      // The process has ended meanwhile, or we may not look at it.
+      // The process has exited, or permission is denied.
     }
   }
   return null;
 }
 
-/** Empty if the descriptor has been closed meanwhile. */
+/** Returns the target of a link in /proc/PID/fd, or "" if the file descriptor has been closed. */
 function linkOf(path: string): string {
   try {
     return readlinkSync(path);

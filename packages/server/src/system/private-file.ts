@@ -1,8 +1,11 @@
-/** Files for our user alone, such as keys. After a crash one is there as a whole, or as it was before. */
+/**
+ * Atomically writes files that only the owner can read, such as private keys. After a crash, a file has either its old
+ * or its new content.
+ */
 import { closeSync, fsyncSync, openSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 
-/** Replaces the file durably. Throws the system's error. */
+/** Replaces the file atomically and durably. Throws system errors. */
 export function writePrivateFile(path: string, text: string): void {
   const file = openSync(`${path}.new`, "w", 0o600);
   try {

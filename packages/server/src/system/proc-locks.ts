@@ -1,18 +1,23 @@
 /**
- * Finds out who holds a lock on a file without trying to take it. Linux lists all locks in /proc/locks, by device and inode:
+ * Finds the holder of a file lock without trying to take it. Linux lists all locks in /proc/locks, by device and inode:
  *
  *   5: FLOCK  ADVISORY  WRITE 12688 fe:00:10560715 0 EOF
  *   6: OFDLCK ADVISORY  WRITE -1    fe:00:10560696 0 EOF
  *
- * Locks of processes in other containers are listed only if they are of the second kind. etcd's locks on the segments of its log
- * are, and that on its database is not, so ask about both. Other systems than Linux have no such list.
+ * Of the locks held in other containers, only OFDLCK locks are listed. etcd uses them on its WAL segments but not on
+ * its database, so callers should check both files. Other operating systems have no such list.
  */
 import { readFileSync, statSync } from "node:fs";
 
-/** Groups: "-> " if the process waits for the lock, the kind of access, the process, the device's two numbers, the inode. */
+/**
+ * Matches a line of /proc/locks. Groups: "-> " if the process is waiting, the access type, the PID, the major and minor
+ * device numbers, the inode.
+ */
 const LOCK = /^\d+: (-> )?(?:FLOCK|OFDLCK|POSIX)\s+\S+\s+(\S+)\s+(\S+)\s+([0-9a-f]+):([0-9a-f]+):(\d+)\s/;
 
-/** Those of `paths` that any process has locked; null if the system does not tell. A missing file is not locked. */
+/**
+ * Returns the `paths` that any process has locked, or null if /proc/locks is unavailable. A missing file is not locked.
+ */
 export function lockedFiles(paths: readonly string[]): string[] | null {
   const table = readTable();
   if (table === null) return null;
@@ -22,7 +27,7 @@ export function lockedFiles(paths: readonly string[]): string[] | null {
   });
 }
 
-/** The process that has locked the file for writing; null if there is none, or the system does not tell. */
+/** Returns the PID that holds a write lock on the file, or null if there is none or it is unknown. */
 export function writerOf(path: string): number | null {
   const status = statSync(path, { bigint: true, throwIfNoEntry: false });
   const lines = status === undefined ? [] : locksOn(readTable() ?? "", status.dev, status.ino);
@@ -32,7 +37,7 @@ export function writerOf(path: string): number | null {
   return null;
 }
 
-/** Exported for the test. */
+/** True if the text of /proc/locks lists a lock on this inode. Exported for tests. */
 export function isLocked(table: string, device: bigint, inode: bigint): boolean {
   return locksOn(table, device, inode).length > 0;
 }
@@ -52,14 +57,14 @@ function locksOn(table: string, device: bigint, inode: bigint): RegExpExecArray[
     if (match === null || BigInt(match[6]!) !== inode) continue;
     const major = BigInt(`0x${match[4]}`);
     const minor = BigInt(`0x${match[5]}`);
-    // On overlays and btrfs the file and its lock are shown on different anonymous devices, both with the major number 0.
+    // On overlayfs and btrfs, the file and its lock appear on different anonymous devices, both with major number 0.
     const isSame = major === majorOf(device) && minor === minorOf(device);
     if (isSame || (major === 0n && majorOf(device) === 0n)) locks.push(match);
   }
   return locks;
 }
 
-/** Major and minor number are spread over st_dev as in glibc. */
+/** Extracts the major number from st_dev, with glibc's bit layout. */
 function majorOf(device: bigint): bigint {
   return ((device >> 8n) & 0xfffn) | ((device >> 32n) & 0xffff_f000n);
 }

@@ -1,20 +1,24 @@
 /**
- * Turns off Node's tools for developers where they would open a process that holds a cluster's keys to others on the machine:
+ * Disables the Node debugging features that would expose the cluster's data and private keys to other users of the
+ * host:
  *
- *   debugger ........ SIGUSR1 opens it on port 9229, where anybody can run code in the process. The signal is ignored, as in etcd.
- *                     A debugger that --inspect asked for stays open on the loopback, and is closed on any other address.
- *   core dumps ...... would hold all memory with keys and private keys; they are made without it
- *   reports ......... would hold the environment with passwords; they are made without it, or not at all
+ *   debugger ........ SIGUSR1 opens it on port 9229, where anyone can run code in the process. The signal is ignored, as in etcd.
+ *                     A debugger opened by --inspect stays open on loopback, and is closed on any other address.
+ *   core dumps ...... would contain all data and private keys in memory; they are written without memory contents
+ *   reports ......... would contain the environment with passwords; they are written without it, or not at all
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Log } from "@quorate/platform";
 
-/** Says which memory a core dump holds, see core(5): by default nearly all; here only the headers of ELF files. */
+/**
+ * Selects the memory that a core dump contains, see core(5). The default is nearly all memory; Quorate keeps only ELF
+ * headers.
+ */
 const COREDUMP_FILTER = "/proc/self/coredump_filter";
 const COREDUMP_DEFAULT = 0x33;
 const COREDUMP_WITHOUT_MEMORY = 0x10;
 
-/** Has its effect until the process ends. */
+/** Applies all of the restrictions above, for the lifetime of the process. */
 export function hardenProcess(log: Log): void {
   if (process.listenerCount("SIGUSR1") === 0) process.on("SIGUSR1", () => {});
   limitDebugger(log);
@@ -22,7 +26,7 @@ export function hardenProcess(log: Log): void {
   leaveEnvironmentOutOfReports();
 }
 
-/** Only the part about the debugger, for commands that run for long and hold no keys. */
+/** Applies only the debugger restriction, for long-running commands that hold no keys. */
 export function limitDebugger(log: Log): void {
   const options = `${process.execArgv.join(" ")} ${process.env.NODE_OPTIONS ?? ""}`;
   if (!/--inspect(?!-port)/.test(options)) {
@@ -46,9 +50,9 @@ export function limitDebugger(log: Log): void {
 }
 
 /**
- * SIGUSR1 may have come before it was ignored, and Node opens the debugger up to three times for one signal, some of them turns
- * later. Each time Node emits an "internalMessage", which is meant for its module for clusters of processes. The documented way to
- * close the debugger would load 3 MB of it first.
+ * Closes the debugger now and whenever it reopens. SIGUSR1 may have arrived before it was ignored, and Node opens the
+ * debugger up to three times per signal, some of them in later event-loop turns. Each time, Node emits an
+ * "internalMessage" meant for its cluster module. The documented API for closing the debugger would load 3 MB of code.
  */
 function keepDebuggerClosed(): void {
   const { _debugEnd: close } = process as { _debugEnd?(): void };
@@ -64,7 +68,7 @@ function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "[::1]" || hostname.startsWith("127.");
 }
 
-/** An operator who looks for a fault may have set another filter, which stays. */
+/** Excludes memory from core dumps, unless the operator has set a non-default filter for debugging. */
 function leaveMemoryOutOfCoreDumps(): void {
   try {
     const filter = Number.parseInt(readFileSync(COREDUMP_FILTER, "latin1"), 16);
@@ -79,7 +83,7 @@ function leaveEnvironmentOutOfReports(): void {
   const canExclude = Reflect.has(report, "excludeEnv");
   report.excludeEnv = true;
   if (canExclude) return;
-  // Node 20 always writes the environment, so an operator who asked for reports gets none.
+  // Node 20 cannot exclude the environment, so disable reports even if the operator enabled them.
   report.reportOnFatalError = false;
   report.reportOnSignal = false;
   report.reportOnUncaughtException = false;

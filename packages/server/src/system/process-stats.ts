@@ -1,4 +1,4 @@
-/** Figures about this process: file descriptors, memory and traffic. */
+/** Reads statistics about this process: file descriptors, memory and network traffic. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
@@ -6,7 +6,7 @@ import type { Intervals, Log } from "@quorate/platform";
 
 const OWN = "/proc/self/fd";
 
-/** Infinite if there is no limit, or the system does not tell it. */
+/** Returns the limit on open files, or Infinity if there is none or it is unknown. */
 export function descriptorLimit(): number {
   const [, limit] = /Max open files\s+(\d+)/.exec(processLimits()) ?? [];
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
@@ -16,26 +16,27 @@ function processLimits(): string {
   try {
     return readFileSync("/proc/self/limits", "utf8");
   } catch {
-    // Not Linux.
+    // Without /proc, use Node's diagnostic report.
     const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft: number | string } } };
     return `Max open files ${userLimits?.open_files?.soft}`;
   }
 }
 
-/** NaN if the system does not tell it. */
+/** Returns the number of open file descriptors, or NaN if it is unknown. */
 export function descriptorsUsed(): number {
   try {
-    // Since Linux 6.2 the directory's size is the count; listing tens of thousands would hold the loop.
+    // Since Linux 6.2 the directory's size is the count. Listing tens of thousands of entries would block the event
+    // loop.
     return statSync(OWN).size || readdirSync(OWN).length;
   } catch {
     return Number.NaN;
   }
 }
 
-/** As often as etcd looks. */
+/** The interval between checks of file descriptor usage, the same as in etcd. */
 const WATCH_EVERY_MS = 600_000;
 
-/** Logs a warning, every ten minutes, while four fifths of the descriptors are in use. */
+/** Logs a warning every ten minutes while at least 80% of the file descriptors are in use. */
 export function watchDescriptors(intervals: Intervals, log: Log): void {
   intervals.every(WATCH_EVERY_MS, () => {
     const used = descriptorsUsed();
@@ -44,9 +45,9 @@ export function watchDescriptors(intervals: Intervals, log: Log): void {
   });
 }
 
-/** The bytes that this process can have at most: those of its control group, or else of the machine. */
+/** Returns the process's memory limit in bytes: its cgroup's limit, or else the host's total memory. */
 export function memoryLimit(): { readonly limit: number; readonly limitedBy: "machine" | "container" } {
-  // Without a limit this is 0, or more than any machine has.
+  // Without a cgroup limit, this returns 0 or a huge number.
   const constrained = process.constrainedMemory();
   const total = totalmem();
   return constrained > 0 && constrained < total
@@ -54,25 +55,26 @@ export function memoryLimit(): { readonly limit: number; readonly limitedBy: "ma
     : { limit: total, limitedBy: "machine" };
 }
 
-/** In bytes. */
+/** The process's memory usage. All values are in bytes. */
 export interface MemoryUse {
   /** Objects and buffers, including garbage that is not collected yet. */
   readonly alloc: number;
-  /** Address space taken from the system for objects and buffers. */
+  /** The address space obtained from the operating system for objects and buffers. */
   readonly heapSys: number;
-  /** The part of `heapSys` without memory behind it, because it was given back or not used yet. */
+  /** The part of `heapSys` that is not backed by physical memory, because it was released or not used yet. */
   readonly heapIdle: number;
-  /** The rest of `heapSys`. */
+  /** `heapSys` minus `heapIdle`. */
   readonly heapInuse: number;
   /** Memory that V8 needs for itself. */
   readonly otherSys: number;
   readonly sys: number;
-  /** How large V8's heap may become. */
+  /** The size limit of V8's heap. */
   readonly limit: number;
 }
 
 /**
- * This process's memory under the names of Go's runtime. V8's heap and the buffers beside it count as one heap, as in Go.
+ * Returns this process's memory usage under the names of Go's runtime. V8's heap and external buffers count as one
+ * heap, as in Go.
  */
 export function memoryUse(): MemoryUse {
   const heap = getHeapStatistics();
@@ -89,7 +91,10 @@ export function memoryUse(): MemoryUse {
   };
 }
 
-/** Figures about this process from Linux's /proc. On other systems all of them are NaN. */
+/**
+ * Returns the number of OS threads. This function and the following ones read Linux's /proc, and return NaN on other
+ * systems.
+ */
 export function threadCount(): number {
   return numberIn("/proc/self/status", /^Threads:\s+(\d+)$/m);
 }
@@ -98,7 +103,7 @@ export function virtualMemoryBytes(): number {
   return 1024 * numberIn("/proc/self/status", /^VmSize:\s+(\d+) kB$/m);
 }
 
-/** Infinite if there is no limit. */
+/** Returns the limit on virtual memory, or Infinity if there is none. */
 export function virtualMemoryLimitBytes(): number {
   const line = /^Max address space\s+(\S+)/m.exec(textOf("/proc/self/limits"));
   return line === null ? Number.NaN : line[1] === "unlimited" ? Number.POSITIVE_INFINITY : Number(line[1]);
@@ -127,8 +132,8 @@ function textOf(path: string): string {
 }
 
 /**
- * How many files a database may keep open under this limit of descriptors, beyond the few that it always may. Each spares reads in
- * up to 128 MiB of records the opening of their file.
+ * Returns how many extra files the database may keep open under this file descriptor limit, beyond its fixed minimum.
+ * Each open file saves reopening it for reads of up to 128 MiB of records.
  */
 export function extraDatabaseFiles(limit: number): number {
   return limit < 2048 ? 0 : Math.min(Math.floor(limit / 16), 1024);

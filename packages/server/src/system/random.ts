@@ -1,6 +1,6 @@
 /**
- * Random numbers from the system's cryptographic generator, read in blocks. The process makes one source. The simulator has a
- * seeded one under another name, so that the two are never confused.
+ * Random numbers from the operating system's cryptographic generator, read in blocks. The process creates one instance.
+ * The simulator's seeded generator has a different name, so that the two are never confused.
  */
 import { Buffer } from "node:buffer";
 import { randomFillSync } from "node:crypto";
@@ -17,7 +17,8 @@ export class MachineRandom implements Random {
     if (!Number.isInteger(bound) || bound < 1 || bound > BOUND_MAX) {
       throw new RangeError(`random bound ${bound} is not an integer from 1 to 2^32`);
     }
-    // Numbers from the incomplete last run of `bound` are thrown away, or small results would come more often.
+    // Rejection sampling: discard values above the last multiple of `bound`, which would bias the result toward small
+    // numbers.
     const complete = BOUND_MAX - (BOUND_MAX % bound);
     for (;;) {
       const value = this.#next();

@@ -1,7 +1,7 @@
 /**
- * Ends connections to hosts that have vanished, even if nothing is sent for long: after 30 s of silence the system sends a TCP
- * keep-alive probe, then one every 15 s, and ends the connection when nine have had no answer. These are etcd's numbers, for
- * connections that it accepts and for those that it opens.
+ * TCP keep-alive settings, which close idle connections to hosts that have vanished. After 30 s of silence the kernel
+ * sends a probe every 15 s, and closes the connection after nine unanswered probes. etcd uses the same values for
+ * inbound and outbound connections.
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -11,18 +11,17 @@ export const KEEP_ALIVE_MS = 30_000;
 const PROBE_INTERVAL_MS = 15_000;
 const PROBE_COUNT = 9;
 
-/** Has no effect on a unix socket. Node before 24.19 sends ten probes, a second apart. */
+/** Enables TCP keep-alive. Has no effect on a Unix socket. Node before 24.19 sends ten probes, a second apart. */
 export function keepAlive(socket: Socket): void {
   const begin = (): void => void socket.setKeepAlive(true, KEEP_ALIVE_MS, PROBE_INTERVAL_MS, PROBE_COUNT);
-  // If this is set before the connection is there, libuv uses times of its own.
+  // If keep-alive is set before the socket has connected, libuv uses its own intervals.
   if (socket.connecting) socket.once("connect", begin);
   else begin();
 }
 
 /**
- * The address at the other end of a socket, as logs and traces write it.
- *
- * "127.0.0.1:54321" or "[::1]:54321"; "@" for a unix socket, as in etcd.
+ * Returns a socket's remote address for logs and traces: "127.0.0.1:54321" or "[::1]:54321", or "@" for a Unix socket,
+ * as in etcd.
  */
 export function remoteOf({ socket }: { readonly socket: Duplex }): string {
   const { remoteAddress, remotePort } = socket as Partial<Socket>;

@@ -1,11 +1,11 @@
 /**
- * Tells systemd, or another service manager with the protocol of sd_notify(3), how a member is doing: that clients may come,
- * what a start waits for, that it stops, and, if the manager has a watchdog, that the event loop still turns.
+ * Reports the member's state to systemd, or another service manager that implements sd_notify(3): readiness, startup
+ * progress, shutdown, and watchdog keepalives that show that the event loop is running.
  *
- *   NOTIFY_SOCKET ................ the manager's socket; not set: there is no manager
- *   WATCHDOG_USEC, WATCHDOG_PID .. how often the watchdog wants to hear from which process before it ends that
+ *   NOTIFY_SOCKET ................ the manager's socket; unset if there is no manager
+ *   WATCHDOG_USEC, WATCHDOG_PID .. the watchdog's timeout, and the process that it monitors
  *
- * systemd takes messages from the member's own process only (NotifyAccess=main), so no other program can send them.
+ * systemd accepts messages only from the main process (NotifyAccess=main), so a helper program cannot send them.
  */
 import { Intervals, type Log, silentLog, type Timers } from "@quorate/platform";
 
@@ -14,13 +14,16 @@ type Send = (address: string, text: string) => void;
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export class ServiceManager {
-  /** null: there is no manager, or it cannot be reached. */
+  /** Sends a message to the service manager. Null if there is no manager or it is unreachable. */
   readonly #transport: ((text: string) => void) | null;
   readonly #log: Log;
-  /** The manager did not take the last message, and the log has said so. */
+  /** True if the last message could not be sent and a warning has been logged. */
   #isFailing = false;
 
-  /** Connects to the manager that the environment names. If that fails, one warning says what to do, and calls have no effect. */
+  /**
+   * Connects to the service manager named by the environment. On failure it logs one warning with advice, and all
+   * methods do nothing.
+   */
   static async find(environment: Environment, timers: Timers, log: Log): Promise<ServiceManager> {
     const address = environment.NOTIFY_SOCKET ?? "";
     if (address === "") return new ServiceManager(null, silentLog);
@@ -40,7 +43,7 @@ export class ServiceManager {
     }
     const manager = new ServiceManager((text) => send(address, text), log);
     const watchdogMs = watchdogMsOf(environment);
-    // Half of what it allows, as sd_watchdog_enabled(3) advises.
+    // Send keepalives at half the timeout, as sd_watchdog_enabled(3) recommends.
     if (watchdogMs !== null) new Intervals(timers).every(watchdogMs / 2, () => manager.#send("WATCHDOG=1"));
     return manager;
   }
@@ -50,7 +53,7 @@ export class ServiceManager {
     this.#log = log;
   }
 
-  /** Clients may come. */
+  /** Reports that the member is ready to serve clients. */
   ready(): void {
     if (this.#transport === null) return;
     this.#log.info("notifying init daemon");
@@ -58,13 +61,16 @@ export class ServiceManager {
       this.#log.info("successfully notified init daemon");
   }
 
-  /** One line, which `systemctl status` shows. */
+  /** Sets the status line that `systemctl status` shows. */
   status(text: string): void {
-    // The text may contain members' names with line breaks, and the manager would take each line for a message of its own.
+    // The text may contain member names with line breaks, and the manager would parse each line as a separate message.
     this.#send(`STATUS=${text.replaceAll(/\s/g, " ")}`);
   }
 
-  /** As {@link status}, for a start that makes progress: a unit's TimeoutStartSec does not end it during the next minute. */
+  /**
+   * Like {@link status}, but also extends the unit's TimeoutStartSec by one minute, for a startup that is making
+   * progress.
+   */
   working(text: string): void {
     this.status(text);
     this.#send("EXTEND_TIMEOUT_USEC=60000000");
@@ -74,7 +80,7 @@ export class ServiceManager {
     this.#send("STOPPING=1\nSTATUS=stopping");
   }
 
-  /** A manager that does not listen costs the member nothing but a warning. Returns whether it took the message. */
+  /** Sends a message and returns true on success. A failure only logs a warning. */
   #send(text: string): boolean {
     try {
       this.#transport?.(text);
@@ -88,14 +94,16 @@ export class ServiceManager {
   }
 }
 
-/** How often the manager wants to hear from this process; null: it does not. */
+/** Returns the watchdog timeout for this process, or null if the watchdog is disabled. */
 function watchdogMsOf({ WATCHDOG_USEC: interval = "", WATCHDOG_PID: pid = "" }: Environment): number | null {
   if (pid !== "" && pid !== String(process.pid)) return null;
   const intervalMs = /^\d{1,19}$/.test(interval) ? Number(interval) / 1000 : 0;
   return intervalMs > 0 ? intervalMs : null;
 }
 
-/** Node's error for a missing package names on further lines who asked for it. */
+/**
+ * Returns the first line of an error message. Node's error for a missing package lists the importers on further lines.
+ */
 function firstLine(error: unknown): string {
   return (error as Error).message.split("\n")[0]!;
 }

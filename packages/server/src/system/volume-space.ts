@@ -1,25 +1,25 @@
-/** Measures the free space of a file system. Everything in the server that asks for free space asks here. */
+/** Measures the free space of a file system. All free-space queries of the server go through this file. */
 import { type StatsFs, stat, statfs, statfsSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 
-/** `frsize` is there only in versions of Node with libuv 1.52 or later. */
+/** The statfs fields in use. `frsize` exists only in Node versions with libuv 1.52 or later. */
 export type Counts = Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize" | "ffree" | "files" | "type"> & {
   readonly frsize?: number;
 };
 
-/** File systems whose `bsize` is a transfer size, and not their block size, report more than this. */
+/** A larger `bsize` than this suggests that the file system reports a transfer size instead of its block size. */
 const PLAIN_BLOCK_BYTES = 4096;
 const STAT_TIMEOUT_MS = 2000;
-/** Its `bfree` includes space that is set aside for metadata, to which not even root can write data. */
+/** On btrfs, `bfree` includes space reserved for metadata, which not even root can use for data. */
 const BTRFS_TYPE = 0x9123683e;
 
-/** Throws the system's error. */
+/** Returns the size and free space of the volume that contains `directory`. Throws system errors. */
 export function volumeSpace(directory: string): VolumeSpace {
   return spaceAt(directory, statSync(directory).dev, statfsSync(directory));
 }
 
-/** As {@link volumeSpace}, in a thread of libuv's pool. */
+/** Like {@link volumeSpace}, but runs in libuv's thread pool. */
 export function volumeSpaceInBackground(
   directory: string,
   done: (error: Error | null, space: VolumeSpace | null) => void,
@@ -36,15 +36,19 @@ function spaceAt(directory: string, device: number, counts: Counts): VolumeSpace
 }
 
 /**
- * The bytes of one counted block. Linux counts in `frsize`; `bsize` is the best size of a transfer, and 256 times as large on
- * virtiofs. Other systems have `bsize` alone. `ask` finds `frsize` out where Node does not tell it, or returns null.
+ * Returns the size of the blocks that statfs counts. Linux counts in `frsize`; `bsize` is the preferred transfer size,
+ * which is 256 times larger on virtiofs. Other systems have only `bsize`. `ask` looks up `frsize` if Node does not
+ * report it, or returns null.
  */
 export function unitOf({ frsize, bsize }: Counts, ask: () => number | null): number {
   if (frsize !== undefined && frsize > 0) return frsize;
   return (bsize > PLAIN_BLOCK_BYTES ? ask() : null) ?? bsize;
 }
 
-/** A file system without a size (ramfs) or without a number of inodes (btrfs) reports zero for both the total and the free ones. */
+/**
+ * Converts statfs counts to bytes. A file system without a size (ramfs) or an inode limit (btrfs) reports zero for both
+ * the total and the free count.
+ */
 export function spaceOfCounts(counts: Counts, unitBytes: number, isRoot: boolean): VolumeSpace {
   const { blocks, bavail, bfree, files, ffree } = counts;
   if (blocks === 0) return UNLIMITED_VOLUME;
@@ -57,14 +61,14 @@ export function spaceOfCounts(counts: Counts, unitBytes: number, isRoot: boolean
   };
 }
 
-/** By device. The size is fixed when a file system is mounted, so the process asks once for each. */
+/** Caches `frsize` by device. It does not change while a file system is mounted. */
 const fragmentSizes = new Map<number, number | null>();
 
-/** Asks the program `stat`, of GNU's or of BusyBox, for `frsize`. Null if there is none. */
+/** Gets `frsize` by running the `stat` program (GNU or BusyBox). Returns null if that is unavailable. */
 export function fragmentBytesOf(directory: string, device: number): number | null {
   if (process.platform !== "linux") return null;
   if (!fragmentSizes.has(device)) {
-    // Loaded here, because hardly any start needs it.
+    // Loaded lazily, because it is rarely needed.
     const { spawnSync } = createRequire(import.meta.url)("node:child_process") as typeof import("node:child_process");
     const { stdout } = spawnSync("stat", ["-f", "-c", "%S", "--", directory], { timeout: STAT_TIMEOUT_MS });
     fragmentSizes.set(device, Number.parseInt(String(stdout), 10) || null);

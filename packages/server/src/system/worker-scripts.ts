@@ -1,36 +1,40 @@
 /**
- * Finds the scripts of threads and child processes. A member starts those long after its own start, when an upgrade may have removed or
- * replaced its installation: `nvm uninstall` removes a global package along with Node.
+ * Locates the scripts of worker threads and child processes. A member may start them long after its own start, when an
+ * upgrade may have removed or replaced its installation: `nvm uninstall` removes global packages along with Node.
  *
- * Invariant: a process runs only workers of its own build. A worker of another build may misread its orders, or the database.
+ * Invariant: a process runs only workers of its own build. A worker of another build might misread its messages or the
+ * database.
  *
- * So the names of the compiled scripts have a hash of the workers' code, as do those of all files that they import (build/build.js). The
- * build also packs the scripts into an archive, whose name has that hash too. The process keeps the archive open from its start, and
- * unpacks it into TMPDIR when a script is gone.
+ * The names of the compiled scripts, and of all files that they import, therefore contain a hash of the workers' code
+ * (build/build.js). The build also packs the scripts into an archive with that hash in its name. The process keeps the
+ * archive open from startup, and unpacks it into TMPDIR if a script is missing.
  */
 import { existsSync, fstatSync, lstatSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** Defined by the build. The workers in the archive get "". */
+/** Defined by the build. It is "" for the workers in the archive. */
 declare const WORKERS_HASH: string;
 
 /** "" in the sources and in the archive, where the names of scripts have no hash. */
 const HASH: string = typeof WORKERS_HASH === "string" ? WORKERS_HASH : "";
 
 interface Archive {
-  /** The open archive, a compressed JSON object of texts by their file names. An error of opening it matters only once a script is gone. */
+  /**
+   * The file descriptor of the archive, a compressed JSON object that maps file names to contents. An error from
+   * opening it is thrown only if a script is missing.
+   */
   readonly descriptor: number | Error;
   unpacked: { readonly directory: string; readonly names: readonly string[] } | null;
 }
 
-/** It belongs to the process, or to the thread of an embedded member, and stays open until that exits. */
+/** The archive stays open until the process, or the thread of an embedded member, exits. */
 const archive: Archive | null = HASH === "" ? null : { descriptor: openArchive(), unpacked: null };
 
 /**
- * The script `name`, without an extension, that lies beside the module at `moduleUrl`: its source, or its compiled file. Throws an Error
- * for people if the installation is gone and the scripts cannot be unpacked.
+ * Returns the URL of the script `name` (without extension) in the directory of `moduleUrl`, as source or compiled file.
+ * Throws an Error for the user if the installation is gone and the scripts cannot be unpacked.
  */
 export function workerScript(name: string, moduleUrl: string): URL {
   if (archive === null) return new URL(`./${name}.${moduleUrl.endsWith(".ts") ? "ts" : "js"}`, moduleUrl);
@@ -44,7 +48,7 @@ export function workerScript(name: string, moduleUrl: string): URL {
   }
 }
 
-/** Removes what was unpacked. A process that exits does so by itself; one that ends by a signal has to call this. */
+/** Removes the unpacked scripts. This runs automatically at a normal exit; call it before exiting by a signal. */
 export function removeUnpackedScripts(): void {
   if (archive?.unpacked) rmSync(archive.unpacked.directory, { recursive: true, force: true });
 }
@@ -76,7 +80,10 @@ function unpackedDirectory(archive: Archive): string {
   return directory;
 }
 
-/** Systems clean old files out of TMPDIR, and another user could then make a directory of the same name. */
+/**
+ * True if the unpacked directory is complete and owned by this user. A TMPDIR cleaner may have removed it, and another
+ * user could have recreated it.
+ */
 function isIntact(directory: string, names: readonly string[]): boolean {
   const status = lstatSync(directory, { throwIfNoEntry: false });
   const isOurs = status?.isDirectory() === true && status.uid === (process.geteuid?.() ?? status.uid);

@@ -1,9 +1,10 @@
 /**
- * The lock of earlier releases, a listening socket in the directory, for tests that ours excludes them (`directory-lock.test.ts`,
- * `lock-holder.ts`).
+ * The socket-based directory lock of builds older than 0.1.0. Tests use it to check that the current lock excludes
+ * those builds (`directory-lock.test.ts`, `lock-holder.ts`).
  *
- * The highest generation, `lock.N`, is the lock. A starter asks its holder by connecting; if nobody answers it links a
- * socket of its own to the next generation, and holds the lock if that is the highest after that.
+ * The socket `lock.N` with the highest generation N is the lock. A starting process connects to it. If nothing is
+ * listening, the process links its own socket to the next generation, and holds the lock if that generation is still
+ * the highest.
  */
 import fs from "node:fs";
 import net from "node:net";
@@ -12,12 +13,12 @@ import path from "node:path";
 const PREFIX = "lock.";
 const GENERATION_NAME = /^lock\.([0-9]{1,15})$/;
 const OWN_NAME = /^lock\.own\./;
-/** How many other starters one gives way to before giving up. */
+/** The number of races that a process may lose before it gives up. */
 const ATTEMPTS_MAX = 20;
-/** The longest path of a socket that every system takes. */
+/** The longest Unix socket path that every operating system accepts. */
 const SOCKET_PATH_BYTES_MAX = 103;
 
-/** Another process holds the directory, or the lock cannot be made in it. */
+/** Another process holds the directory, or the lock cannot be created in it. */
 export class EarlierLockError extends Error {
   readonly kind = "DirectoryLock";
   readonly directory: string;
@@ -29,11 +30,11 @@ export class EarlierLockError extends Error {
   }
 }
 
-/** Held until {@link release}, or until the process ends in whatever way. */
+/** A socket lock on a directory, held until {@link release} or until the process exits or is killed. */
 export class EarlierLock {
   readonly #listener: Listener;
 
-  /** Throws EarlierLockError. The directory must exist. */
+  /** Locks an existing directory. Rejects with EarlierLockError if that fails. */
   static async acquire(directory: string): Promise<EarlierLock> {
     let listener: Listener;
     try {
@@ -61,13 +62,15 @@ export class EarlierLock {
     this.#listener = listener;
   }
 
-  /** Another process may take the lock from now on. */
+  /** Releases the lock, so that another process can acquire it. */
   release(): void {
     this.#listener.close();
   }
 }
 
-/** One round of the three steps. Returns the generation now held, or 0 if another starter was faster. */
+/**
+ * Makes one attempt to take the next generation. Returns the generation now held, or 0 if another process was faster.
+ */
 async function claim(directory: string, listener: Listener): Promise<number> {
   const highest = highestGeneration(directory);
   if (highest > 0) {
@@ -78,7 +81,7 @@ async function claim(directory: string, listener: Listener): Promise<number> {
   try {
     fs.linkSync(`${directory}/${listener.name}`, `${directory}/${PREFIX}${generation}`);
   } catch (error) {
-    // ENOENT: a new holder has cleared this process's name away.
+    // ENOENT means that a new holder has removed this process's temporary socket.
     if (codeOf(error) === "EEXIST" || codeOf(error) === "ENOENT") return 0;
     throw error;
   }
@@ -94,17 +97,23 @@ function highestGeneration(directory: string): number {
   return highest;
 }
 
-/** Removes dead generations, this process's own name, and the names of starters that were killed half-way. */
+/**
+ * Removes stale generations, this process's temporary socket name, and those of processes that were killed while
+ * starting.
+ */
 function removeBelow(directory: string, generation: number, ownName: string): void {
   for (const name of fs.readdirSync(directory)) {
     const match = GENERATION_NAME.exec(name);
     const isBelow = match !== null && Number(match[1]) < generation;
-    // A starter that lives loses only its chance to link, and the lock is taken anyway.
+    // Removing a live process's temporary socket only makes its link fail, and the lock is taken anyway.
     if (isBelow || name === ownName || OWN_NAME.test(name)) fs.rmSync(`${directory}/${name}`, { force: true });
   }
 }
 
-/** Who listens at the socket: a process id, "unknown" if it does not say, null if nobody does. */
+/**
+ * Returns the ID of the process that listens on the socket, "unknown" if it does not send its ID, or null if nothing is
+ * listening.
+ */
 function ask(socketPath: string): Promise<string | null> {
   return new Promise((resolve, reject) => {
     const socket = net.connect(socketPath);
@@ -125,19 +134,22 @@ function ask(socketPath: string): Promise<string | null> {
       const code = codeOf(error);
       if (isConnected) return;
       if (code === "ECONNREFUSED" || code === "ENOENT") resolve(null);
-      // A full queue of connections means that somebody is there.
+      // A full accept queue means that a process is listening.
       else if (code === "EAGAIN") resolve("unknown");
       else reject(error);
     });
   });
 }
 
-/** A listening socket under a name of its own, which says the process id to whoever connects. */
+/** A listening socket with a unique temporary name, which sends the process ID to every connection. */
 class Listener {
   readonly name: string;
   readonly #server: net.Server;
   readonly #directory: string;
-  /** On Linux the directory is also reachable by this descriptor, whose path is short however deep the directory is. */
+  /**
+   * A file descriptor of the directory. On Linux, its /proc path keeps socket paths short however deep the directory
+   * is.
+   */
   readonly #descriptor: number;
 
   static async open(directory: string): Promise<Listener> {
@@ -157,7 +169,7 @@ class Listener {
       listener.close();
       throw error;
     }
-    // The lock alone is no reason for the process to go on.
+    // The lock alone must not keep the process alive.
     server.unref();
     return listener;
   }
@@ -169,7 +181,7 @@ class Listener {
     this.#descriptor = descriptor;
   }
 
-  /** A path by which a socket of this name in the directory can be bound or connected to. */
+  /** Returns a path that is short enough to bind or connect to the socket `name` in the directory. */
   pathOf(name: string): string {
     if (this.#descriptor >= 0) return `/proc/self/fd/${this.#descriptor}/${name}`;
     const absolute = path.resolve(this.#directory, name);
@@ -182,7 +194,7 @@ class Listener {
   close(): void {
     if (this.#server.listening) {
       this.#server.close();
-      // Closing removes the socket's own name in time; by then the descriptor is needed no more.
+      // Closing unlinks the socket through the file descriptor's path, so close the descriptor only afterwards.
       this.#server.once("close", () => this.#closeDescriptor());
     } else {
       this.#closeDescriptor();

@@ -1,6 +1,6 @@
 /**
- * A process that tries to lock a file in one of the two ways, says "held" or "taken", and stays until it is killed or its input
- * ends, for `file-lock.test.ts`.
+ * A child process for `file-lock.test.ts`. It tries to lock a file with one of the two lockers, prints "held" or
+ * "taken", and runs until it is killed or its stdin closes.
  *
  *   node file-locker.ts sqlite|description FILE
  */

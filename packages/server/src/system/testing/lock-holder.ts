@@ -1,6 +1,6 @@
 /**
- * A process that tries to take a directory's lock, says how that went, and holds it until it is killed or its input
- * ends, for `directory-lock.test.ts`.
+ * A child process for `directory-lock.test.ts`. It tries to lock a directory, prints the result, and holds the lock
+ * until it is killed or its stdin closes.
  *
  *   node lock-holder.ts DIRECTORY [earlier]     with the lock of earlier releases
  */
@@ -10,7 +10,7 @@ import { EarlierLock } from "./earlier-lock.ts";
 const directory = process.argv[2]!;
 const Lock = process.argv[3] === "earlier" ? EarlierLock : DirectoryLock;
 process.stdout.write("ready\n");
-// All starters of a round begin at the same word.
+// Wait for a line on stdin, so that the test can start all competing processes at the same moment.
 process.stdin.once("data", async () => {
   try {
     await Lock.acquire(directory);

@@ -1,6 +1,7 @@
 /**
- * A process that appends to a log until it is killed, for `wal-crash.test.ts`. It prints a line per acknowledged index,
- * after having read the log back and printed what it found; it releases behind marks, so that files are recycled.
+ * A child process for `wal-crash.test.ts` that appends to a WAL until it is killed. It replays the WAL and prints the
+ * last index, then prints each acknowledged index. It also writes snapshot markers and releases older segments, so that
+ * files are recycled.
  *
  *   node wal-appender.ts DIRECTORY SEED
  */
@@ -14,7 +15,7 @@ import { MachineRandom } from "../random.ts";
 
 export const SEGMENT_BYTES = 262_144;
 
-/** What entry `at` holds, so that the reader can check it. */
+/** Returns the deterministic payload of the entry at index `at`, so that the test can verify it. */
 export function dataOf(at: number): Buffer {
   return Buffer.alloc(50 + ((at * 7919) % 3000), `entry ${at} `);
 }
@@ -24,7 +25,7 @@ function main(directory: string): void {
   if (!Wal.exists(options)) Wal.create({ ...options, random: new MachineRandom(), metadata: Buffer.from("m") }).close();
   const { wal, replay } = Wal.open(options);
   let last: number = replay.lastIndex;
-  // Synchronously: a line that was printed must not die with the process.
+  // Write synchronously, so that a printed line is not lost when the process is killed.
   fs.writeSync(1, `open ${last}\n`);
   const check = (error: Error | null): void => {
     if (error !== null) throw error;
