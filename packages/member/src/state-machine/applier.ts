@@ -304,7 +304,7 @@ export class Applier {
   }
 
   *#applyLongPut(request: PutInput): SlicedWork<void> {
-    this.#outcome.put = yield* this.#state.store.pacedPut(request, true, this.#budget);
+    this.#outcome.put = yield* this.#state.store.putIncrementally(request, true, this.#budget);
   }
 
   #applyDeleteRange(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
@@ -322,11 +322,11 @@ export class Applier {
   }
 
   *#applyLongDelete(request: DeleteRangeInput): SlicedWork<void> {
-    this.#outcome.deleteRange = yield* this.#state.store.pacedDeleteRange(request, true, this.#budget);
+    this.#outcome.deleteRange = yield* this.#state.store.deleteRangeIncrementally(request, true, this.#budget);
   }
 
   *#applyLongTxn(txn: TxnInput): SlicedWork<void> {
-    this.#outcome.txn = yield* this.#state.store.pacedTxn(txn, true, this.#budget);
+    this.#outcome.txn = yield* this.#state.store.txnIncrementally(txn, true, this.#budget);
   }
 
   #applyGrant(buffer: Uint8Array, start: number, end: number): void {

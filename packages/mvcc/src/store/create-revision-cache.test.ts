@@ -136,12 +136,12 @@ for (const isKnown of [true, false]) {
   test(`while a queue is being deleted others see all of it, ${isKnown ? "known" : "not known"} before`, () => {
     const { it, keys } = queueOf(2000);
     if (isKnown) learn(it, "l/");
-    const pace = new WorkBudget(500);
-    const deletion = it.store.pacedDeleteRange(deleteRange("l/", "l0"), false, pace);
+    const budget = new WorkBudget(500);
+    const deletion = it.store.deleteRangeIncrementally(deleteRange("l/", "l0"), false, budget);
     while (deletion.next().done !== true) {
       for (let i = 0; i < 5; i++) assert.equal(ask(it, oldest("l/")).key, keys[0]);
       check(it, newest("l/", 1000));
-      pace.left = 500;
+      budget.left = 500;
     }
     assert.deepEqual(ask(it, oldest("l/")), { key: "", cost: 1 });
   });

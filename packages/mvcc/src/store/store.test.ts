@@ -261,13 +261,13 @@ function run(seed: number, steps: number): void {
     listener = listenTo(it, naive);
   };
   /** A write in slices. Half of it must not be seen by reads in between, a hash, a checkpoint, or after a crash. */
-  const slowly = <T>(begin: (store: Store, pace: WorkBudget) => SlicedWork<T>): T => {
+  const slowly = <T>(begin: (store: Store, budget: WorkBudget) => SlicedWork<T>): T => {
     for (;;) {
       it.flush();
-      const pace = new WorkBudget(0);
-      const work = begin(it.store, pace);
+      const budget = new WorkBudget(0);
+      const work = begin(it.store, budget);
       for (let isCrashed = false; !isCrashed; ) {
-        pace.left = 1 + chance.below(4);
+        budget.left = 1 + chance.below(4);
         const step = work.next();
         if (step.done === true) return step.value;
         checkReads(it.store, naive);
@@ -304,7 +304,7 @@ function run(seed: number, steps: number): void {
         const input = requests.delete();
         const ours = chance.percent(50)
           ? it.store.deleteRange(input)
-          : slowly((store, pace) => store.pacedDeleteRange(input, true, pace));
+          : slowly((store, budget) => store.deleteRangeIncrementally(input, true, budget));
         assert.deepEqual({ ...ours, prevKvs: ours.prevKvs && decodeAll(ours.prevKvs) }, naive.deleteRange(input));
         break;
       }
@@ -314,7 +314,9 @@ function run(seed: number, steps: number): void {
       case 7: {
         const input = requests.validTxn();
         const ours = outcome(() =>
-          chance.percent(50) ? it.store.txn(input) : slowly((store, pace) => store.pacedTxn(input, true, pace)),
+          chance.percent(50)
+            ? it.store.txn(input)
+            : slowly((store, budget) => store.txnIncrementally(input, true, budget)),
         );
         const plain = typeof ours === "string" ? ours : { ...plainNested(ours), revision: ours.revision };
         const expected = outcome(() => naive.txn(input));

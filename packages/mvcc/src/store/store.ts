@@ -170,22 +170,26 @@ export class Store {
     return this.#executor.put(put, respond);
   }
 
-  /** {@link put} at a pace, as {@link pacedDeleteRange}, for values longer than LONG_VALUE_BYTES. */
-  pacedPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
-    return this.#executor.pacedPut(put, respond, pace);
+  /** {@link put} at a pace, as {@link deleteRangeIncrementally}, for values longer than LONG_VALUE_BYTES. */
+  putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
+    return this.#executor.putIncrementally(put, respond, budget);
   }
 
   deleteRange(deleteRange: DeleteRangeInput, respond = true): DeleteRangeResult {
-    const pace = unlimitedBudget();
-    return runToCompletion(this.#executor.deleteRange(deleteRange, respond, pace), pace);
+    const budget = unlimitedBudget();
+    return runToCompletion(this.#executor.deleteRange(deleteRange, respond, budget), budget);
   }
 
   /**
    * {@link deleteRange} at a pace. Between two steps others may read, at the revision before; nothing else may be
    * written, sealed or compacted. The caller drives it to its end, or abandons it together with the whole store.
    */
-  pacedDeleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: WorkBudget): SlicedWork<DeleteRangeResult> {
-    return this.#executor.deleteRange(deleteRange, respond, pace);
+  deleteRangeIncrementally(
+    deleteRange: DeleteRangeInput,
+    respond: boolean,
+    budget: WorkBudget,
+  ): SlicedWork<DeleteRangeResult> {
+    return this.#executor.deleteRange(deleteRange, respond, budget);
   }
 
   /**
@@ -198,11 +202,11 @@ export class Store {
   }
 
   /**
-   * {@link txn} at a pace, as {@link pacedDeleteRange}, for any txn that is not `isShortTxn`. Throws before its first
+   * {@link txn} at a pace, as {@link deleteRangeIncrementally}, for any txn that is not `isShortTxn`. Throws before its first
    * change.
    */
-  pacedTxn(txn: TxnInput, respond: boolean, pace: WorkBudget): SlicedWork<TxnResult> {
-    return this.#executor.pacedTxn(txn, respond, pace);
+  txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
+    return this.#executor.txnIncrementally(txn, respond, budget);
   }
 
   /** See {@link WriteTxn.takeCopied}. */

@@ -73,18 +73,18 @@ export class Executor {
     return result;
   }
 
-  *deleteRange(deleteRange: DeleteRangeInput, respond: boolean, pace: WorkBudget): SlicedWork<DeleteRangeResult> {
+  *deleteRange(deleteRange: DeleteRangeInput, respond: boolean, budget: WorkBudget): SlicedWork<DeleteRangeResult> {
     this.#write.open();
-    const result = yield* this.#executeDeleteRange(deleteRange, respond, pace);
+    const result = yield* this.#executeDeleteRange(deleteRange, respond, budget);
     this.#write.commit();
     return result;
   }
 
   /** A put at a pace, for values longer than LONG_VALUE_BYTES. Throws as {@link txn}, before its first change. */
-  *pacedPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
+  *putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     this.#checkPut(put);
     this.#write.open();
-    const result = yield* this.#executeLongPut(put, respond, pace);
+    const result = yield* this.#executeLongPut(put, respond, budget);
     this.#write.commit();
     return result;
   }
@@ -95,8 +95,8 @@ export class Executor {
    */
   txn(txn: TxnInput, respond: boolean): TxnResult {
     if (!isShortTxn(txn)) {
-      const pace = unlimitedBudget();
-      return runToCompletion(this.pacedTxn(txn, respond, pace), pace);
+      const budget = unlimitedBudget();
+      return runToCompletion(this.txnIncrementally(txn, respond, budget), budget);
     }
     this.#state.counts.txns++;
     const succeeded = txn.compare.every((compare) => this.#holdsNow(compare));
@@ -112,12 +112,12 @@ export class Executor {
   }
 
   /** {@link txn} at a pace. Throws before its first change. */
-  *pacedTxn(txn: TxnInput, respond: boolean, pace: WorkBudget): SlicedWork<TxnResult> {
+  *txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     this.#state.counts.txns++;
-    const plan = yield* this.#plan(txn, pace);
+    const plan = yield* this.#plan(txn, budget);
     this.#checkSteps(plan.steps);
     this.#write.open();
-    const responses = yield* this.#executeSteps(plan.steps, respond, pace);
+    const responses = yield* this.#executeSteps(plan.steps, respond, budget);
     return { revision: this.#write.commit(), succeeded: plan.succeeded, responses };
   }
 
@@ -125,8 +125,8 @@ export class Executor {
    * Chooses the branches: evaluates the compares of the txn and of those nested in the chosen branches, before anything
    * is written.
    */
-  *#plan(txn: TxnInput, pace: WorkBudget): SlicedWork<Plan> {
-    const succeeded = yield* this.#allHold(txn.compare, pace);
+  *#plan(txn: TxnInput, budget: WorkBudget): SlicedWork<Plan> {
+    const succeeded = yield* this.#allHold(txn.compare, budget);
     const steps: Step[] = [];
     const outer: { readonly ops: readonly OpInput[]; readonly at: number }[] = [];
     let ops = succeeded ? txn.success : txn.failure;
@@ -140,7 +140,7 @@ export class Executor {
         ({ ops, at } = position);
       } else if (op.kind === "txn") {
         outer.push({ ops, at });
-        const holds = yield* this.#allHold(op.request.compare, pace);
+        const holds = yield* this.#allHold(op.request.compare, budget);
         steps.push({ kind: "begin", succeeded: holds });
         ops = holds ? op.request.success : op.request.failure;
         at = 0;
@@ -150,15 +150,15 @@ export class Executor {
     }
   }
 
-  *#allHold(compares: readonly CompareInput[], pace: WorkBudget): SlicedWork<boolean> {
-    for (const compare of compares) if (!(yield* this.#holds(compare, pace))) return false;
+  *#allHold(compares: readonly CompareInput[], budget: WorkBudget): SlicedWork<boolean> {
+    for (const compare of compares) if (!(yield* this.#holds(compare, budget))) return false;
     return true;
   }
 
-  *#holds(compare: CompareInput, pace: WorkBudget): SlicedWork<boolean> {
+  *#holds(compare: CompareInput, budget: WorkBudget): SlicedWork<boolean> {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
-    while (scan.step(pace.left * VISITS_PER_KEY)) yield;
-    pace.left = scan.left / VISITS_PER_KEY;
+    while (scan.step(budget.left * VISITS_PER_KEY)) yield;
+    budget.left = scan.left / VISITS_PER_KEY;
     return scan.holds;
   }
 
@@ -198,7 +198,7 @@ export class Executor {
     return slot === NONE || !index.isLive(slot) ? NONE : index.newest(slot);
   }
 
-  *#executeSteps(steps: readonly Step[], respond: boolean, pace: WorkBudget): SlicedWork<OpResult[]> {
+  *#executeSteps(steps: readonly Step[], respond: boolean, budget: WorkBudget): SlicedWork<OpResult[]> {
     const outer: { readonly succeeded: boolean; readonly responses: OpResult[] }[] = [];
     let responses: OpResult[] = [];
     for (const step of steps) {
@@ -213,30 +213,31 @@ export class Executor {
         response = { ...NO_RESULT, responseTxn: { revision: this.#write.revision, succeeded, responses } };
         responses = before;
       } else {
-        response = yield* this.#executeOp(step, respond, pace);
+        response = yield* this.#executeOp(step, respond, budget);
       }
       if (respond) responses.push(response);
-      pace.left -= 1 + this.#write.takeCopied();
-      if (pace.left <= 0) yield;
+      budget.left -= 1 + this.#write.takeCopied();
+      if (budget.left <= 0) yield;
     }
     return responses;
   }
 
-  *#executeOp(op: PlainOp, respond: boolean, pace: WorkBudget): SlicedWork<OpResult> {
+  *#executeOp(op: PlainOp, respond: boolean, budget: WorkBudget): SlicedWork<OpResult> {
     if (op.kind === "range" && respond) {
-      return { ...NO_RESULT, responseRange: yield* this.#executeRange(op.request, pace) };
+      return { ...NO_RESULT, responseRange: yield* this.#executeRange(op.request, budget) };
     }
-    if (op.kind === "put") return { ...NO_RESULT, responsePut: yield* this.#executeLongPut(op.request, respond, pace) };
+    if (op.kind === "put")
+      return { ...NO_RESULT, responsePut: yield* this.#executeLongPut(op.request, respond, budget) };
     if (op.kind !== "deleteRange") return this.#executeShortOp(op, respond);
-    return { ...NO_RESULT, responseDeleteRange: yield* this.#executeDeleteRange(op.request, respond, pace) };
+    return { ...NO_RESULT, responseDeleteRange: yield* this.#executeDeleteRange(op.request, respond, budget) };
   }
 
   /** Nothing is compacted while the transaction is open, so the revision needs no pin. */
-  *#executeRange(range: RangeInput, pace: WorkBudget): SlicedWork<RangeResult> {
+  *#executeRange(range: RangeInput, budget: WorkBudget): SlicedWork<RangeResult> {
     const { revision } = this.#write;
     const scan = new RangeScan(this.#state, revision, readRevision(this.#state, revision, range.revision), range);
-    while (scan.step(pace.left * VISITS_PER_KEY)) yield;
-    pace.left = scan.left / VISITS_PER_KEY;
+    while (scan.step(budget.left * VISITS_PER_KEY)) yield;
+    budget.left = scan.left / VISITS_PER_KEY;
     return this.#chargeResult(scan.result);
   }
 
@@ -260,9 +261,9 @@ export class Executor {
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
   }
 
-  *#executeLongPut(put: PutInput, respond: boolean, pace: WorkBudget): SlicedWork<PutResult> {
+  *#executeLongPut(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     const { node, value, lease } = this.#resolve(put);
-    yield* this.#write.pacedPut(put.key, value, lease, pace);
+    yield* this.#write.putIncrementally(put.key, value, lease, budget);
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
   }
 
@@ -310,11 +311,11 @@ export class Executor {
   *#executeDeleteRange(
     deleteRange: DeleteRangeInput,
     respond: boolean,
-    pace: WorkBudget,
+    budget: WorkBudget,
   ): SlicedWork<DeleteRangeResult> {
     const { key, rangeEnd } = deleteRange;
     const previous = deleteRange.prevKv && respond ? new NodeList() : null;
-    const deleted = yield* this.#write.deleteRange(key, rangeEnd, previous, pace);
+    const deleted = yield* this.#write.deleteRange(key, rangeEnd, previous, budget);
     const prevKvs = previous === null ? null : this.#chargeRecords(new RecordList(this.#state, previous));
     return { revision: this.#write.revision, deleted, prevKvs };
   }

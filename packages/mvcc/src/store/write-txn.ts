@@ -168,15 +168,15 @@ export class WriteTxn {
    * {@link put} at a pace, for a value that may be very long. Key and value stay borrowed until it ends. Nobody sees
    * the record before it is complete: its revision is not committed, and nothing is sealed meanwhile.
    */
-  *pacedPut(key: Uint8Array, value: Uint8Array, lease: bigint, pace: WorkBudget): SlicedWork<void> {
+  *putIncrementally(key: Uint8Array, value: Uint8Array, lease: bigint, budget: WorkBudget): SlicedWork<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
     const valueTarget: ValueTarget = { buffer: value, start: 0 };
     this.#put(key, 0, key.length, value, 0, value.length, lease, valueTarget);
     for (let start = 0; start < value.length; start += LONG_VALUE_BYTES) {
-      if (pace.left <= 0) yield;
+      if (budget.left <= 0) yield;
       const part = value.subarray(start, start + LONG_VALUE_BYTES);
       valueTarget.buffer.set(part, valueTarget.start + start);
-      pace.left -= Math.ceil(part.length / COPIED_PER_KEY_BYTES);
+      budget.left -= Math.ceil(part.length / COPIED_PER_KEY_BYTES);
     }
   }
 
@@ -266,7 +266,12 @@ export class WriteTxn {
    * Deletes the keys of a range in ascending order; returns how many there were. The nodes they had go to `previous`,
    * if given. `key` and `rangeEnd` stay borrowed to the end.
    */
-  *deleteRange(key: Uint8Array, rangeEnd: Uint8Array, previous: NodeList | null, pace: WorkBudget): SlicedWork<number> {
+  *deleteRange(
+    key: Uint8Array,
+    rangeEnd: Uint8Array,
+    previous: NodeList | null,
+    budget: WorkBudget,
+  ): SlicedWork<number> {
     assert(this.#isOpen, "a delete is within a transaction");
     const { index } = this.#state;
     if (isSingleKey(rangeEnd)) {
@@ -279,7 +284,7 @@ export class WriteTxn {
     const toDelete = new DeleteRangeScan(index, key, rangeEnd);
     let deleted = 0;
     for (;;) {
-      const isPaused = toDelete.step(pace);
+      const isPaused = toDelete.step(budget);
       const { nodes: slots, length } = toDelete.slots;
       for (let i = 0; i < length; i++) {
         const slot = slots[i]!;
@@ -372,11 +377,11 @@ class DeleteRangeScan extends RangeWalk {
   readonly slots: NodeList = new NodeList();
 
   /** Finds as many keys as the pace leaves time to delete, and takes that time from it; false if there are no more. */
-  step(pace: WorkBudget): boolean {
+  step(budget: WorkBudget): boolean {
     this.slots.clear();
-    this.allow(pace.left * DELETED_KEY);
+    this.allow(budget.left * DELETED_KEY);
     const isPaused = this.walk();
-    pace.left = this.left / DELETED_KEY;
+    budget.left = this.left / DELETED_KEY;
     return isPaused;
   }
 
