@@ -1,26 +1,25 @@
 /**
- * Compaction: readers are refused old revisions at once, and the records of those are removed in the background.
+ * Compaction: reads of old revisions are rejected immediately, and their records are removed in the background.
  *
  *     accept(c) ──▶ compactRevision = c, "scheduledCompactRev" written ──▶ queue
- *     step ──▶ go through the records up to c, oldest first: hash all, drop what c gives up
- *          ──▶ go through the index, key by key: forget the same ──▶ "finishedCompactRev" written
+ *     step ──▶ scan the records up to c, oldest first: hash all, drop those that c does not keep
+ *          ──▶ scan the index, key by key: remove the same revisions ──▶ "finishedCompactRev" written
  *
- * A compaction at c keeps, of each key, the newest change up to c and all later ones. A tombstone before c goes; one at
- * c itself stays, so that a watch from c on sees the deletion.
+ * For each key, a compaction at c keeps the newest change up to c and all later changes. A tombstone before c is
+ * removed. A tombstone at c is kept, so that a watch from c sees the deletion.
  *
  * Invariants:
- *  - the effect of `accept` belongs to the entry that asked for the compaction and is durable with it. A compaction
- *    that a crash interrupts is repeated from the start when the store is opened: the revision is at least the
- *    scheduled one then, even if the newest records are gone;
- *  - jobs run one at a time, in order, and none starts while a reader has pinned an older revision;
- *  - a compaction hash is taken only if the previous compaction was finished and this one runs from start to end
- *    without a restart. Otherwise it would cover fewer records than on other members, and equal members would look
- *    different;
- *  - a compaction that keeps a record which cannot be read is stuck, and drops nothing behind it: otherwise it could drop the
- *    tombstone of a put that stays. The next compaction takes its place, and begins from the start.
+ * - The effect of `accept` is part of the Raft entry that requested the compaction, and is durable with it. A
+ *   compaction interrupted by a crash restarts when the store is opened. The store's revision is then at least the
+ *   scheduled revision, even if the newest records were removed.
+ * - Jobs run one at a time, in order, and none starts while a reader has pinned an older revision.
+ * - A compaction hash is computed only if the previous compaction had finished and this one runs without a restart.
+ *   Otherwise the hash would cover fewer records than on other members, and identical members would appear to differ.
+ * - A compaction that must keep an unreadable record is stuck, and drops no later records, since it might otherwise
+ *   drop the tombstone of a put that remains. The next compaction replaces it and starts from the beginning.
  *
- * A step changes nothing that a reader may ask for. Steps belong to no entry: each seals its work by telling the
- * backend the applied index again, so they must come between entries.
+ * A step never changes readable data. Steps are not part of any Raft entry: each seals its work by repeating the
+ * applied index to the backend, so steps must run between entries.
  */
 import { assert, quoted } from "@quorate/platform";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
@@ -37,7 +36,7 @@ import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 const SCHEDULED = Buffer.from("scheduledCompactRev");
 const FINISHED = Buffer.from("finishedCompactRev");
 
-/** Told once that every compaction which was queued when it asked has been carried out. */
+/** Notified once, when all compactions that were queued at the time of its registration have finished. */
 export interface CompactionWaiter {
   compacted(): void;
 }
@@ -46,7 +45,7 @@ export class Compactor {
   readonly #state: StoreState;
   readonly #hashes: CompactionHashes;
   readonly #jobs: Job[] = [];
-  /** Revision of the compaction accepted last, and of the one finished last. NEVER_COMPACTED if there was none. */
+  /** The revisions of the last accepted and the last finished compaction; NEVER_COMPACTED if there was none. */
   #scheduled: number = NEVER_COMPACTED;
   #finished: number = NEVER_COMPACTED;
   /** Number of pins for each pinned revision. */
@@ -57,7 +56,7 @@ export class Compactor {
     this.#hashes = hashes;
   }
 
-  /** Reads the compacted revision from storage; queues an unfinished compaction again. */
+  /** Loads the compact revision from storage, and requeues an unfinished compaction. */
   restore(): void {
     const { scheduled, finished } = storedCompactions(this.#state.backend.storage);
     this.#scheduled = scheduled;
@@ -68,12 +67,12 @@ export class Compactor {
     this.#jobs.push(new Job(this.#scheduled, null));
   }
 
-  /** Revision of the compaction that was finished last; NEVER_COMPACTED if there was none. */
+  /** The revision of the last finished compaction; NEVER_COMPACTED if there was none. */
   get finishedRevision(): number {
     return this.#finished;
   }
 
-  /** Jobs not carried out yet. */
+  /** The number of unfinished compactions. */
   get jobCount(): number {
     return this.#jobs.length;
   }
@@ -97,37 +96,40 @@ export class Compactor {
     if (this.isStuck) this.#joinJobs();
   }
 
-  /** The only job needs records that cannot be read, and has not changed the index. Nothing is done until the next is accepted. */
+  /**
+   * True if the pending compaction must keep unreadable records. It has not changed the index, and nothing runs until
+   * the next compaction is accepted.
+   */
   get isStuck(): boolean {
     return this.#jobs[0]?.isStuck === true;
   }
 
-  /** Puts one job at the newest revision in the place of all. */
+  /** Replaces all queued jobs with a single job at the newest compact revision. */
   #joinJobs(): void {
     const job = new Job(this.#state.compactRevision, null);
     for (const { waiters } of this.#jobs.splice(0, Infinity, job)) job.waiters.push(...waiters);
   }
 
-  /** Calls the waiter when all jobs queued now are carried out: at once if there are none. */
+  /** Calls the waiter when all currently queued compactions have finished, or immediately if there are none. */
   whenDone(waiter: CompactionWaiter): void {
     const last = this.#jobs.at(-1);
     if (last === undefined) waiter.compacted();
     else last.waiters.push(waiter);
   }
 
-  /** Number of pins. */
+  /** The total number of pins, over all revisions. */
   get pinCount(): number {
     let count = 0;
     for (const each of this.#pins.values()) count += each;
     return count;
   }
 
-  /** Keeps everything that a reader at `revision` may need, until `unpin` has been called as often as this. */
+  /** Prevents compaction of the data visible at `revision` until a matching `unpin`. Pins are reference-counted. */
   pin(revision: number): void {
     this.#pins.set(revision, (this.#pins.get(revision) ?? 0) + 1);
   }
 
-  /** Whether a pin keeps what can be read at `revision`: a pin at that revision or at an older one. */
+  /** True if a pin at `revision` or an older revision protects the data visible at `revision`. */
   isPinned(revision: number): boolean {
     for (const pinned of this.#pins.keys()) if (pinned <= revision) return true;
     return false;
@@ -140,7 +142,7 @@ export class Compactor {
   }
 
   /**
-   * Whether the next job has to wait for a reader. A job that has started never has to: pins made since are at newer
+   * True if the next job must wait for a reader's pin. A running job never has to, because later pins are at newer
    * revisions.
    */
   get isBlockedByPin(): boolean {
@@ -151,8 +153,9 @@ export class Compactor {
   }
 
   /**
-   * Works for about as long as `budget` records take. True if there is more to do now; false if the queue is empty or a
-   * pin holds it back, in which case the caller tries again after an unpin. Throws StorageDamagedError once when it gets stuck.
+   * Does about `budget` records' worth of compaction. Returns true if more work can be done now. Returns false if the
+   * queue is empty or a pin blocks it, in which case the caller retries after an unpin. Throws StorageCorruptError once
+   * when the compaction gets stuck.
    */
   step(budget: number): boolean {
     const job = this.#jobs[0];
@@ -194,7 +197,7 @@ export class Compactor {
 }
 
 /**
- * Revisions of the compactions last scheduled and last finished, as storage has them; NEVER_COMPACTED if it has none.
+ * Returns the revisions of the last scheduled and the last finished compaction from storage; NEVER_COMPACTED if absent.
  */
 export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: number; finished: number } {
   const scheduled = storage.get("meta", SCHEDULED);
@@ -207,11 +210,11 @@ export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: n
 
 class Job {
   readonly revision: number;
-  /** The compacted revision before, if its compaction was finished, so that a hash can be taken; else null. */
+  /** The previous compact revision, or null if no hash may be computed, as when that compaction had not finished. */
   readonly previous: number | null;
   readonly waiters: CompactionWaiter[] = [];
   sweep: RecordSweep | null = null;
-  /** Position in the index; 0 before the first slice, -1 after the last. */
+  /** The cursor into the key index: 0 before the first slice, -1 after the last. */
   cursor = 0;
   isStuck = false;
 
@@ -221,7 +224,7 @@ class Job {
   }
 }
 
-/** A compacted revision is stored in the table "meta" as the history key of its first change, as in etcd. */
+/** Encodes a compact revision for the table "meta" as etcd does: as the revision key of (revision, 0). */
 function encodeRevision(revision: number): Uint8Array {
   const bytes = new Uint8Array(REVISION_KEY_BYTES);
   writeRevisionKey(bytes, 0, revision, 0, false);
@@ -236,31 +239,32 @@ function decodeRevision(bytes: Uint8Array): number {
   return revision.main;
 }
 
-/** A small record takes as long as this many nodes of the index, or as this many bytes. */
+/** Cost model: processing a small record takes as long as this many index nodes, or this many bytes. */
 const NODES_PER_RECORD = 4;
 const BYTES_PER_RECORD = 4096;
 
 /**
- * The first half of a compaction: goes through the records up to its revision in slices, hashes them if a hash is to be
- * taken, and drops those that the compaction does not keep.
+ * The first phase of a compaction: incrementally scans the records up to the compact revision, hashes them if required,
+ * and drops those that the compaction does not keep.
  *
- * It goes oldest first, as records lie on disk: records that are dropped together lay together, so most of their pages
- * become free instead of being written again with a record less. The index says what to keep, so the index may forget
- * nothing before this ends.
+ * The scan runs oldest first, in disk order, so that dropped records are adjacent and their space can mostly be freed
+ * without rewriting. The index decides what to keep, so it must not be compacted until this phase ends.
  */
 class RecordSweep implements RecordVisitor {
-  /** Null if no hash is taken, or records had to be left out of it. */
+  /** The compaction hash in progress. Null if no hash is computed, or if unreadable records had to be skipped. */
   hashing: KvHashing | null;
-  /** Why the sweep cannot go on; null while it can. */
+  /** The corruption that blocks the sweep, or null. */
   blockingError: StorageCorruptError | null = null;
-  /** The scan has come to records that cannot be read, and waits for the search. */
+  /**
+   * Set when the scan has hit unreadable records and is waiting for the search that decides whether they are needed.
+   */
   #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
   readonly #state: StoreState;
   readonly #revision: number;
   readonly #kept: CompactionFilter;
   readonly #metadataSweep: MetadataSweep;
   readonly #view = new RecordView();
-  /** The records to drop after this slice's scan: main, sub, and 1 for a tombstone, one after the other. */
+  /** The records to drop after this step's scan, as flat triples: main, sub, and 1 for a tombstone. */
   readonly #toDelete: number[] = [];
   #nextMain = 0;
   #nextSub = 0;
@@ -275,21 +279,21 @@ class RecordSweep implements RecordVisitor {
     this.hashing = hashing;
   }
 
-  /** Goes through about `budget` records, or fewer large ones; false when there are no more. */
+  /** Processes about `budget` records, or fewer if they are large. Returns false when the sweep is complete. */
   step(budget: number): boolean {
     if (this.#isDone) return false;
     if (this.#corrupt !== null) return this.#skipCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
     if (this.hashing?.prepare(budget)) return true;
     const { backend, counts } = this.#state;
     const kept = this.#kept;
-    // `walked` counts from the beginning of the sweep, and only the nodes of this slice are to count.
+    // `walked` is cumulative over the whole sweep, so offset the budget to charge only this step's nodes.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
     this.#scan();
     const toDelete = this.#toDelete;
     for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
     counts.compactedRecords += toDelete.length / 3;
     toDelete.length = 0;
-    // If there is time left, the scan has come to the last record or past the revision.
+    // If budget remains, the scan has reached the last record or passed the compact revision.
     this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
     if (this.#isDone) this.#metadataSweep.finish();
     return !this.#isDone;
@@ -330,7 +334,7 @@ class RecordSweep implements RecordVisitor {
     return true;
   }
 
-  /** Called by the scan. */
+  /** Hashes one record and decides whether to drop it. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.#revision) return false;
     if (this.hashing !== null) this.#left -= this.hashing.take(main, sub, isTombstone, bytes, start, end);
@@ -348,13 +352,13 @@ class RecordSweep implements RecordVisitor {
   }
 
   #keeps(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    // An empty record only raises the revision; the compaction drops those at its end (state.ts).
+    // An empty record is a revision bump. Those are dropped when the compaction finishes (RevisionBumps in state.ts).
     if (start === end && !isTombstone) return true;
     const view = this.#view;
     view.parse(bytes, start, end, main, sub);
     const slot = this.#state.index.find(view.buffer, view.keyStart, view.keyEnd);
-    // A record that a compaction elsewhere left behind, in a database that came as a snapshot. The index, loaded from a
-    // checkpoint as of the last compaction, need not know its key. No reader sees it.
+    // A database restored from a snapshot may contain a record that another member's compaction left behind. An index
+    // loaded from a checkpoint may not have its key. The record is invisible to readers.
     if (slot === NONE) return true;
     return this.#kept.keeps(slot, main, sub);
   }

@@ -1,6 +1,6 @@
 /**
- * The conditions of a transaction: whether a compare holds, at a revision, for a key or for every existing key of a
- * range. A range may have ten million keys, so a long one is looked at in slices.
+ * Evaluates a transaction's compare at a revision, for one key or for every existing key in a range. A range may have
+ * ten million keys, so it is scanned incrementally.
  */
 
 import { CompareResult, CompareTarget } from "@quorate/api";
@@ -11,18 +11,18 @@ import type { CompareInput } from "./requests.ts";
 import { compareKeys } from "./requests.ts";
 import type { StoreState } from "./state.ts";
 
-/** A compare being evaluated: call `step` until it returns false, then read `holds`. */
+/** An incremental evaluation of one compare: call `step` until it returns false, then read `holds`. */
 export class CompareScan extends RangeWalk {
   readonly #state: StoreState;
   readonly #revision: number;
   readonly #compare: CompareInput;
   #hasKeys = false;
   #holds = true;
-  /** Bytes of the records that had to be read. */
+  /** The total size of the records read so far, in bytes. */
   readBytes = 0;
 
   /**
-   * `revision` must be readable, and pinned from the first pause on. The request is borrowed until the last step
+   * `revision` must be readable, and must be pinned if the scan pauses. The request is borrowed until the last step
    * returns.
    */
   constructor(state: StoreState, revision: number, compare: CompareInput) {
@@ -32,7 +32,7 @@ export class CompareScan extends RangeWalk {
     this.#compare = compare;
   }
 
-  /** Looks at about `budget` keys; false when `holds` is known. */
+  /** Visits about `budget` keys. Returns false once `holds` is known. */
   step(budget: number): boolean {
     this.allow(budget);
     return this.walk();
@@ -85,21 +85,20 @@ export class CompareScan extends RangeWalk {
 }
 
 /**
- * So many keys of the index are looked at in the time in which a record is read: 25 ns beside 2 µs. Reading may take
- * ten times as long when the record comes from the disk's cache, which copies all of it even if only a few bytes are
- * needed.
+ * Cost model: reading a record takes as long as visiting this many index keys (2 µs compared with 25 ns). A read from
+ * the OS page cache can take ten times as long, because it copies the whole record even if only a few bytes are needed.
  */
 const KEYS_PER_RECORD = 64;
 const BYTES_PER_KEY = 256;
 
-/** The cost of reading a record of this size, in keys looked at. */
+/** Returns the cost of reading a record of this size, in key visits. */
 export function readingCost(sizeBytes: number): number {
   return KEYS_PER_RECORD + Math.floor(sizeBytes / BYTES_PER_KEY);
 }
 
 /**
- * An absent key has no value, so a compare of its value never holds. Its other fields count as 0: `create_revision = 0`
- * holds for absent keys.
+ * Evaluates a compare on an absent key. A value compare always fails. The other fields count as 0, so `create_revision
+ * = 0` succeeds.
  */
 function absentHolds(compare: CompareInput): boolean {
   switch (compare.target) {

@@ -1,21 +1,27 @@
 /**
- * Lets a compaction get past records that cannot be read. The index knows which keys and revisions lie there without reading them. If
- * the compaction keeps none of them, they are dropped unread, and the database is intact again.
+ * Lets a compaction proceed past unreadable records. The key index knows which keys and revisions they hold. If the
+ * compaction keeps none of them, they are dropped without being read, which removes the corruption.
  */
 import { isInRange, type RecordRange } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import type { CompactionFilter } from "../key-index/old-revision-cache.ts";
 import type { StoreState } from "./state.ts";
 
-/** So many keys are named in the log. */
+/** The maximum number of affected keys listed in the log output. */
 const NAMED_KEYS_MAX = 100;
 
-/** Goes through all keys in slices, and looks for changes in the range that a compaction keeps. Keys may be written meanwhile. */
+/**
+ * Incrementally scans all keys for changes in the corrupt range that the compaction must keep. Keys may be written
+ * meanwhile.
+ */
 export class NeededRecordSearch {
   readonly range: RecordRange;
-  /** Whether any record in the range is kept. */
+  /** True if the compaction must keep any record in the range. */
   isNeeded: boolean;
-  /** How many keys have their newest change in the range, and the first of them. No compaction drops those before they are written again. */
+  /**
+   * The number of keys whose current value is in the range, and the first few of them. No compaction can drop these
+   * records until the keys are written again.
+   */
   keyCount = 0;
   readonly keys: Uint8Array[] = [];
   readonly #state: StoreState;
@@ -31,7 +37,7 @@ export class NeededRecordSearch {
     this.isNeeded = [revision, Infinity].some((each) => isInRange({ main: state.bumps.keptAt(each), sub: 0 }, range));
   }
 
-  /** Looks at about `budget` keys; false when all have been looked at. */
+  /** Visits about `budget` keys. Returns false when all keys have been visited. */
   step(budget: number): boolean {
     this.#cursor = this.#state.index.visitSlice(this.#cursor, budget, (slot) => this.#visit(slot));
     return this.#cursor !== -1;

@@ -1,13 +1,13 @@
 /**
- * The creation orders that are known ({@link CreationOrder}), by their prefixes. They answer ranges that want the first or
- * the last key created under a prefix: the owner of a lock, or the key that the next client in the queue waits for.
+ * Caches the keys under a prefix in create-revision order ({@link CreationOrder}). It serves ranges for the first or
+ * last key created under a prefix, which is how locks and elections find the owner or a waiter's predecessor.
  *
- *     range under "l/", one key by creation ─┬─ known ──▶ answered
- *                                            └─ not ────▶ all keys looked at ─▶ if many: as much work again to learn their order
- *     put or delete of "l/5" ─▶ updates the order of "l/", and of other known prefixes of the key
+ *     range under "l/", one key by create revision ─┬─ hit ───▶ served from the cache
+ *                                                   └─ miss ──▶ scan all keys ─▶ if many: as much work again to build the order
+ *     put or delete of "l/5" ─▶ updates the order of "l/", and of any other cached prefix of the key
  *
- * What is known only saves time: the answers are the same without it. Only prefixes that end in a slash can be known.
- * So a changed key finds its orders in one pass over its first bytes, by their hash up to each slash.
+ * The cache affects only speed, never results. Only prefixes that end in a slash are cached, so a changed key finds its
+ * orders in one pass over its bytes, by looking up the running hash at each slash.
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { KeyIndex } from "../key-index/key-index.ts";
@@ -16,29 +16,33 @@ import { ROWS_PER_KEY, RowSort, Rows } from "./incremental-merge-sort.ts";
 import { RangeWalk } from "./range-walk.ts";
 import type { RangeInput } from "./requests.ts";
 
-/** An order is learnt when a request without it has looked at this many keys. */
+/** An order is built once an uncached request has visited at least this many keys. */
 export const BUILD_KEYS_MIN = 256;
 /**
- * Most places in all orders together, at some 40 bytes each; beyond it the orders go that were not asked for longest.
+ * The maximum number of entries over all cached orders, at about 40 bytes each. Beyond it, the least recently used
+ * orders are evicted.
  */
 const ENTRIES_MAX = 100_000;
-/** Memory for an order without keys, in places. */
+/** The fixed overhead of an order, expressed in entries. */
 const ENTRIES_PER_ORDER = 16;
-/** Most keys of an order when it is learnt, so that several orders have room; it may grow beyond later. */
+/**
+ * The maximum number of keys for which an order is built, so that several orders fit in the cache. An order may grow
+ * larger later.
+ */
 const BUILD_KEYS_MAX: number = ENTRIES_MAX / 4;
-/** Longer prefixes, and those with more slashes, cannot be known, so that the cost of a change has a bound. */
+/** Prefixes that are longer or have more slashes are not cached, which bounds the cost of a write. */
 const PREFIX_BYTES_MAX = 1024;
 const SLASHES_MAX = 16;
 const SLASH = 0x2f;
 
-/** The hash is FNV-1a. */
+/** The parameters of the FNV-1a hash. */
 const HASH_START: number = 0x811c9dc5 | 0;
 const HASH_FACTOR = 0x01000193;
 
 export class CreateRevisionCache {
   readonly #index: KeyIndex;
   /**
-   * Orders by the hash of their prefixes; of two with equal hashes the newer stays. Sorted by use, the last used last.
+   * The cached orders by prefix hash, most recently used last. On a hash collision, the newer order replaces the older.
    */
   readonly #orders = new Map<number, CreationOrder>();
   #entryCount = 0;
@@ -47,12 +51,12 @@ export class CreateRevisionCache {
     this.#index = index;
   }
 
-  /** Whether no order is known, so that changes need not be reported. */
+  /** True if no order is cached, in which case key changes need not be reported. */
   get isEmpty(): boolean {
     return this.#orders.size === 0;
   }
 
-  /** Answers a range that passed {@link isCacheableRange}, at `revision`; null if no known order can. */
+  /** Serves a range that passed {@link isCacheableRange} at `revision`. Returns null on a cache miss. */
   find({ key, sortOrder, maxCreateRevision }: RangeInput, revision: number): FoundByCreation | null {
     const hash = hashOf(key);
     const order = this.#orders.get(hash);
@@ -67,8 +71,8 @@ export class CreateRevisionCache {
   }
 
   /**
-   * Goes on learning the order of a prefix, if that has begun, for about as long as looking at `budget` keys takes.
-   * Returns how much of the budget was used.
+   * Continues building the prefix's order, if a build has started, for about `budget` key visits. Returns the budget
+   * used.
    */
   build(prefix: Uint8Array, budget: number): number {
     const order = this.#orders.get(hashOf(prefix));
@@ -80,8 +84,8 @@ export class CreateRevisionCache {
   }
 
   /**
-   * Begins to learn the order of the `count` keys under `prefix`, which is kept, unless they are too many or their
-   * order is known. `revision` is that of the newest change in the index, committed or not.
+   * Starts building the order of the `count` keys under `prefix`, unless there are too many or it is already cached.
+   * `prefix` is retained. `revision` is that of the newest change in the index, committed or not.
    */
   begin(prefix: Uint8Array, count: number, revision: number): void {
     const hash = hashOf(prefix);
@@ -92,17 +96,17 @@ export class CreateRevisionCache {
     this.#grown(ENTRIES_PER_ORDER);
   }
 
-  /** Tells of a key that the change at `revision` created. */
+  /** Records that a key was created at `revision`. */
   created(key: Uint8Array, slot: number, revision: number): void {
     this.#changed(key, slot, revision, revision);
   }
 
-  /** Tells of a key, created at `created`, that the change at `revision` deleted. */
+  /** Records that a key with create revision `created` was deleted at `revision`. */
   deleted(key: Uint8Array, created: number, revision: number): void {
     this.#changed(key, NONE, created, revision);
   }
 
-  /** `slot` is NONE if the key is deleted. */
+  /** Updates the cached orders of all the key's prefixes. `slot` is NONE for a deletion. */
   #changed(key: Uint8Array, slot: number, created: number, revision: number): void {
     const length = Math.min(key.length, PREFIX_BYTES_MAX);
     let hash = HASH_START;
@@ -137,8 +141,8 @@ export class CreateRevisionCache {
 }
 
 /**
- * Whether a range asks for one key by its creation, under a whole prefix that ends in a slash: only such ranges can be
- * answered from an order.
+ * True if the cache can serve the range: it requests one key by create revision, over a whole prefix that ends in a
+ * slash.
  */
 export function isCacheableRange(range: RangeInput): boolean {
   return (
@@ -177,7 +181,7 @@ function hashOf(prefix: Uint8Array): number {
   return hash;
 }
 
-/** Whether `prefix` is the first `length` bytes of `key`. */
+/** True if `prefix` equals the first `length` bytes of `key`. */
 function isPrefixOf(prefix: Uint8Array, key: Uint8Array, length: number): boolean {
   if (prefix.length !== length) return false;
   for (let i = 0; i < length; i++) if (prefix[i] !== key[i]) return false;
@@ -187,51 +191,50 @@ function isPrefixOf(prefix: Uint8Array, key: Uint8Array, length: number): boolea
 interface FoundByCreation {
   /** The key's slot; NONE if there is no such key. */
   readonly slot: number;
-  /** Whether other keys were created up to that revision as well. */
+  /** True if other keys also satisfy the maximum create revision. */
   readonly more: boolean;
-  /** Number of keys under the prefix, whenever they were created. */
+  /** The total number of keys under the prefix, regardless of create revision. */
   readonly count: number;
 }
 
-/** With fewer places the empty ones are not removed. */
+/** Empty entries are pruned only from orders with at least this many entries. */
 const PRUNED_MIN = 64;
 
 /**
- * The keys under one prefix in the order of their creation. It finds the oldest key, and the newest one created up to a
- * revision, in logarithmic time: clients that wait in a queue of keys, for a lock or an election, ask for these again
- * and again.
+ * The keys under one prefix, sorted by create revision. Finds the oldest key, or the newest key created up to a
+ * revision, in logarithmic time. Clients waiting for a lock or an election send these queries repeatedly.
  *
- *     place      0    1    2    3    4           a place for each revision at which keys were created;
- *     created    4    6    7    9   12           new ones come at the end
- *     key        a    ·    ·    d    e, f        known only where it was created alone
- *     nearest    0 ◀─ 0 ◀─ 1    3    4           from a place whose keys are gone: the next one to look at
+ *     entry      0    1    2    3    4           one entry per revision at which keys were created;
+ *     created    4    6    7    9   12           new entries are appended
+ *     key        a    ·    ·    d    e, f        stored only if a single key was created at that revision
+ *     nearest    0 ◀─ 0 ◀─ 1    3    4           for an entry whose keys are deleted: the next entry to try
  *                └ first
  *
- * The order is learnt in steps, between which keys come and go:
+ * The order is built incrementally, while keys are being created and deleted:
  *
- *     looking at all keys ─▶ sorting them ─▶ learnt
- *       └─ changes of keys already looked at, and all later changes, are noted ─┘
+ *     scanning all keys ─▶ sorting them ─▶ built
+ *       └─ changes to keys already scanned are recorded ─┘
  */
 class CreationOrder {
   readonly prefix: Uint8Array;
-  /** The order is valid for reads from this revision on: no key has been created or deleted since. */
+  /** The order is valid for reads at this revision or later, because no key has been created or deleted since. */
   #validFrom: number;
-  /** Null once the order is learnt. */
+  /** The incremental build in progress; null once the order is built. */
   #builder: OrderBuilder | null;
 
-  // Indexed by place.
+  // Parallel arrays, indexed by entry.
   #created: number[] = [];
   /** The key's slot; NONE if several keys were created at that revision. */
   #slots: number[] = [];
   #keyCounts: number[] = [];
   #nearest: number[] = [];
-  /** The first place that has keys, or the end. */
+  /** The first entry that has keys, or the number of entries if none has. */
   #first = 0;
   #count = 0;
   #emptyEntries = 0;
 
   /**
-   * The order covers the keys from `prefix` on and before `end`, both of which are kept. `revision` is that of the newest change in the
+   * The order covers the keys in [prefix, end), and retains both arrays. `revision` is that of the newest change in the
    * index.
    */
   constructor(index: KeyIndex, prefix: Uint8Array, end: Uint8Array, revision: number) {
@@ -240,17 +243,17 @@ class CreationOrder {
     this.#builder = new OrderBuilder(index, prefix, end);
   }
 
-  /** Memory in use, in places: those of the order, or the notes from which they will be made. */
+  /** The memory used, as a number of entries: those of the order, or the builder's while it is being built. */
   get entryCount(): number {
     return this.#builder?.entryCount ?? this.#created.length;
   }
 
-  /** Whether the order is learnt and valid for a read at `revision`. */
+  /** True if the order is built and valid for a read at `revision`. */
   isValidAt(revision: number): boolean {
     return this.#builder === null && revision >= this.#validFrom;
   }
 
-  /** Goes on learning for about as long as looking at `budget` keys takes; returns how much of it was used. */
+  /** Continues the build for about `budget` key visits. Returns the budget used. */
   build(budget: number): number {
     const builder = this.#builder;
     if (builder === null || budget <= 0) return 0;
@@ -269,7 +272,7 @@ class CreationOrder {
     else if (this.#builder.hasSeen(key)) this.#builder.rows.add(revision, 0, slot);
   }
 
-  /** Tells of the deletion, at `revision`, of a key that was created at `created`. */
+  /** Records that a key with create revision `created` was deleted at `revision`. */
   deleted(key: Uint8Array, created: number, revision: number): void {
     this.#validFrom = revision;
     if (this.#builder === null) this.#remove(created);
@@ -277,8 +280,8 @@ class CreationOrder {
   }
 
   /**
-   * Finds the newest or the oldest of the keys created up to `maxCreated`. Null if others were created at the same
-   * revision: then the order of their bytes decides, which is not known here.
+   * Finds the newest or oldest key created up to `maxCreated`. Returns null if several keys share that create revision,
+   * because ties are broken by key bytes, which are not stored here.
    */
   find(isNewest: boolean, maxCreated: number): FoundByCreation | null {
     const count = this.#count;
@@ -288,7 +291,7 @@ class CreationOrder {
     return slot === NONE ? null : { slot, more: newest !== this.#first, count };
   }
 
-  /** Adds a key that was created after all others, or together with the last of them. */
+  /** Appends a key whose create revision is at least that of all other keys. */
   #add(slot: number, created: number): void {
     const entry = this.#created.length;
     this.#count++;
@@ -320,7 +323,10 @@ class CreationOrder {
     return this.#keyCounts[entry]! > 0;
   }
 
-  /** The last place of a revision up to `maxCreated`, whether its keys still exist or not; -1 if there is none. */
+  /**
+   * Returns the last entry with a create revision up to `maxCreated`, even if its keys are deleted; -1 if there is
+   * none.
+   */
   #lastUpTo(maxCreated: number): number {
     let low = 0;
     let high = this.#created.length;
@@ -332,7 +338,7 @@ class CreationOrder {
     return low - 1;
   }
 
-  /** The last place up to this one that has keys; -1 if there is none. Shortens the way for the next search. */
+  /** Returns the last non-empty entry at or before `entry`, or -1. Compresses the path for later searches. */
   #nearestTo(entry: number): number {
     const nearest = this.#nearest;
     let found = entry;
@@ -345,7 +351,7 @@ class CreationOrder {
     return found;
   }
 
-  /** Removes the places that have no keys. */
+  /** Removes the entries whose keys are all deleted. */
   #prune(): void {
     const created = this.#created;
     const slots = this.#slots;
@@ -360,23 +366,23 @@ class CreationOrder {
   }
 }
 
-/** Looks at all keys, then sorts them. */
+/** Builds a CreationOrder incrementally: scans all keys under the prefix, then sorts them by create revision. */
 class OrderBuilder extends RangeWalk {
   /**
-   * The keys, sorted by creation in the end. Keys created after all had been looked at come after the others, where
-   * they belong.
+   * The keys, sorted by create revision once the build is done. Keys created after the scan are appended, which
+   * preserves the order.
    */
   readonly rows: Rows = new Rows();
-  /** Create revisions of the keys that were deleted after they had been looked at. */
+  /** The create revisions of keys that were deleted after the scan had visited them. */
   readonly deleted: number[] = [];
-  /** Null while keys are looked at. */
+  /** Null during the scan phase. */
   #sort: RowSort | null = null;
 
   get entryCount(): number {
     return this.rows.length + this.deleted.length;
   }
 
-  /** Works for about as long as looking at `budget` keys takes; false when the order is learnt. */
+  /** Works for about `budget` key visits. Returns false when the order is built. */
   step(budget: number): boolean {
     this.allow(budget);
     if (this.#sort === null) {

@@ -1,23 +1,24 @@
 /**
- * HashKV: one number over the history, equal on all members that hold the same history, etcd's members included. It is
- * computed from the stored bytes, so equal numbers mean equal bytes, not just equal answers.
+ * Implements HashKV: a checksum of the history that is equal on all members with the same history, including etcd
+ * members. It is computed over the stored bytes, so it detects differences in encoding as well as in contents.
  *
- *     crc32c( "key", then for each record that counts, ascending: history key, record )
+ *     crc32c( "key", then for each included record, ascending: revision key, record )
  *
  *     revisions     1 ───────── C ────────────── R ─────── current
- *     counts           kept at R   everything      nothing
+ *     included         kept at R   everything      nothing
  *
- * C is the compacted revision and R the requested one. Up to C only those records count that a compaction at R would
- * keep. So the number is the same before, during and after the removal of what a compaction at C gave up. A tombstone
- * exactly at C does not count, because older etcd versions remove it. QUIRK, as etcd: when a compaction at R would keep
- * no key at all, the records count that the compaction at C keeps. (etcd counts those that are still stored, which are the
- * same once that compaction has finished.)
+ * C is the compact revision and R the requested revision. Up to C, only the records that a compaction at R would keep
+ * are included, so the hash is the same before, during and after the compaction at C removes its records. A tombstone
+ * exactly at C is excluded, because older etcd versions remove it. QUIRK, as in etcd: if a compaction at R would keep
+ * no key at all, the records kept by the compaction at C are included. (etcd includes the records still stored, which
+ * are the same once that compaction has finished.)
  *
- * While records are scanned, the index says whether each is kept. Newer writes and removals up to R do not change its
- * answer, so a hash can be taken in slices while the store goes on. Only compactions beyond C must wait (Store pins C).
+ * During the scan, the index decides whether each record is kept. Newer writes, and removals up to R, do not change
+ * that, so the hash can be computed incrementally while the store is in use. Only compactions beyond C must wait (Store
+ * pins C).
  *
- * Whether a compaction at R would keep anything at all has to be known before the first record: {@link KeptSearch}
- * looks at keys until it finds one that is kept, and may pass millions of deleted ones.
+ * Whether a compaction at R would keep any key must be known before the first record. {@link KeptSearch} scans keys
+ * until it finds a kept one, and may have to skip millions of deleted keys.
  */
 import { crc32c } from "@quorate/crc32c";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
@@ -37,7 +38,7 @@ export interface KvHash {
   readonly revision: number;
 }
 
-/** The revisions that a hash covers, by the names in the drawing above. */
+/** The revisions that a hash covers. R and C refer to the diagram at the top of this file. */
 interface HashRange {
   /** R: the revision that is hashed. */
   readonly revision: number;
@@ -45,18 +46,18 @@ interface HashRange {
   readonly compactRevision: number;
 }
 
-/** A hash being taken: call `step` until it returns false, then read `hash`. */
+/** An incremental HashKV computation: call `step` until it returns false, then read `hash`. */
 export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   readonly revision: number;
   readonly compactRevision: number;
   readonly #state: StoreState;
-  /** Finds out whether anything is kept; null once that is known. */
+  /** The search for any key that is kept at R; null once it has finished. */
   #search: KeptSearch | null;
   #isFiltering = false;
   readonly #view = new RecordView();
   readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #hash: number;
-  /** Budget for looking back in keys' histories, in keys looked at ({@link ChainWalk}). */
+  /** The remaining budget for traversing revision chains, in key visits ({@link ChainWalk}). */
   left = 0;
   reached: number = NONE;
   #nextMain = 0;
@@ -81,29 +82,29 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Whether the hash may be kept as that of the compaction at R. If no key is left at R, etcd's compaction arrives at another
-   * number than its HashKV just before, so that a member which is a little behind looks corrupt.
+   * True if this hash may be stored as the compaction hash at R. If no key exists at R, etcd's compaction hash differs
+   * from its own HashKV just before, which would make a slightly lagging member appear corrupt.
    */
   get isComparable(): boolean {
     return this.#isFiltering || this.compactRevision < 0;
   }
 
-  /** Hashes about `budget` records; false when all are hashed. */
+  /** Hashes about `budget` records. Returns false when the hash is complete. */
   step(budget: number): boolean {
     if (this.#isDone) return false;
     if (this.prepare(budget)) return true;
     this.#budget = budget;
     this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
-    // If budget is left, the scan has come to the last record or past R.
+    // If budget remains, the scan has reached the last record or passed R.
     if (this.#budget > 0) this.#isDone = true;
     return !this.#isDone;
   }
 
-  /** Called by the scan. */
+  /** Hashes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.revision) return false;
-    // If the last scan ran out of budget within a record, that record comes first again, unless a compaction has
-    // removed it.
+    // A step that ran out of budget resumes at the same record, unless a compaction has removed it. In that case,
+    // discard the saved chain position.
     if (main !== this.#nextMain || sub !== this.#nextSub) this.reached = NONE;
     this.left = this.#budget * KEYS_PER_RECORD;
     const isTaken = this.#take(main, sub, isTombstone, bytes, start, end);
@@ -114,7 +115,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Finds out what must be known before the first record, for about as long as `budget` records take. True if there is
+   * Runs the preliminary search for a kept key, for about `budget` records' worth of time. Returns true if there is
    * more to do.
    */
   prepare(budget: number): boolean {
@@ -126,8 +127,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Hashes the next record, up to R, for a caller that scans by itself instead of calling `step`, and has called
-   * `prepare` until it returned false. Returns the cost of looking back in the key's history, in records.
+   * Hashes the next record up to R, for a caller that runs its own scan instead of calling `step`. `prepare` must have
+   * returned false. Returns the cost of traversing the key's revision chain, in records.
    */
   take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): number {
     this.left = Number.MAX_SAFE_INTEGER;
@@ -135,7 +136,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     return (Number.MAX_SAFE_INTEGER - this.left) / KEYS_PER_RECORD;
   }
 
-  /** False if the budget ran out before it was known whether the record counts. */
+  /** Hashes the record if it is included. Returns false if the budget ran out before that was decided. */
   #take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
     if (this.reached !== NONE) return false;
@@ -160,18 +161,18 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 }
 
-/** Hashing this many bytes takes as long as everything else that is done for a record. */
+/** Cost model: hashing this many bytes takes as long as the fixed work per record. */
 const BYTES_PER_RECORD = 512;
 
-/** The cost of hashing a record, in records of ordinary size. */
+/** Returns the cost of hashing a record of this size, in small records. */
 function hashingCost(sizeBytes: number): number {
   return 1 + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
 
-/** So many keys of the index are looked at in the time in which one record is hashed. */
+/** Cost model: hashing one record takes as long as visiting this many index keys. */
 const KEYS_PER_RECORD = 8;
 
-/** Looks for a key that exists at R. */
+/** Incrementally searches for any key that exists at the hashed revision. */
 class KeptSearch extends RangeWalk {
   readonly #revision: number;
   found = false;
@@ -181,7 +182,7 @@ class KeptSearch extends RangeWalk {
     this.#revision = revision;
   }
 
-  /** Looks at `budget` keys; false when the answer is in `found`. */
+  /** Visits `budget` keys. Returns false once `found` holds the result. */
   step(budget: number): boolean {
     this.allow(budget);
     return this.walk();
@@ -199,8 +200,8 @@ class KeptSearch extends RangeWalk {
 }
 
 /**
- * The hashes of the newest ten completed compactions. Members compare these with each other, and only those with equal
- * revision and compacted revision: such hashes cover the same records on all members.
+ * The hashes of the last ten completed compactions. Members compare only hashes with equal revision and compact
+ * revision, because those cover the same records on every member.
  */
 export class CompactionHashes {
   #hashes: KvHash[] = [];
@@ -215,35 +216,33 @@ export class CompactionHashes {
     return this.#hashes.find((hash) => hash.revision === revision);
   }
 
-  /** Ascending by revision. */
+  /** Returns the hashes in ascending revision order. */
   all(): readonly KvHash[] {
     return this.#hashes;
   }
 }
 
-/**
- * As many as etcd keeps. With one comparison a minute and one compaction in five, ten are far more than are asked for.
- */
+/** The same limit as etcd's. With one comparison per minute and one compaction every five, ten are more than enough. */
 const COMPACTION_HASHES_MAX = 10;
 
 const RECORDS = "key";
 const EXCLUDED_META_KEYS = ["consistent_index", "term", "storageVersion"];
 
 /**
- * Hash: one number over everything in storage, as etcd computes it over its file. It is for people who compare members
- * at rest; members compare HashKV with each other.
+ * Implements etcd's Hash RPC: a checksum of everything in storage, as etcd computes it over its database file.
+ * Operators use it to compare idle members; members compare HashKV with each other.
  *
  *     crc32c( for each table by name: its name, then for each entry by key: key, value )
  *
- * `consistent_index`, `term` and `storageVersion` of the table "meta" are left out: they may differ between equal
- * members. Records are hashed in slices. The number only means something if the caller flushes first and writes nothing
- * until it is complete.
+ * `consistent_index`, `term` and `storageVersion` in the table "meta" are excluded, because they may differ between
+ * consistent members. The result is meaningful only if the caller flushes first and writes nothing until it is
+ * complete.
  *
- * A hash being taken: call `step` until it returns false, then read `hash`.
+ * The hash is computed incrementally: call `step` until it returns false, then read `hash`.
  */
 export class TablesHashing implements RecordVisitor {
   readonly #storage: Storage;
-  /** All tables in the order of their names; the records are one of them. */
+  /** All table names in sorted order, including "key" for the records. */
   readonly #names: readonly (Table | typeof RECORDS)[] = [...TABLES, RECORDS as typeof RECORDS].sort();
   readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #at = 0;
@@ -261,7 +260,7 @@ export class TablesHashing implements RecordVisitor {
     return this.#hash;
   }
 
-  /** Hashes one table, or about `budget` records; false when all are hashed. */
+  /** Hashes one table, or about `budget` records. Returns false when the hash is complete. */
   step(budget: number): boolean {
     const name = this.#names[this.#at];
     if (name === undefined) return false;
@@ -279,7 +278,7 @@ export class TablesHashing implements RecordVisitor {
     return this.#at < this.#names.length;
   }
 
-  /** Called by the scan. */
+  /** Hashes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const length = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
     this.#hash = crc32c(this.#revisionKey, this.#hash, 0, length);
@@ -294,7 +293,7 @@ export class TablesHashing implements RecordVisitor {
     this.#storage.scan(table, (key, value) => {
       if (table === "meta" && EXCLUDED_META_KEYS.includes(Buffer.from(key).toString())) return;
       this.#hash = crc32c(key, this.#hash);
-      // An alarm's value is Quorate's note of who raised it, which other members of the cluster may lack.
+      // Skip an alarm's value: Quorate stores the alarm's origin there, and other members may not have it.
       if (table !== "alarm") this.#hash = crc32c(value, this.#hash);
     });
   }

@@ -1,18 +1,16 @@
 /**
- * Sorts the rows of a range by something else than their keys. Ten million rows take seconds, so the merge sort can
- * pause at any moment and go on later, and the rows are typed arrays outside the JavaScript heap.
+ * A stable, resumable merge sort for the rows of a range. Sorting ten million rows takes seconds, so the sort can pause
+ * at any point, and the rows are typed arrays outside the JavaScript heap.
  *
- *     order   what a row is sorted by, ascending       node, slot   which record it is
+ *     order   the numeric sort key, ascending          node, slot   identify the record
  *     4.0                                              17, 3
  *     7.0                                              5, 9
- *
- * Rows with equal orders stay in the order in which they were added.
  */
 
 import { grownCapacity } from "../key-index/revision-nodes.ts";
 
 /**
- * A growing list of rows. Its arrays are replaced when they grow; their entries at and beyond `length` mean nothing.
+ * A growable list of rows in parallel typed arrays, which are replaced on growth. Entries from `length` on are unused.
  */
 export class Rows {
   orders: Float64Array = new Float64Array(FIRST_CAPACITY);
@@ -44,29 +42,30 @@ function moved<T extends Float64Array | Uint32Array>(from: T, to: T): T {
   return to;
 }
 
-/** So many rows are moved in the time in which one key is looked up in the index. */
+/** Cost model: moving this many rows takes as long as visiting one index key. */
 export const ROWS_PER_KEY = 8;
 
-/** Blocks of so many rows are sorted by insertion before merging begins. */
+/** Blocks of this many rows are insertion-sorted before merging begins. */
 const BLOCK_ROWS = 16;
 
 /**
- * Sorts rows [from, to): call `begin`, then `step` until it returns false. Reused for further sorts of the same rows.
+ * Sorts rows [from, to): call `begin`, then `step` until it returns false. Can be reused for further sorts of the same
+ * rows.
  */
 export class RowSort {
   readonly #rows: Rows;
-  /** A copy of a merge's left half. It keeps the length of the longest so far. */
+  /** The scratch copy of a merge's left run. Its capacity is reused across merges. */
   readonly #left = new Rows();
   #from = 0;
   #to = 0;
   #stage: "looking" | "reversing" | "blocks" | "merging" | "done" = "done";
-  /** The row up to which the stage is done. */
+  /** The next row to process in the current stage. */
   #at = 0;
-  /** Rows in each of the runs being merged. */
+  /** The length of the runs being merged. */
   #width = 0;
   /**
-   * State of the merge under way: rows copied aside, whether all are, the next row on each side, and where the next one
-   * goes.
+   * The state of the current merge: how many left rows have been copied, whether all have, the next row on each side,
+   * and the next output index.
    */
   #leftCount = 0;
   #isLeftCopied = false;
@@ -85,7 +84,7 @@ export class RowSort {
     this.#stage = to - from > 1 ? "looking" : "done";
   }
 
-  /** Looks at or moves about `budget` rows; false when all are in order. */
+  /** Compares or moves about `budget` rows. Returns false when the rows are sorted. */
   step(budget: number): boolean {
     let left = budget;
     while (left > 0 && this.#stage !== "done") {
@@ -106,7 +105,7 @@ export class RowSort {
     return this.#stage !== "done";
   }
 
-  /** Rows are often sorted already, or exactly the other way round, when keys were written in order. */
+  /** Detects rows that are already sorted or exactly reversed, which is common when keys were written in order. */
   #detectPresorted(budget: number): number {
     const { orders } = this.#rows;
     const start = this.#at;
@@ -152,7 +151,7 @@ export class RowSort {
     return done;
   }
 
-  /** Goes on with the merge of the runs [at, at + width) and [at + width, at + 2 width). */
+  /** Continues merging the runs [at, at + width) and [at + width, at + 2 width). */
   #merge(budget: number): number {
     const middle = this.#at + this.#width;
     if (middle >= this.#to) {
@@ -198,8 +197,8 @@ export class RowSort {
   }
 
   /**
-   * Hot: runs twenty times for each of millions of rows. It ends when the left rows do, because the remaining right
-   * ones are in place.
+   * The inner merge loop, which stops when the left run is exhausted, because the remaining right rows are already in
+   * place. Hot path: runs about twenty times for each of millions of rows.
    */
   #mergeRows(end: number, budget: number): void {
     const { orders, nodes, slots } = this.#rows;

@@ -1,12 +1,12 @@
 /**
- * Rebuilds from the records what is kept only in memory: the index, and which keys are attached to which leases. A
- * member's start and the installation of a snapshot both go this way, so that neither can forget a part. It begins with
- * an empty index or with one from a checkpoint.
+ * Rebuilds the in-memory state from the stored records: the key index, and the attachment of keys to leases. Startup
+ * and snapshot installation share this code, so that neither can miss a step. It starts from an empty index or from a
+ * checkpoint.
  *
- * Records come in ascending order. Each states its own create revision and version, so it does not matter where a
- * compaction cut the history. A tombstone that is all that is left of its key goes into the index as well, or a watch
- * from its revision would miss the deletion. The work is done in slices, so that a member that receives a snapshot
- * hears its peers meanwhile; the result does not depend on where they are cut.
+ * Records are read in ascending order. Each carries its own create revision and version, so it does not matter where
+ * compaction truncated the history. A tombstone that is a key's only remaining record is indexed too, or a watch from
+ * its revision would miss the deletion. The work runs in time slices, so that a member installing a snapshot keeps
+ * responding to its peers. The result does not depend on the slice boundaries.
  */
 
 import { crc32c } from "@quorate/crc32c";
@@ -19,14 +19,14 @@ import { type Compactor, storedCompactions } from "./compactor.ts";
 import { RecordView } from "./key-value.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 
-/** Records indexed per slice unless the caller says otherwise: as many as etcd takes at a time. */
+/** The default number of records indexed per slice, the same as etcd's restore chunk size. */
 export const RESTORE_CHUNK_RECORDS = 10_000;
 
 const ON_DISK = -1;
 
-/** Adds the records after (afterMain, afterSub) to the index, in slices. */
+/** Incrementally adds the records after revision (afterMain, afterSub) to the index. */
 export class IndexRestore implements RecordVisitor {
-  /** Revision of the last record seen; at first the one given. */
+  /** The revision of the last record indexed; initially (afterMain, afterSub). */
   lastMain: number;
   lastSub: number;
   readonly #state: StoreState;
@@ -39,14 +39,14 @@ export class IndexRestore implements RecordVisitor {
     this.lastSub = afterSub;
   }
 
-  /** Indexes `budget` records; false when there are no more. */
+  /** Indexes `budget` records. Returns false when there are no more. */
   step(budget: number): boolean {
     this.#left = budget;
     this.#state.backend.scanRecords(this.lastMain, this.lastSub + 1, this);
     return this.#left === 0;
   }
 
-  /** Called by the scan. */
+  /** Indexes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const size = end - start;
     if (size === 0 && !isTombstone) this.#state.bumps.add(main);
@@ -83,8 +83,8 @@ export class IndexRestore implements RecordVisitor {
 }
 
 /**
- * Attaches keys to their leases again, as their newest records say. The leases must have been restored before. A lease
- * that no longer exists is logged and ignored: its revocation deleted the key.
+ * Reattaches keys to the leases named in their newest records. The leases must have been restored first. A missing
+ * lease is logged and ignored, since revoking it deletes its keys.
  */
 export class LeaseAttachment {
   readonly #state: StoreState;
@@ -94,7 +94,7 @@ export class LeaseAttachment {
     this.#state = state;
   }
 
-  /** Looks at `budget` keys; false when there are no more. Hot: bench/observers.ts, join. */
+  /** Visits `budget` keys. Returns false when there are no more. Hot path: see "join" in bench/observers.ts. */
   step(budget: number): boolean {
     const { index } = this.#state;
     this.#cursor = index.visitSlice(this.#cursor, budget, (slot) => {
@@ -124,21 +124,22 @@ export type CheckpointReader = (length: number) => Uint8Array;
 export type CheckpointWriter = (chunk: Uint8Array) => void;
 
 /**
- * A checkpoint of the index: a file that spares a start the scan of all records. It is only a cache: without it the
- * store opens more slowly, and one that does not fit the records in storage is refused.
+ * Thrown for an index checkpoint that does not match the records in storage. A checkpoint lets startup skip the scan of
+ * all records. It is only a cache: without it the store just opens more slowly.
  *
  *     "QRTINDEX" │ format u32 │ last main f64 │ last sub u32 │ is tombstone u32 │ crc of last record u32 │
  *     compacted f64 │ crc of the header u32 │ the index, as KeyIndex.save writes it
  *
- * Numbers are little-endian. It fits if
- *  - the last record it knows is in storage, byte for byte: otherwise storage is behind it, or another member's;
- *  - storage has finished every compaction that the checkpoint has seen: otherwise records that the index forgot are
- *    still stored;
- *  - storage was not compacted beyond that last record: a tombstone written and removed since would be missed, and its
- *    key would come back to life.
+ * Numbers are little-endian. A checkpoint matches if:
+ * - its last record is in storage, byte for byte. Otherwise storage is older than the checkpoint, or is another
+ *   member's.
+ * - storage has finished every compaction that the checkpoint includes. Otherwise storage has records that the index
+ *   lacks.
+ * - storage was not compacted beyond that last record. Otherwise a tombstone written and compacted since would be
+ *   missed, and its key would reappear.
  *
- * The caller writes it to a temporary file, puts that in place only when storage has flushed everything up to the
- * moment of the checkpoint, and removes it when a snapshot replaces the records.
+ * The caller writes a checkpoint to a temporary file, renames it only once storage has flushed everything that it
+ * covers, and deletes it when a snapshot replaces the records.
  */
 export class CheckpointMismatchError extends Error {
   readonly kind = "CheckpointMismatch";
@@ -154,29 +155,29 @@ const HEADER_BYTES = 8 + 4 + 8 + 4 + 4 + 4 + 8 + 4;
 
 /** The fields of a checkpoint's header. */
 interface CheckpointHeader {
-  /** The newest record it knows. */
+  /** The revision of the newest record in the checkpoint. */
   readonly lastMain: number;
   readonly lastSub: number;
   readonly isTombstone: boolean;
-  /** crc32c of that record. */
+  /** The CRC-32C of that record. */
   readonly recordChecksum: number;
-  /** Revision of the last compaction that the index has seen to its end: Compactor.finishedRevision. */
+  /** The revision of the last compaction fully applied to the index: Compactor.finishedRevision. */
   readonly compacted: number;
 }
 
-/** What a start reads from a checkpoint, before it adds the newer records. */
+/** A loaded checkpoint, to which startup then adds the newer records. */
 export interface Checkpoint {
   readonly index: KeyIndex;
-  /** The newest record it has. */
+  /** The revision of the newest record in the index. */
   readonly lastMain: number;
   readonly lastSub: number;
 }
 
-/** The header for a checkpoint of the current state, with its newest record; null if the store has no records. */
+/** Returns the header for a checkpoint of the current state, or null if the store has no records. */
 export function checkpointHeader(state: StoreState, compacted: number): CheckpointHeader | null {
   const { revision, lastSub } = state;
   const newest = newestRecordFrom(state, revision, lastSub, compacted);
-  // Compaction may have taken the last changes of a revision and left earlier ones.
+  // Compaction may have removed the last changes of a revision but kept earlier ones, so retry from sub revision 0.
   return newest !== null || lastSub === 0 ? newest : newestRecordFrom(state, revision, 0, compacted);
 }
 
@@ -199,7 +200,7 @@ function newestRecordFrom(
   return header;
 }
 
-/** A checkpoint being written: call `step` until it returns false. Compactions are held back until then. */
+/** Writes a checkpoint incrementally: call `step` until it returns false. Compactions are blocked until then. */
 export class CheckpointTask {
   readonly #save: CheckpointSave;
   readonly #compactor: Compactor;
@@ -214,14 +215,14 @@ export class CheckpointTask {
     this.#save = state.index.startSave(header.lastMain, write);
   }
 
-  /** Writes about `budget` keys and revisions; false when the checkpoint is complete. */
+  /** Writes about `budget` keys and revisions. Returns false when the checkpoint is complete. */
   step(budget: number): boolean {
     if (this.#isDone) return false;
     if (this.#save.slice(budget)) this.cancel();
     return !this.#isDone;
   }
 
-  /** Gives the checkpoint up; what was written is useless then. A complete task needs no cancel. */
+  /** Abandons the checkpoint, whose partial output must be discarded. Not needed after completion. */
   cancel(): void {
     if (this.#isDone) return;
     this.#isDone = true;
@@ -243,8 +244,8 @@ function encodeHeader(header: CheckpointHeader): Uint8Array {
 }
 
 /**
- * Reads a checkpoint that belongs to the records in `storage`. Throws {@link CheckpointMismatchError}, or what
- * KeyIndex.load throws for a damaged one.
+ * Reads a checkpoint and verifies that it matches `storage`. Throws {@link CheckpointMismatchError}, or the error of
+ * KeyIndex.load if the checkpoint is corrupt.
  */
 export function readCheckpoint(storage: Storage, reader: CheckpointReader): Checkpoint {
   const read = orMismatch(reader);
@@ -271,14 +272,14 @@ export function readCheckpoint(storage: Storage, reader: CheckpointReader): Chec
   return { index, lastMain, lastSub };
 }
 
-/** Reads a checkpoint without comparing it with any storage, for a salvage. Throws as {@link readCheckpoint} does. */
+/** Reads a checkpoint without checking it against a storage, for salvage. Throws like {@link readCheckpoint}. */
 export function readCheckpointAlone(reader: CheckpointReader): Checkpoint {
   const read = orMismatch(reader);
   const { lastMain, lastSub } = readHeader(read);
   return { index: KeyIndex.load(read), lastMain, lastSub };
 }
 
-/** Makes read errors a mismatch: no disk error in a cache may keep a member from starting. */
+/** Converts read errors into CheckpointMismatchError, because a disk error in a cache must not prevent startup. */
 function orMismatch(read: CheckpointReader): CheckpointReader {
   return (length) => {
     try {
@@ -290,7 +291,7 @@ function orMismatch(read: CheckpointReader): CheckpointReader {
   };
 }
 
-/** Removes from the index what storage has removed since the checkpoint was taken. */
+/** Applies to the index any compaction that storage has finished since the checkpoint was taken. */
 function removeCompacted(index: KeyIndex, finished: number): void {
   let cursor = 0;
   while (finished > NEVER_COMPACTED && cursor !== -1) {

@@ -1,4 +1,4 @@
-/** The replicated key-value state. See store.ts. */
+/** The replicated key-value store. Start with store.ts. */
 export type { CompactionWaiter } from "./compactor.ts";
 export type { KvHash, TablesHashing } from "./hash.ts";
 export type { CheckpointReader, CheckpointTask, CheckpointWriter } from "./index-restore.ts";

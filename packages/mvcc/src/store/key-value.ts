@@ -1,15 +1,16 @@
 /**
- * The record of a change: mvccpb.KeyValue in wire form. Memory, disk, answers and events all hold a change in these
- * bytes.
+ * The record of a change is an mvccpb.KeyValue in protobuf wire format. The same bytes are used in memory, on disk, in
+ * responses and in watch events.
  *
  *     0a key   10 create_revision   18 mod_revision   20 version   2a value   30 lease        a put
  *     0a key                                                                                  a tombstone
  *
- * Fields ascend and zero fields are absent, so the bytes are exactly those that etcd stores, and HashKV gives the
- * number that etcd's members give. So only {@link writeRecord} writes a put's record, and nothing edits one.
+ * Fields are in ascending order and zero fields are omitted, so the bytes, and therefore HashKV, match etcd's exactly.
+ * For that reason only {@link writeRecord} encodes a put's record, and records are never modified.
  *
- * The write transaction writes records straight into the memory that the backend reserved; ranges and watchers copy
- * them whole; compares, filters and leases look into one through a {@link RecordView}, which holds offsets, not copies.
+ * The write transaction encodes records directly into memory reserved by the backend. Ranges and watchers copy them
+ * unparsed. Compares, filters and leases read fields through a {@link RecordView}, which holds offsets instead of
+ * copies.
  */
 
 import { KeyValueView, writeKeyValue } from "@quorate/api";
@@ -23,7 +24,10 @@ const KEY = 0x0a;
 const VALUE = 0x2a;
 const LEASE = 0x30;
 
-/** A stored record is no KeyValue: the database was damaged or something else wrote it. The member cannot go on. */
+/**
+ * A stored record is not a valid KeyValue: the database is corrupt or was written by another program. This is fatal for
+ * the member.
+ */
 export class RecordCorruptError extends Error {
   readonly kind = "RecordCorrupt";
   constructor(main: number, sub: number, cause: unknown) {
@@ -33,8 +37,8 @@ export class RecordCorruptError extends Error {
 }
 
 /**
- * Writes a put's record except for its value, which must not be empty and which the caller copies. Returns the position
- * at which the value belongs.
+ * Encodes a put's record, leaving a gap for the value, which must not be empty. Returns the offset to which the caller
+ * must copy the value.
  */
 export function writeRecordAround(
   into: Uint8Array,
@@ -58,7 +62,7 @@ export function writeRecordAround(
   return valueAt;
 }
 
-/** Bytes {@link writeTombstone} will write. */
+/** Returns the number of bytes that {@link writeTombstone} writes. */
 export function tombstoneSize(keyLength: number): number {
   return 1 + varintSize(keyLength) + keyLength;
 }
@@ -76,8 +80,8 @@ export function writeTombstone(
 }
 
 /**
- * The offsets and numbers of one record; the object is reused from record to record. The offsets point into the bytes
- * last parsed and are valid for as long as those are.
+ * A reusable, zero-copy view of one record's fields. Its offsets point into the last parsed buffer and are valid as
+ * long as that buffer is.
  */
 export class RecordView extends KeyValueView {
   /** Reads a put's or tombstone's record. Throws {@link RecordCorruptError} naming (main, sub). */
@@ -95,18 +99,18 @@ export class RecordView extends KeyValueView {
     return this.keyEnd - this.keyStart;
   }
 
-  /** The key, copied. */
+  /** Returns a copy of the key. */
   copyKey(): Uint8Array {
     return copyOf(this.buffer, this.keyStart, this.keyEnd);
   }
 
-  /** The value, copied. */
+  /** Returns a copy of the value. */
   copyValue(): Uint8Array {
     return copyOf(this.buffer, this.valueStart, this.valueEnd);
   }
 }
 
-/** Not `slice`: a Buffer's gives a view, not a copy. */
+/** Copies a byte range. Avoids `slice`, which on a Buffer returns a view instead of a copy. */
 function copyOf(buffer: Uint8Array, start: number, end: number): Uint8Array {
   const copy = new Uint8Array(end - start);
   copyBytes(buffer, start, end, copy, 0);

@@ -1,10 +1,10 @@
 /**
- * Sorts the records of a range as the request asks, and keeps no more than its limit: whenever twice as many have been
- * added, they are sorted and the second half is dropped.
+ * Sorts a range's records as requested and keeps the first `limit`. Memory is bounded: whenever twice the limit has
+ * been added, the rows are sorted and the second half is discarded.
  *
- *     add ─▶ rows, in the order of their keys ─▶ isFull, or no more come ─▶ settle ─▶ in order, at most `limit`
- *             ▲                                                               │
- *             └───────────────────────────────────────────────────────────────┘
+ *     add ─▶ rows, in key order ─▶ isFull, or end of range ─▶ sortAndTruncate ─▶ sorted, at most `limit`
+ *             ▲                                                                   │
+ *             └───────────────────────────────────────────────────────────────────┘
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import { NO_BYTES } from "@quorate/platform";
@@ -14,9 +14,9 @@ import { ROWS_PER_KEY, RowSort, Rows } from "./incremental-merge-sort.ts";
 import type { RecordView } from "./key-value.ts";
 import type { StoreState } from "./state.ts";
 
-/** Memory for a row: 16 bytes, and half as much again for the rows that a merge copies aside. */
+/** The memory per row: 16 bytes, plus half as much for the merge sort's temporary copy. */
 const SORTED_ROW_BYTES = 24;
-/** Rows to gather at least before they are sorted, however small the limit is. */
+/** The minimum number of rows to buffer before sorting, however small the limit is. */
 const BUFFERED_ROWS_MIN = 4096;
 
 export class RangeSorter {
@@ -30,13 +30,13 @@ export class RangeSorter {
   readonly #values: ValueOrder | null;
   #stage: "gathering" | "sorting" | "values" = "gathering";
   #added = 0;
-  /** Rows that sort after this order cannot be among those that stay. */
+  /** The sort key of the last row within the limit. Rows with a greater sort key cannot be in the result. */
   #last: number = Number.POSITIVE_INFINITY;
 
   constructor(state: StoreState, target: number, order: number, limit: number) {
     this.#state = state;
     this.#target = target;
-    // Rows with equal orders stay in key order in both directions, as etcd has it for results of ordinary size.
+    // Ties stay in key order in both directions, as in etcd for results of ordinary size.
     this.#direction = order === SortOrder.DESCEND ? -1 : 1;
     this.#limit = limit;
     this.#bufferedRowsMax = Math.max(limit * 2, BUFFERED_ROWS_MIN);
@@ -44,7 +44,7 @@ export class RangeSorter {
     this.#values = target === SortTarget.VALUE ? new ValueOrder(state, this.rows, this.#direction) : null;
   }
 
-  /** Whether the rows must be settled before more are added. */
+  /** True if sortAndTruncate must run before more rows are added. */
   get isFull(): boolean {
     return this.rows.length >= this.#bufferedRowsMax;
   }
@@ -53,7 +53,7 @@ export class RangeSorter {
     return this.rows.length * SORTED_ROW_BYTES;
   }
 
-  /** The cost of adding a node, in keys looked at. */
+  /** Returns the cost of adding a node, in key visits. */
   costOf(node: number): number {
     return this.#values === null ? 1 : readingCost(this.#state.index.sizeBytes(node));
   }
@@ -62,14 +62,13 @@ export class RangeSorter {
   add(node: number, slot: number): void {
     const order = this.#direction * this.#orderOf(node);
     this.#added++;
-    // Values with equal orders may still differ in later bytes.
+    // When sorting by value, equal sort keys may still differ in later bytes, so ties are kept.
     if (order > this.#last || (order === this.#last && this.#values === null)) return;
     this.rows.add(order, node, slot);
   }
 
   /**
-   * Sorts the rows and drops those beyond the limit, for about as long as looking at `budget` keys takes; false when it
-   * is done.
+   * Sorts the rows and discards those beyond the limit, working for about `budget` key visits. Returns false when done.
    */
   sortAndTruncate(budget: number): boolean {
     const rowBudget = budget * ROWS_PER_KEY;
@@ -113,17 +112,17 @@ export class RangeSorter {
   }
 }
 
-/** So many bytes are compared in the time in which a row is moved. */
+/** Cost model: comparing this many bytes takes as long as moving one row. */
 const BYTES_PER_ROW = 64;
 
 const HEAD_BYTES = 6;
-/** An order is the six bytes times this, plus the number of bytes left, where 7 stands for all numbers above 6. */
+/** A value's sort key is its next six bytes times LENGTHS, plus its remaining length, capped at 7 (IS_LONGER). */
 const LENGTHS = 8;
 const IS_LONGER = 7;
 
 /**
- * The order of a value from byte `skip` on. Among values that are equal before that byte it ascends as they do; values
- * with equal orders may differ further on.
+ * Returns a value's numeric sort key from byte `skip` on. It orders values that are equal before that byte. Values with
+ * equal sort keys may still differ in later bytes.
  */
 function orderOfValue({ buffer, valueStart, valueEnd }: RecordView, skip: number): number {
   const start = valueStart + skip;
@@ -131,19 +130,19 @@ function orderOfValue({ buffer, valueStart, valueEnd }: RecordView, skip: number
 }
 
 /**
- * Rows [from, to), whose values share their first `skip` bytes. They are sorted, then searched for rows that are still
- * equal.
+ * One recursion level of the value sort: rows [from, to), whose values share their first `skip` bytes. They are sorted,
+ * then searched for remaining ties.
  */
 class Level {
   readonly from: number;
   readonly to: number;
   readonly skip: number;
-  /** The order that all these rows have in the level above. */
+  /** The sort key that all these rows have in the parent level. */
   readonly order: number;
   stage: "sharing" | "ordering" | "sorting" | "searching" = "sharing";
-  /** The row up to which the stage is done. */
+  /** The next row to process in the current stage. */
   at: number;
-  /** Number of bytes that all values looked at so far share. */
+  /** The length of the common prefix of the values examined so far. */
   shared = 0;
 
   constructor(from: number, to: number, skip: number, order: number) {
@@ -155,27 +154,27 @@ class Level {
 }
 
 /**
- * Sorts rows by their values without keeping any value. A value's order is a number made of its next six bytes and of
- * how many bytes are left; only rows with equal numbers are compared again, further on. So sorting ten million values
- * takes no more memory than sorting ten million revisions.
+ * Sorts rows by value without holding the values in memory. A value's sort key is a number built from its next six
+ * bytes and its remaining length, and only tied rows are compared again on later bytes. Sorting ten million values
+ * therefore takes no more memory than sorting ten million revisions.
  *
- *     value        order, from byte 0        rows alike              from byte 9, after the bytes that all of them share
+ *     value        sort key, from byte 0     tied rows               from byte 9, after their common prefix
  *     {"id":12}    {"id": │ 7 or more   ┐
  *     {"id":15}    {"id": │ 7 or more   ├──▶ {"id":1 is shared ──▶   2} │ 2      5} │ 2
  *     {}           {}0000 │ 2           ┘
  *
- * Sorts by later bytes the rows to which {@link orderOfValue} gave equal orders. The rows must be sorted by that order.
- * Call `begin`, then `step` until it returns false.
+ * This class breaks the ties left by {@link orderOfValue}, so the rows must already be sorted by that key. Call
+ * `begin`, then `step` until it returns false.
  */
 class ValueOrder {
   readonly #state: StoreState;
   readonly #rows: Rows;
   readonly #sort: RowSort;
-  /** 1, or -1 where larger values come first. */
+  /** 1 for ascending order, -1 for descending. */
   readonly #direction: number;
-  /** A stack: the last level is worked on, the first is the whole list. */
+  /** The recursion stack. The first level is the whole list, and the last is being processed. */
   readonly #levels: Level[] = [];
-  /** The value of the first row of the last level. */
+  /** The value of the current level's first row. */
   #first: Uint8Array = NO_BYTES;
 
   constructor(state: StoreState, rows: Rows, direction: number) {
@@ -192,8 +191,8 @@ class ValueOrder {
   }
 
   /**
-   * Works for about as long as moving `budget` rows takes; false when it is done. The rows' orders are then the same as
-   * before.
+   * Works for about `budget` row moves. Returns false when the sort is done, with the rows' original sort keys
+   * restored.
    */
   step(budget: number): boolean {
     let left = budget;
@@ -220,7 +219,10 @@ class ValueOrder {
     return true;
   }
 
-  /** Finds out how many bytes all values share, so that the bytes looked at next tell some of them apart. */
+  /**
+   * Computes the common prefix length of the level's values, so that the next sort key distinguishes at least some of
+   * them.
+   */
   #share(level: Level, budget: number): number {
     const { nodes } = this.#rows;
     if (level.at === level.from) {
@@ -256,12 +258,12 @@ class ValueOrder {
     return cost;
   }
 
-  /** The cost of reading a record, in rows moved. */
+  /** Returns the cost of reading a record, in row moves. */
   #costOf(node: number): number {
     return readingCost(this.#state.index.sizeBytes(node)) * ROWS_PER_KEY;
   }
 
-  /** Finds the next rows with equal orders; after the last ones it goes back to the level above. */
+  /** Finds the next run of tied rows and pushes a level for it. After the last run, returns to the parent level. */
   #search(level: Level): number {
     const { orders } = this.#rows;
     const from = level.at;
@@ -282,8 +284,8 @@ class ValueOrder {
 }
 
 /**
- * The number of bytes, at most `limit`, in which a value begins as `first` does; the first `from` are known to be
- * equal.
+ * Returns the length of the common prefix of `first` and a record's value, at most `limit`. The first `from` bytes are
+ * known to be equal.
  */
 function sharedLength(
   first: Uint8Array,

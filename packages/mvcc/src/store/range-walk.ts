@@ -1,6 +1,6 @@
 /**
- * A walk over the keys of a range in slices. It may pause before any key and go on in a later turn, although writes and
- * compactions have changed the index meanwhile: it remembers the bytes of the first key that it has not seen.
+ * A resumable iteration over the keys of a range. It can pause before any key and resume in a later event-loop turn,
+ * even if writes and compactions have changed the index, because it remembers the bytes of the next key.
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -9,41 +9,50 @@ import { NONE } from "../key-index/limits.ts";
 import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { compareKeys, isSingleKey, upperBound } from "./requests.ts";
 
-/** A budget that no walk uses up in one step. It is a small integer, because V8 counts those fastest. */
+/** An effectively unlimited budget. It is a small integer (Smi), which V8 decrements fastest. */
 export const UNLIMITED_BUDGET: number = 2 ** 30;
 
-/** With these two a walk covers all keys. */
+/** The default key and range end, which together cover all keys. */
 const FIRST_KEY = NO_BYTES;
 const NO_END = Uint8Array.of(0);
 
-/** Subclasses are shown each key by a call of `visit`, which counts down `left` and pauses when nothing is left. */
+/**
+ * The base class for incremental range scans. A subclass's `visit` is called for each key, decrements `left`, and
+ * pauses when it reaches 0.
+ */
 export abstract class RangeWalk implements SlotVisitor, ChainWalk {
-  /** Work that this step may still do, in keys looked at; below 0 if it did more. */
+  /** The remaining budget of this step, in key visits; negative if the step overran it. */
   left = 0;
-  /** Not NONE: the budget ran out while the history of the next key was looked at ({@link ChainWalk}). */
+  /** The node at which the budget ran out within the next key's revision chain, or NONE ({@link ChainWalk}). */
   reached: number = NONE;
   protected readonly index: KeyIndex;
-  /** The first key not seen; null when all are. */
+  /** The next key to visit; null when the iteration is complete. */
   #next: Uint8Array | null;
   #rangeEnd: Uint8Array;
   #isPaused = false;
 
-  /** `key` and `rangeEnd` are a request's, borrowed until the first pause. Default: all keys. */
+  /**
+   * `key` and `rangeEnd` have the same meaning as in a request, and are borrowed until the first pause. Default: all
+   * keys.
+   */
   constructor(index: KeyIndex, key: Uint8Array = FIRST_KEY, rangeEnd: Uint8Array = NO_END) {
     this.index = index;
     this.#next = key;
     this.#rangeEnd = rangeEnd;
   }
 
-  /** Begins a step of about `budget` keys; what is not used up is in `left` afterwards. */
+  /** Sets the budget for a step to about `budget` keys. The unused part remains in `left` afterwards. */
   protected allow(budget: number): void {
     this.left = budget >= UNLIMITED_BUDGET ? UNLIMITED_BUDGET : Math.ceil(budget) | 0;
   }
 
-  /** Must not modify the index. False ends the walk, for good unless it comes from {@link pause}. */
+  /**
+   * Processes one key, without modifying the index. Returning false ends the iteration, unless the value comes from
+   * {@link pause}.
+   */
   abstract visit(slot: number): boolean;
 
-  /** Shows keys to `visit` until it returns false or there are no more. True if it paused, so that there is more to do. */
+  /** Calls `visit` for each key until it returns false or the range ends. Returns true if the iteration paused. */
   protected walk(): boolean {
     const from = this.#next!;
     this.#next = null;
@@ -56,7 +65,9 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
     return this.#next !== null;
   }
 
-  /** For `visit` to return when it has not dealt with the key, which then comes first when the walk goes on. */
+  /**
+   * Pauses the iteration so that it resumes at this key. `visit` returns the result when it has not processed the key.
+   */
   protected pause(slot: number): false {
     this.#next = new Uint8Array(this.index.keyLength(slot));
     this.index.copyKey(slot, this.#next, 0);
@@ -65,7 +76,7 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
     return false;
   }
 
-  /** Whether the walk is past a key of its range. */
+  /** True if the iteration has already passed `key`, which must be in its range. */
   hasSeen(key: Uint8Array): boolean {
     return this.#next === null || compareKeys(key, this.#next) < 0;
   }

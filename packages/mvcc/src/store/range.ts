@@ -1,16 +1,16 @@
 /**
- * Answers ranges: which records, at which revision, in which order.
+ * Evaluates range requests.
  *
- *     walk of the index ─▶ visible at the revision? count ─▶ filters ─▶ in key order     the first `limit` are kept
- *                                                                  └──▶ any other order  RowOrder sorts, then cuts
+ *     scan of the index ─▶ visible at the revision? count ─▶ filters ─▶ in key order     the first `limit` are kept
+ *                                                                  └──▶ any other order  RangeSorter sorts, then truncates
  *
- * The order of steps is etcd's: fetch limit, revision filters, sort, limit; `count` is of the whole range, whatever the
- * filters and the limit leave. The index answers the filters and all sort targets but VALUE. A request for the oldest
- * or the newest key of many under a prefix, which every client in a queue for a lock sends, is answered without a walk
+ * The steps run in etcd's order: fetch limit, revision filters, sort, limit. `count` covers the whole range, regardless
+ * of filters and limit. The filters and all sort targets except VALUE need only the index. A request for the oldest or
+ * newest of many keys under a prefix, which every lock waiter sends, is served without a scan
  * (create-revision-cache.ts).
  *
- * A range may cover ten million keys, so a long one is answered in slices. Between two slices the store may change in
- * any way, but the answer does not: the caller pins the revision that is read (`Store.pin`).
+ * A range may cover ten million keys, so a long one is evaluated in time slices. The store may change between slices,
+ * but the result does not, because the caller pins the read revision (`Store.pin`).
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import { NONE } from "../key-index/limits.ts";
@@ -24,13 +24,13 @@ import { CompactedError, FutureRevisionError, isSingleKey, type RangeInput } fro
 import type { StoreState } from "./state.ts";
 
 export class RangeResult {
-  /** For the answer's header: the newest revision that this read could see. */
+  /** The revision for the response header: the newest revision that this read could see. */
   readonly revision: number;
-  /** The revision at which the records were read; `Store.pin` takes it. */
+  /** The revision at which the records were read. Pass it to `Store.pin` to keep them readable. */
   readonly readRevision: number;
   readonly records: RecordList;
   readonly more: boolean;
-  /** Keys in the range at that revision, before limit and filters. */
+  /** The number of keys in the range at that revision, before limit and filters. */
   readonly count: number;
 
   constructor(revision: number, readRevision: number, records: RecordList, more: boolean, count: number) {
@@ -43,18 +43,18 @@ export class RangeResult {
 }
 
 /**
- * Answers a range at once. `current` is the store's revision, or that of the open write transaction, whose own changes
- * are then seen. Throws {@link FutureRevisionError} or {@link CompactedError}.
+ * Evaluates a range in one call. `current` is the store's revision, or that of the open write transaction, whose own
+ * changes are then visible. Throws {@link FutureRevisionError} or {@link CompactedError}.
  */
 export function evaluateRange(state: StoreState, current: number, range: RangeInput): RangeResult {
   const scan = new RangeScan(state, current, readRevision(state, current, range.revision), range);
   while (scan.step(UNLIMITED_BUDGET)) {
-    // The scan pauses where it has to sort.
+    // Even with an unlimited budget, the scan pauses to sort.
   }
   return scan.result;
 }
 
-/** The revision that a request for `requested` reads: 0 or less means now. Throws as {@link checkRevision}. */
+/** Resolves a request's revision, where 0 or less means the current one. Throws like {@link checkRevision}. */
 export function readRevision(state: StoreState, current: number, requested: number): number {
   const revision = requested <= 0 ? current : requested;
   checkRevision(revision, current, state.compactRevision);
@@ -68,11 +68,11 @@ export function checkRevision(revision: number, current: number, compactRevision
 }
 
 /**
- * A range being answered: call `step` until it returns false, then take the `result`. From the first pause on
+ * An incremental range evaluation: call `step` until it returns false, then read `result`. If the scan pauses,
  * `readRevision` must be pinned. The request's bytes are borrowed until the first step returns.
  */
 export class RangeScan extends RangeWalk {
-  /** The revision that it reads. */
+  /** The revision at which the range is read. */
   readonly readRevision: number;
   readonly #state: StoreState;
   readonly #current: number;
@@ -80,27 +80,27 @@ export class RangeScan extends RangeWalk {
   readonly #isCounted: boolean;
   readonly #isFiltered: boolean;
   readonly #isKeysOnly: boolean;
-  /** Most keys to keep, in the order of the index, before anything is sorted. */
+  /** The maximum number of keys to collect, in index order, before sorting. */
   readonly #keptMax: number;
   readonly #nodes: NodeList;
-  /** The slot of each node's key; null if the answer shows whole records. */
+  /** The key slot for each node, for a keys_only response; null if whole records are returned. */
   readonly #slots: NodeList | null;
-  /** Sorts the keys; null if the answer has the order of the index. */
+  /** Sorts the result; null if the response is in index order. */
   readonly #sorter: RangeSorter | null;
-  /** A copy of the range's prefix if a known creation order could answer it ({@link isCacheableRange}); else null. */
+  /** A copy of the range's prefix if the range is cacheable ({@link isCacheableRange}); otherwise null. */
   readonly #prefix: Uint8Array | null;
   #isBegun = false;
   #isWalking = true;
   #isSorting = false;
   #count = 0;
-  /** Keys that passed the filters. */
+  /** The number of keys that passed the filters. */
   #passed = 0;
-  /** Work of all steps so far, in keys looked at. */
+  /** The work done in all steps so far, in key visits. */
   #workDone = 0;
 
   /**
-   * Reads at `revision`, which {@link readRevision} has checked; `current` is for the header. With `isCounted` false
-   * the walk may end as soon as it has found more keys than the limit, so `count` is right only if `more` is false.
+   * Reads at `revision`, which {@link readRevision} has validated. `current` is for the response header. If `isCounted`
+   * is false, the scan may stop once it exceeds the limit, so `count` is exact only if `more` is false.
    */
   constructor(state: StoreState, current: number, revision: number, range: RangeInput, isCounted = true) {
     super(state.index, range.key, range.rangeEnd);
@@ -121,7 +121,7 @@ export class RangeScan extends RangeWalk {
     this.#slots = range.keysOnly && !isSorted ? new NodeList(capacity) : null;
   }
 
-  /** Works for about as long as looking at `budget` keys takes; false when the result is complete. */
+  /** Works for about `budget` key visits. Returns false when the result is complete. */
   step(budget: number): boolean {
     this.allow(budget);
     if (this.#prefix === null) return this.#scan();
@@ -135,7 +135,7 @@ export class RangeScan extends RangeWalk {
     return hasMore;
   }
 
-  /** Takes the answer from a known creation order; false if none can give it. */
+  /** Takes the result from the create-revision cache. Returns false on a cache miss. */
   #readFromCache(): boolean {
     const found = this.#state.createRevisionCache.find(this.#range, this.readRevision);
     if (found === null) return false;
@@ -148,8 +148,8 @@ export class RangeScan extends RangeWalk {
   }
 
   /**
-   * Learns the creation order of the prefix, so that the next such request need not look at all its keys. This step has
-   * done `work`, and as much again may be spent on learning.
+   * Builds the prefix's create-revision order, so that the next such request needs no scan. Spends at most `work`, the
+   * amount that this step spent on the scan itself.
    */
   #buildOrder(prefix: Uint8Array, work: number, hasMore: boolean): void {
     const { backend, createRevisionCache: creations, revision } = this.#state;
@@ -176,13 +176,13 @@ export class RangeScan extends RangeWalk {
     return true;
   }
 
-  /** Memory that the keys found so far take. */
+  /** The memory used by the keys collected so far, in bytes. */
   get heldBytes(): number {
     if (this.#sorter !== null) return this.#sorter.heldBytes;
     return this.#nodes.length * NODE_BYTES * (this.#slots === null ? 1 : 2);
   }
 
-  /** The answer, once `step` has returned false. A new object at each call. */
+  /** The result, valid once `step` has returned false. Each access creates a new object. */
   get result(): RangeResult {
     const { keysOnly, countOnly } = this.#range;
     let nodes = this.#nodes;
@@ -197,7 +197,7 @@ export class RangeScan extends RangeWalk {
     return new RangeResult(this.#current, this.readRevision, records, more, this.#count);
   }
 
-  /** Called by the walk of the index. Hot: bench/range-large.ts. */
+  /** Processes one key of the range. Hot path: see bench/range-large.ts. */
   override visit(slot: number): boolean {
     if (this.left <= 0) return this.pause(slot);
     this.left--;
@@ -226,7 +226,10 @@ export class RangeScan extends RangeWalk {
     return true;
   }
 
-  /** Reads a lease that the index lacks here, where the budget counts it. The answer is then made from the index alone. */
+  /**
+   * Caches the node's lease ID now, while the budget accounts for the record read, so that a keys_only response can be
+   * encoded from the index alone.
+   */
   #cacheLease(node: number): void {
     if (this.index.cachedLease(node) !== 0n) return;
     this.#state.leaseAt(node);
@@ -249,8 +252,8 @@ export class RangeScan extends RangeWalk {
 const FIRST_CAPACITY = 64;
 
 /**
- * Whether the answer has the order of the index, so that nothing is sorted: ascending by key, or by key in no stated
- * order.
+ * True if the result is in index order and needs no sorting: the target is the key, and the order is ascending or
+ * unspecified.
  */
 function isInKeyOrder(range: RangeInput): boolean {
   return range.sortTarget === SortTarget.KEY && range.sortOrder !== SortOrder.DESCEND;
@@ -265,7 +268,7 @@ function isFiltered(range: RangeInput): boolean {
   );
 }
 
-/** A limit that no range reaches, in small integers, which are quickest to count. */
+/** A limit that no range reaches. It is a small integer (Smi), which V8 compares fastest. */
 const NO_LIMIT: number = 2 ** 30;
 
 function limitOf({ limit }: RangeInput): number {
@@ -273,9 +276,9 @@ function limitOf({ limit }: RangeInput): number {
 }
 
 /**
- * Most keys to keep of those that pass the filters. QUIRK, as etcd: an order of NONE counts as key order here even with
- * another target. So a limited range without filters keeps the first limit + 1 in key order, and only those are sorted
- * and cut.
+ * Returns the maximum number of filtered keys to collect. QUIRK, as in etcd: sort order NONE counts as key order here,
+ * even with another sort target. A limited, unfiltered range then collects the first limit + 1 keys in key order, and
+ * only those are sorted and truncated.
  */
 function keptMax(range: RangeInput): number {
   if (range.countOnly) return 0;
@@ -284,31 +287,32 @@ function keptMax(range: RangeInput): number {
 }
 
 /**
- * Which versions of one key are kept. The index links them from newest to oldest, so finding some costs as much as they are many.
+ * A request for the uncompacted versions of one key. The index links versions from newest to oldest, so the cost is
+ * proportional to the number returned.
  */
 export interface VersionsInput {
   readonly key: Uint8Array;
-  /** The newest revision to look at; 0 or less means now. */
+  /** The newest revision to include; 0 or less means the current revision. */
   readonly revision: number;
-  /** At least 1. */
+  /** The maximum number of versions to return; at least 1. */
   readonly limit: number;
 }
 
 export interface KeyVersion {
   readonly modRevision: number;
-  /** 0 for a deletion, and so is `version`. */
+  /** 0 for a deletion, as is `version`. */
   readonly createRevision: number;
   readonly version: number;
 }
 
 export interface KeyVersions {
-  /** Newest first. The last may be older than the compacted revision: the key had it there. */
+  /** Newest first. The last may be older than the compact revision, if it was the key's value at that revision. */
   readonly versions: readonly KeyVersion[];
-  /** Older ones are kept, too. */
+  /** True if older uncompacted versions exist. */
   readonly more: boolean;
 }
 
-/** Throws CompactedError or FutureRevisionError. */
+/** Returns the uncompacted versions of one key. Throws CompactedError or FutureRevisionError. */
 export function versionsOf(state: StoreState, { key, revision, limit }: VersionsInput): KeyVersions {
   const { compactRevision, index } = state;
   const newest = readRevision(state, state.revision, revision);
@@ -316,7 +320,7 @@ export function versionsOf(state: StoreState, { key, revision, limit }: Versions
   const versions: KeyVersion[] = [];
   for (let node = slot === NONE ? NONE : index.newestAtOrBefore(slot, newest); node !== NONE; ) {
     const modRevision = index.main(node);
-    // The index may still have what a compaction is about to remove.
+    // The index may still contain revisions that a pending compaction is about to remove.
     const isCompacted = modRevision <= compactRevision;
     if (isCompacted && index.isTombstone(node)) break;
     if (versions.length === limit) return { versions, more: true };

@@ -1,11 +1,11 @@
 /**
- * A transaction that only reads, in slices if it takes long. All its answers are of the state at which it began,
- * however much is written and compacted before it ends.
+ * Evaluates a read-only transaction, in time slices if necessary. All results reflect the state when the transaction
+ * began, regardless of later writes and compactions.
  *
- *     compares, until one does not hold ──▶ checks of every chosen range ──▶ ranges in order
+ *     compares, until one fails ──▶ revision checks of every chosen range ──▶ ranges in order
  *
- * The caller has validated the request's shape and knows that it is read-only (txn-check.ts), so no transaction is
- * nested in it.
+ * The caller has validated the request and checked that it is read-only (txn-check.ts), so it has no nested
+ * transactions.
  */
 
 import { CompareScan } from "./compare.ts";
@@ -15,15 +15,13 @@ import type { StoreState } from "./state.ts";
 import type { OpResult, TxnResult } from "./txn.ts";
 import { walkOps } from "./txn-check.ts";
 
-/**
- * Call `step` until it returns false, then take the `result`. From the first pause on `readRevision` must be pinned.
- */
+/** Call `step` until it returns false, then read `result`. If the transaction pauses, `readRevision` must be pinned. */
 export class ReadTxn {
   readonly #state: StoreState;
   readonly #txn: TxnInput;
   readonly #current: number;
   readonly #compactRevision: number;
-  /** Index of the compare being evaluated; all before it hold. */
+  /** The index of the compare being evaluated. All earlier compares succeeded. */
   #nextCompare = 0;
   #compare: CompareScan | null = null;
   /** The ranges of the chosen branch; null until the branch is known. */
@@ -41,15 +39,15 @@ export class ReadTxn {
     this.#compactRevision = state.compactRevision;
   }
 
-  /** The oldest revision that it may read: the same at each call, though it is computed at the first. */
+  /** The oldest revision that the transaction may read. Computed on first access and constant afterwards. */
   get readRevision(): number {
     this.#readRevision ??= this.#oldestRevision();
     return this.#readRevision;
   }
 
   /**
-   * Works for about as long as looking at `budget` keys takes; false when the result is complete. Throws CompactedError
-   * or FutureRevisionError; the transaction is over then.
+   * Works for about `budget` key visits. Returns false when the result is complete. Throws CompactedError or
+   * FutureRevisionError, which aborts the transaction.
    */
   step(budget: number): boolean {
     let left = budget;
@@ -75,21 +73,24 @@ export class ReadTxn {
     return false;
   }
 
-  /** Takes this transaction out of the counts, because another one begins the same request anew. */
+  /**
+   * Subtracts this transaction from the operation counters, because its request is being restarted as a new
+   * transaction.
+   */
   supersede(): void {
     const { counts } = this.#state;
     counts.txns--;
     counts.ranges -= this.#ranges?.length ?? 0;
   }
 
-  /** Memory that the results found so far take. */
+  /** The memory used by the results collected so far, in bytes. */
   get heldBytes(): number {
     let total = 0;
     for (let i = 0; i <= this.#nextRange && i < (this.#ranges?.length ?? 0); i++) total += this.#ranges![i]!.heldBytes;
     return total;
   }
 
-  /** The answer, once `step` has returned false. A new object at each call. */
+  /** The result, valid once `step` has returned false. Each access creates a new object. */
   get result(): TxnResult {
     return { revision: this.#current, succeeded: this.#succeeded, responses: this.#ranges!.map(responseOf) };
   }
@@ -97,7 +98,8 @@ export class ReadTxn {
   #chosenRanges(): RangeScan[] {
     const ranges = (this.#succeeded ? this.#txn.success : this.#txn.failure).map(rangeOf);
     for (const { revision } of ranges) {
-      // Only 0 means now here; a negative revision is below any compacted one (QUIRK, as etcd).
+      // Only 0 means the current revision here. A negative revision counts as below any compact revision (QUIRK, as in
+      // etcd).
       if (revision !== 0) checkRevision(revision, this.#current, this.#compactRevision);
     }
     return ranges.map((range) => {
@@ -107,8 +109,8 @@ export class ReadTxn {
   }
 
   /**
-   * The oldest revision that the chosen branch reads, or that either branch reads while none is chosen. One that cannot
-   * be read does not count.
+   * Returns the oldest revision read by the chosen branch, or by either branch if none is chosen yet. Ignores compacted
+   * revisions.
    */
   #oldestRevision(): number {
     let oldest = this.#current;

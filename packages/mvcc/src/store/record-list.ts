@@ -1,15 +1,15 @@
 /**
- * The records that answer a request, as nodes of the index in answer order; their bytes are not copied. An encoder
- * first asks for the size of all and then copies record by record, so that an answer of millions of keys can be written
- * in pieces and is never in memory as a whole.
+ * The records of a response, held as index nodes in response order without copying their bytes. An encoder first
+ * measures the total size and then copies one record at a time, so a response with millions of keys can be streamed
+ * without ever being in memory in full.
  *
- * A list is valid until the next compaction step that goes beyond the revision at which it was read. An answer that is
- * encoded in the same turn needs no pin; one that takes longer pins the revision (`Store.pin`).
+ * A list is valid until a compaction step passes the revision at which it was read. A response encoded in the same
+ * event-loop turn needs no pin; a slower one must pin the revision (`Store.pin`).
  *
- * It has two forms, because answers with keys_only are not stored anywhere:
+ * A list has two forms, because keys_only records are not stored anywhere:
  *
- *     whole records        nodes                    copied as they are
- *     keys only            nodes, slots             {key, create, mod, version, lease} written from the index
+ *     whole records        nodes                    copied unchanged
+ *     keys only            nodes, slots             {key, create, mod, version, lease} encoded from the index
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -18,20 +18,20 @@ import type { NodeList } from "../key-index/revision-nodes.ts";
 import { recordSize, writeRecord } from "./key-value.ts";
 import type { StoreState } from "./state.ts";
 
-/** A node or a slot in a list. */
+/** The size of one node or slot in a list, in bytes. */
 export const NODE_BYTES = 4;
 
 export class RecordList {
   readonly #state: StoreState;
   readonly #nodes: NodeList;
   readonly #slots: NodeList | null;
-  /** Size in an answer of the records before #measured, each with its tag and length. */
+  /** The encoded size of the first #measured records, including each one's tag and length prefix. */
   #framedBytes = 0;
   #measured = 0;
-  /** Each key is copied here on its way from the index into the answer. */
+  /** A scratch buffer for copying each key from the index into the response. */
   #key: Uint8Array = NO_BYTES;
 
-  /** With `slots` the records are written without their values. */
+  /** If `slots` is given, the records are encoded without their values (keys_only). */
   constructor(state: StoreState, nodes: NodeList, slots: NodeList | null = null) {
     this.#state = state;
     this.#nodes = nodes;
@@ -42,12 +42,12 @@ export class RecordList {
     return this.#nodes.length;
   }
 
-  /** Memory that the list itself takes, without its records. */
+  /** The memory used by the list itself, excluding the records, in bytes. */
   get heldBytes(): number {
     return this.length * NODE_BYTES * (this.#slots === null ? 1 : 2);
   }
 
-  /** Bytes {@link copy} will write for record `i`. */
+  /** Returns the number of bytes that {@link copy} writes for record `i`. */
   sizeBytes(i: number): number {
     const node = this.#nodes.nodes[i]!;
     const index = this.#state.index;
@@ -63,27 +63,30 @@ export class RecordList {
     );
   }
 
-  /** Copies record `i`, an encoded KeyValue, to `into` at `at`, where there is room; returns the position after it. */
+  /**
+   * Copies record `i`, an encoded KeyValue, to `into` at `at`, which must have enough space. Returns the offset after
+   * it.
+   */
   copy(i: number, into: Uint8Array, at: number): number {
     if (this.#slots !== null) return this.#writeKeyOnly(i, into, at);
     return this.#state.copyRecord(this.#nodes.nodes[i]!, into, at);
   }
 
   /**
-   * Bytes that all records take in an answer, each with a one-byte tag and its length. Measures those that
-   * {@link measure} has not.
+   * Returns the encoded size of all records in a response, each with a one-byte tag and a length prefix. Measures any
+   * records that {@link measure} has not covered yet.
    */
   framedBytes(): number {
     this.measure(Number.POSITIVE_INFINITY);
     return this.#framedBytes;
   }
 
-  /** Bytes that the records measured so far take in an answer. */
+  /** The encoded size of the records measured so far, in bytes. */
   get measuredBytes(): number {
     return this.#framedBytes;
   }
 
-  /** Measures `budget` more records for {@link framedBytes}; false when all are measured. */
+  /** Measures `budget` more records for {@link framedBytes}. Returns false when all are measured. */
   measure(budget: number): boolean {
     const stop = Math.min(this.length, this.#measured + budget);
     let total = this.#framedBytes;
@@ -96,7 +99,7 @@ export class RecordList {
     return stop < this.length;
   }
 
-  /** Record `i` in a buffer of its own: for tests and other callers that need not be fast. */
+  /** Returns a copy of record `i`, for tests and other callers off the hot path. */
   toBytes(i: number): Uint8Array {
     const bytes = new Uint8Array(this.sizeBytes(i));
     this.copy(i, bytes, 0);

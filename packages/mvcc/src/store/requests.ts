@@ -1,7 +1,7 @@
 /**
- * The requests that the store takes: plain structures that the API's decoded messages match field for field (etcd's
- * names in camelCase). Their bytes are borrowed until return. Revisions, versions and limits are numbers; the decoder
- * has saturated those beyond 2^53, which a client may send. A lease is a bigint.
+ * The store's request types: plain structures that match the API's decoded messages field for field (etcd's names in
+ * camelCase). Their bytes are borrowed until return. Revisions, versions and limits are numbers, which the decoder
+ * clamps if a client sends a value beyond 2^53. Lease IDs are bigints.
  */
 import { RequestRefusal } from "@quorate/api";
 
@@ -11,20 +11,21 @@ export interface RangeInput {
    * Empty: the range is `key` alone. One zero byte: all keys from `key` on. Otherwise: the first key past the range.
    */
   readonly rangeEnd: Uint8Array;
-  /** Most keys to return; 0 or less means all. */
+  /** The maximum number of keys to return; 0 or less means no limit. */
   readonly limit: number;
-  /** 0 or less means now. */
+  /** The revision to read at; 0 or less means the current revision. */
   readonly revision: number;
-  /** Numbers of the API's SortOrder and SortTarget; `checkRange` has refused others. */
+  /** Values of the API's SortOrder and SortTarget enums. `checkRange` has rejected any others. */
   readonly sortOrder: number;
   readonly sortTarget: number;
   /**
-   * Decides whether a read-only txn has to ask the leader. The store itself always answers from what it has applied.
+   * Determines whether a read-only txn needs a linearizable read through the leader. The store itself always reads its
+   * applied state.
    */
   readonly serializable: boolean;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
-  /** Inclusive bounds on the keys to return; 0 means none. */
+  /** Inclusive revision bounds on the returned keys; 0 means unbounded. */
   readonly minModRevision: number;
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
@@ -47,13 +48,13 @@ export interface DeleteRangeInput {
 }
 
 /**
- * One condition of a txn. Only the field that belongs to `target` counts. If the client has set another one or none,
- * that field is zero or empty, and compared as such.
+ * One condition of a txn. Only the field selected by `target` is used. If the client set a different field or none, the
+ * selected field is compared as zero or empty.
  */
 export interface CompareInput {
   /**
-   * Numbers of the API's CompareResult and CompareTarget. Unknown ones are taken, as in etcd: an unknown result holds
-   * always, an unknown target compares as equal.
+   * Values of the API's CompareResult and CompareTarget enums. As in etcd, unknown values are accepted: an unknown
+   * result always succeeds, and an unknown target compares as equal.
    */
   readonly result: number;
   readonly target: number;
@@ -66,7 +67,7 @@ export interface CompareInput {
   readonly lease: bigint;
 }
 
-/** "none" is an operation without content, which validation refuses. */
+/** One operation of a txn. "none" is an empty operation, which validation rejects. */
 export type OpInput =
   | { readonly kind: "range"; readonly request: RangeInput }
   | { readonly kind: "put"; readonly request: PutInput }
@@ -81,21 +82,21 @@ export interface TxnInput {
 }
 
 /**
- * The rule by which every request names keys with (key, range_end), and the order of keys: bytewise, unsigned, a prefix
- * first.
+ * True if a request selects a single key. Keys are ordered bytewise (unsigned, a prefix first), and every request
+ * selects them with (key, range_end):
  *
- *     range_end empty       the key alone
+ *     range_end empty       only `key`
  *     range_end = `\0`      all keys from `key` on
- *     any other range_end   from `key` to before range_end
+ *     any other range_end   [key, range_end)
  *
- * The rule is applied here alone, and after authorisation, which must see what the client sent: in etcd a range once
- * escaped its permission because `\0` had been turned into "no bound" earlier.
+ * This rule is applied only here, and after authorization, which must see what the client sent: in etcd a range once
+ * bypassed its permission check because `\0` had already been converted to "no bound".
  */
 export function isSingleKey(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 0;
 }
 
-/** The upper bound for a walk of a range_end that is not empty: null, no bound, for `\0`. */
+/** Returns the exclusive upper bound for a non-empty range_end, or null (unbounded) for `\0`. */
 export function upperBound(rangeEnd: Uint8Array): Uint8Array | null {
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? null : rangeEnd;
 }
@@ -105,10 +106,11 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
 }
 
 /**
- * The reasons for which the store refuses a request, one class each. A refusal is always thrown before the first change: an
- * error after it would leave half a transaction, so there it is a failed assertion and ends the process.
+ * The requested revision is below the compact revision.
  *
- * The revision asked for lies below the compacted one.
+ * This and the following classes are the reasons for which the store rejects a request. They are always thrown before
+ * the first change. A later error would leave a partial transaction, so it is treated as a failed assertion and
+ * terminates the process.
  */
 export class CompactedError extends RequestRefusal {
   readonly kind = "Compacted";
@@ -120,7 +122,7 @@ export class CompactedError extends RequestRefusal {
   }
 }
 
-/** The revision asked for does not exist yet. */
+/** The requested revision does not exist yet. */
 export class FutureRevisionError extends RequestRefusal {
   readonly kind = "FutureRevision";
   constructor(revision: number, currentRevision: number) {
@@ -129,7 +131,7 @@ export class FutureRevisionError extends RequestRefusal {
   }
 }
 
-/** A put names a lease that was never granted or is revoked. */
+/** A put refers to a lease that was never granted or has been revoked. */
 export class LeaseNotFoundError extends RequestRefusal {
   readonly kind = "LeaseNotFound";
   constructor(lease: bigint) {
@@ -138,7 +140,7 @@ export class LeaseNotFoundError extends RequestRefusal {
   }
 }
 
-/** A put that keeps the old value or lease names an absent key. */
+/** A put with ignore_value or ignore_lease refers to a key that does not exist. */
 export class KeyNotFoundError extends RequestRefusal {
   readonly kind = "KeyNotFound";
   constructor() {

@@ -1,12 +1,12 @@
 /**
- * The state that the parts of one store share: the index, the records, and the two revisions that bound what can be
- * read.
+ * The state shared by the store's components: the index, the records, and the two revisions that bound the readable
+ * history.
  *
  *     1 ─────────── compactRevision ═══════════════════ revision ┄┄ revision + 1
  *        unreadable, removed                readable               the open write transaction's
  *        in the background
  *
- * Only the write transaction raises `revision` and only the compactor raises `compactRevision`; all others read them.
+ * Only the write transaction advances `revision`, and only the compactor advances `compactRevision`.
  */
 import { assert, copyBytes, type Log } from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
@@ -21,19 +21,19 @@ export const FIRST_REVISION = 1;
 /** The compacted revision of a store that was never compacted. */
 export const NEVER_COMPACTED = -1;
 
-/** Operations since the start, those inside transactions included: for metrics. */
+/** Operation counters since startup, including operations inside transactions. Used for metrics. */
 export class OperationCounts {
   puts = 0;
-  /** Bytes of the keys and values put. */
+  /** The total size of the keys and values put, in bytes. */
   putBytes = 0;
-  /** Keys deleted. */
+  /** The number of keys deleted. */
   deletes = 0;
   ranges = 0;
   txns = 0;
-  /** Slices of compactions that went through records, and slices that went through the index. */
+  /** The number of compaction slices that scanned records, and the number that scanned the index. */
   recordSlices = 0;
   indexSlices = 0;
-  /** Records that compactions have removed. */
+  /** The number of records removed by compactions. */
   compactedRecords = 0;
 }
 
@@ -44,16 +44,13 @@ export class StoreState {
   readonly log: Log;
   readonly counts: OperationCounts = new OperationCounts();
   readonly bumps: RevisionBumps = new RevisionBumps();
-  /** Told of every key that is created or deleted, once the store is open. */
+  /** Must be notified of every key creation and deletion once the store is open. */
   readonly createRevisionCache: CreateRevisionCache;
-  /** Main revision of the newest complete write transaction. */
+  /** The main revision of the last committed write transaction. */
   revision: number = FIRST_REVISION;
-  /**
-   * Sub revision of the last change of `revision`, or 0 where that is not known: a hint where to look for the newest
-   * record.
-   */
+  /** The sub revision of the last change in `revision`, or 0 if unknown. A hint for finding the newest record. */
   lastSub = 0;
-  /** Reads below this revision are refused, from the moment a compaction is accepted. */
+  /** Reads below this revision are rejected, from the moment a compaction is accepted. */
   compactRevision: number = NEVER_COMPACTED;
   readonly #span = new RecordSpan();
   readonly #view = new RecordView();
@@ -75,14 +72,17 @@ export class StoreState {
     assert(span.end - span.start === index.sizeBytes(node), "a record has the size the index knows");
   }
 
-  /** Copies a node's record to `into` at `at`, where there is room; returns the position after it. */
+  /** Copies a node's record to `into` at `at`, which must have enough space. Returns the offset after it. */
   copyRecord(node: number, into: Uint8Array, at: number): number {
     const span = this.#span;
     this.read(node, span);
     return copyBytes(span.buffer, span.start, span.end, into, at);
   }
 
-  /** The fields of a node's record. One reused object: valid until the next call and for as long as its bytes are. */
+  /**
+   * Returns a parsed view of a node's record. The view is reused, and is valid until the next call here or to the
+   * backend.
+   */
   view(node: number): RecordView {
     const span = this.#span;
     this.read(node, span);
@@ -91,8 +91,8 @@ export class StoreState {
   }
 
   /**
-   * The lease of a node's put; 0n if it has none. Reads the record only for an old revision that came from a checkpoint of the
-   * index, and only the first time.
+   * Returns the lease ID of a put's node, or 0n if it has none. Reads the record only for an old revision loaded from
+   * an index checkpoint, and only the first time.
    */
   leaseAt(node: number): bigint {
     const { index } = this;
@@ -104,7 +104,7 @@ export class StoreState {
     return lease;
   }
 
-  /** Throws unless `revision` can be read now. 0 is not taken to mean now. */
+  /** Throws if `revision` is compacted or in the future. 0 does not mean the current revision here. */
   checkReadable(revision: number): void {
     if (revision > this.revision) throw new FutureRevisionError(revision, this.revision);
     if (revision < this.compactRevision) throw new CompactedError(revision, this.compactRevision);
@@ -112,23 +112,25 @@ export class StoreState {
 }
 
 /**
- * Which keys are attached to which lease. The lessor keeps the book and the store writes it: a put attaches its key,
- * the next change of the key detaches it, and a restart attaches keys again as their newest records say. Calls come
- * while an entry is applied, in the same order on every member, so implementations must be as deterministic as the
- * store.
+ * Tracks which keys are attached to which lease. The lessor implements it and the store updates it: a put attaches its
+ * key, the key's next change detaches it, and a restart reattaches keys from their newest records. Calls occur while a
+ * Raft entry is applied, in the same order on every member, so implementations must be deterministic.
  */
 export interface LeaseRegistry {
-  /** A lease that expired but is not revoked yet still exists. */
+  /** True if the lease exists. An expired lease exists until it is revoked. */
   exists(lease: bigint): boolean;
-  /** The key is borrowed until return. Only called for a lease that exists; a key is attached to at most one. */
+  /** Attaches a key, borrowed until return, to an existing lease. A key is attached to at most one lease. */
   attach(lease: bigint, key: Uint8Array): void;
-  /** The inverse of an earlier attach. */
+  /** Detaches a key from the lease that it was attached to. */
   detach(lease: bigint, key: Uint8Array): void;
-  /** The lease that the key is attached to; 0n if none. May be slow: it is asked only when the key's record cannot be read. */
+  /**
+   * Returns the key's lease ID, or 0n if it has none. May be slow: it is called only when the key's record is
+   * unreadable.
+   */
   leaseOf?(key: Uint8Array): bigint;
 }
 
-/** A book without leases, for tools that only look at data. */
+/** An empty lease registry, for tools that only read data. */
 export const noLeases: LeaseRegistry = {
   exists: () => false,
   attach: () => {},
@@ -136,30 +138,31 @@ export const noLeases: LeaseRegistry = {
 };
 
 /**
- * Revisions without a change. Restoring a snapshot can raise the revision, so that clients never see it go back, and
- * etcd marks the new revision with an empty record. That record belongs to no key, and no range or watcher shows it.
- * But etcd treats it as the change of a key without bytes when it compacts and hashes, and members must agree on
- * hashes.
+ * Tracks revision bumps. A snapshot restore can raise the revision so that clients never see it go backwards, and etcd
+ * marks the new revision with an empty record. That record belongs to no key and is invisible to ranges and watchers.
+ * But etcd compacts and hashes it as a change to the empty key, and members must agree on hashes.
  */
 class RevisionBumps {
-  /** Ascending. */
+  /** The bumped revisions, in ascending order. */
   readonly #mains: number[] = [];
 
   get isEmpty(): boolean {
     return this.#mains.length === 0;
   }
 
-  /** Adds a revision greater than all before. */
+  /** Adds a revision greater than all previous ones. */
   add(main: number): void {
     this.#mains.push(main);
   }
 
-  /** The revision that a compaction at `revision` keeps, as it keeps the newest of a key; -1 if there is none. */
+  /**
+   * Returns the bump that a compaction at `revision` keeps (the newest up to it, as for a key), or -1 if there is none.
+   */
   keptAt(revision: number): number {
     return this.#mains.findLast((main) => main <= revision) ?? -1;
   }
 
-  /** Forgets the revisions that a compaction at `revision` removes, and calls `removed` for each. */
+  /** Removes the bumps that a compaction at `revision` does not keep, and calls `removed` for each. */
   compact(revision: number, removed: (main: number) => void): void {
     const kept = this.keptAt(revision);
     while (this.#mains.length > 0 && this.#mains[0]! < kept) removed(this.#mains.shift()!);

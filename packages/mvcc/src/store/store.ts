@@ -1,24 +1,24 @@
 /**
- * The replicated key-value state: revisions, transactions, ranges, compaction and hashes over the key index and the
- * backend. It is synchronous and deterministic: its answers depend on the applied entries and on nothing else, so all
- * members that applied the same entries hold the same state.
+ * The replicated key-value store: revisions, transactions, ranges, compaction and hashes, on top of the key index and
+ * the backend. It is synchronous and deterministic: its results depend only on the applied entries, so all members that
+ * have applied the same entries have the same state.
  *
  *            requests                 commits
  *     member ────────▶  Store  ────────────────▶ watch
  *                      ╱  │   ╲
- *              KeyIndex   │    LeaseBook
+ *              KeyIndex   │    LeaseRegistry
  *              (memory)   │    (lessor)
  *                      Backend ──▶ Storage
  *                      (records, write-behind)
  *
- * The member applies entries (`put`, `deleteRange`, `txn`, `begin`, `compact`), answers reads (`get`, `range`), and
- * drives `compactionStep` and hashes when it is idle; `watch/` reads history. All calls come from one thread, and none
- * from within another.
+ * The member applies entries (`put`, `deleteRange`, `txn`, `begin`, `compact`), serves reads (`get`, `range`), and
+ * drives `compactionStep` and hashes when it is idle. `watch/` reads history. The store is single-threaded and not
+ * reentrant.
  *
  * Invariants:
- *  - the revision grows by exactly one with each transaction that changes something, and never otherwise;
- *  - a request is refused before its first change or not at all;
- *  - compactRevision ≤ any revision that can be read ≤ revision.
+ * - The revision increases by exactly one for each transaction that changes something, and never otherwise.
+ * - A request is rejected before its first change or not at all.
+ * - compactRevision ≤ any readable revision ≤ revision.
  */
 
 import {
@@ -66,17 +66,17 @@ import { type DeleteRangeResult, Executor, type PutResult, type TxnResult } from
 import { type CommitListener, WriteTxn } from "./write-txn.ts";
 
 export interface StoreOptions {
-  /** Newly made over its storage: nothing is waiting to be flushed. */
+  /** A newly created backend, with no unflushed changes. */
   backend: Backend;
-  /** Its leases are restored, but no keys are attached to them yet. */
+  /** The lease registry, with its leases restored but no keys attached yet. */
   leases: LeaseRegistry;
   log: Log;
   /**
-   * Reads a checkpoint of the index. Default: none, and the index is rebuilt from all records. A checkpoint that does
-   * not fit the records is logged and not used.
+   * Reads an index checkpoint. Default: none, and the index is rebuilt from all records. A checkpoint that does not
+   * match the records is logged and ignored.
    */
   checkpoint?: CheckpointReader;
-  /** Records restored per scan. Default 10000. */
+  /** The number of records indexed per scan. Default 10000. */
   restoreChunkRecords?: number;
 }
 
@@ -95,21 +95,21 @@ export class Store {
   }
 
   /**
-   * Opens the store over the records in storage, when a member starts and when it installs a snapshot. A compaction
-   * that was interrupted is queued again.
+   * Opens the store from the records in storage, at startup or when installing a snapshot. Requeues an interrupted
+   * compaction.
    */
   static open(options: StoreOptions): Store {
     const opening = Store.startOpening(options);
     while (opening.step(options.restoreChunkRecords ?? RESTORE_CHUNK_RECORDS)) {
-      // Until it is open.
+      // Step until the store is open.
     }
     return opening.store;
   }
 
   /**
-   * {@link open} in slices: step the result until it returns false, then take its store. Until then nobody else may use
-   * the backend or the lease book. An opening can be abandoned at any time without cleaning up. The checkpoint is read
-   * within this call, in one piece.
+   * An incremental {@link open}: call `step` on the result until it returns false, then read its `store`. Nothing else
+   * may use the backend or the lease registry meanwhile. The operation can be abandoned at any time without cleanup.
+   * The checkpoint is read in full within this call.
    */
   static startOpening(options: StoreOptions): StoreOpening {
     const { backend, leases, log } = options;
@@ -122,7 +122,7 @@ export class Store {
     return new StoreOpening(store, state, restore);
   }
 
-  /** Main revision of the newest transaction; 1 in a store never written to. */
+  /** The main revision of the newest transaction; 1 for a store that was never written to. */
   get revision(): number {
     return this.#state.revision;
   }
@@ -136,7 +136,7 @@ export class Store {
     return this.#state.index;
   }
 
-  /** Keys that exist at {@link revision}. */
+  /** The number of keys that exist at {@link revision}. */
   get keyCount(): number {
     return this.#write.isOpen ? this.#write.keyCountBefore : this.#state.index.liveKeyCount;
   }
@@ -149,28 +149,31 @@ export class Store {
     return this.#state.counts;
   }
 
-  /** Tells the listener, of which there is only one, of every commit from now on. */
+  /** Registers the listener for all future commits. There can be only one. */
   listen(listener: CommitListener): void {
     this.#write.listen(listener);
   }
 
   // Writing.
 
-  /** Opens the write transaction, the same object each time; `commit` closes it. */
+  /** Opens the write transaction, which `commit` closes. The same object is reused for every transaction. */
   begin(): WriteTxn {
     this.#write.open();
     return this.#write;
   }
 
   /**
-   * Executes a put that passed `checkPut`. Throws LeaseNotFoundError or KeyNotFoundError, having changed nothing. With
-   * `respond` false no client of this member waits for the answer, which then holds no records.
+   * Executes a put that passed `checkPut`. Throws LeaseNotFoundError or KeyNotFoundError before changing anything.
+   * `respond` is false if no client of this member is waiting, in which case the result has no records.
    */
   put(put: PutInput, respond = true): PutResult {
     return this.#executor.put(put, respond);
   }
 
-  /** {@link put} at a pace, as {@link deleteRangeIncrementally}, for values longer than LONG_VALUE_BYTES. */
+  /**
+   * A time-sliced {@link put}, for values longer than LONG_VALUE_BYTES. The rules of {@link deleteRangeIncrementally}
+   * apply.
+   */
   putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     return this.#executor.putIncrementally(put, respond, budget);
   }
@@ -181,8 +184,8 @@ export class Store {
   }
 
   /**
-   * {@link deleteRange} at a pace. Between two steps others may read, at the revision before; nothing else may be
-   * written, sealed or compacted. The caller drives it to its end, or abandons it together with the whole store.
+   * A time-sliced {@link deleteRange}. Between steps, reads see the previous revision, and nothing else may be written,
+   * sealed or compacted. The caller must run it to completion, or discard the whole store.
    */
   deleteRangeIncrementally(
     deleteRange: DeleteRangeInput,
@@ -193,17 +196,17 @@ export class Store {
   }
 
   /**
-   * Executes a txn that passed `checkTxn`, a read-only one too. Throws LeaseNotFoundError, KeyNotFoundError,
-   * CompactedError or FutureRevisionError, having changed nothing. `respond` decides only whether ranges are run and
-   * records listed: the member that the client is connected to must change and refuse exactly what the others do.
+   * Executes a txn that passed `checkTxn`, which may be read-only. Throws LeaseNotFoundError, KeyNotFoundError,
+   * CompactedError or FutureRevisionError before changing anything. `respond` controls only whether ranges are
+   * evaluated and records returned: all members must apply and reject exactly the same requests.
    */
   txn(txn: TxnInput, respond = true): TxnResult {
     return this.#executor.txn(txn, respond);
   }
 
   /**
-   * {@link txn} at a pace, as {@link deleteRangeIncrementally}, for any txn that is not `isShortTxn`. Throws before its first
-   * change.
+   * A time-sliced {@link txn}, for any txn that is not `isShortTxn`. The rules of {@link deleteRangeIncrementally}
+   * apply. Throws before its first change.
    */
   txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     return this.#executor.txnIncrementally(txn, respond, budget);
@@ -214,7 +217,7 @@ export class Store {
     return this.#write.takeCopied();
   }
 
-  /** Whether a transaction is between two of its steps. Reads see nothing of it. */
+  /** True while a write transaction is open. Its changes are invisible to reads. */
   get isWriting(): boolean {
     return this.#write.isOpen;
   }
@@ -222,9 +225,9 @@ export class Store {
   // Reading. Records are valid until the next compaction step unless their revision is pinned.
 
   /**
-   * Finds one key at `revision`, where 0 or less means now, and points `span` at its record, borrowed until the next
-   * call of any method here. False if the key does not exist. Throws CompactedError or FutureRevisionError. Hot:
-   * bench/store.ts.
+   * Looks up one key at `revision` (0 or less means the current one) and points `span` at its record, borrowed until
+   * the next call to the store. Returns false if the key does not exist. Throws CompactedError or FutureRevisionError.
+   * Hot path: see bench/store.ts.
    */
   get(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean {
     const state = this.#state;
@@ -239,8 +242,8 @@ export class Store {
   }
 
   /**
-   * Has the disk bring the key's current record, without holding the thread; see Storage.shouldFetch. Returns false
-   * if there is nothing to wait for, and otherwise calls `done` later.
+   * Prefetches the key's current record from disk without blocking the thread; see Storage.shouldFetch. Returns false
+   * if no fetch is needed, and otherwise calls `done` later.
    */
   fetch(key: Uint8Array, keyStart: number, keyEnd: number, done: () => void): boolean {
     const { index, backend, revision } = this.#state;
@@ -249,21 +252,20 @@ export class Store {
     return node !== NONE && backend.fetch(index.position(node), index.main(node), index.sub(node), done);
   }
 
-  /** Finds the versions of one key that are kept. Throws CompactedError or FutureRevisionError. */
+  /** Returns the uncompacted versions of one key. Throws CompactedError or FutureRevisionError. */
   versions(input: VersionsInput): KeyVersions {
     return versionsOf(this.#state, input);
   }
 
-  /** Answers a range that passed `checkRange`. Throws CompactedError or FutureRevisionError. */
+  /** Evaluates a range that passed `checkRange`. Throws CompactedError or FutureRevisionError. */
   range(range: RangeInput): RangeResult {
     return evaluateRange(this.#state, this.#state.revision, range);
   }
 
   /**
-   * {@link range} in slices: step the result until it returns false. Unless the first step was the last, pin the
-   * result's `readRevision` before the turn of that step ends. With `isCounted` false the scan may end as soon as it
-   * has found more keys than the limit, so `count` is right only if `more` is false. Throws CompactedError or
-   * FutureRevisionError.
+   * An incremental {@link range}: call `step` on the result until it returns false. If the first step does not finish,
+   * pin the scan's `readRevision` in the same event-loop turn. If `isCounted` is false, the scan may stop once it
+   * exceeds the limit, so `count` is exact only if `more` is false. Throws CompactedError or FutureRevisionError.
    */
   startRange(range: RangeInput, isCounted = true): RangeScan {
     const { revision } = this.#state;
@@ -271,23 +273,23 @@ export class Store {
   }
 
   /**
-   * {@link startRange} for the next part of a read that goes on at a revision which the caller has pinned. It works
-   * even if that revision has been compacted since.
+   * Like {@link startRange}, for the next part of a read whose revision the caller has pinned. Works even if that
+   * revision has been compacted since.
    */
   startNextRange(range: RangeInput, isCounted: boolean): RangeScan {
     assert(this.#compactor.isPinned(range.revision), "the revision is pinned");
     return new RangeScan(this.#state, this.#state.revision, range.revision, range, isCounted);
   }
 
-  /** Starts a txn that passed `isReadOnlyTxn`, in slices, as {@link startRange}. */
+  /** Starts an incremental txn that passed `isReadOnlyTxn`. The rules of {@link startRange} apply. */
   startReadTxn(txn: TxnInput): ReadTxn {
     return new ReadTxn(this.#state, txn);
   }
 
   /**
-   * Keeps compaction from removing anything that can be read at `revision`, until `unpin`. Reads and answers that take
-   * more than a turn need it. The compaction itself is accepted all the same, and new reads below it are refused.
-   * Throws CompactedError or FutureRevisionError, unless an older pin already holds the revision.
+   * Prevents compaction from removing data visible at `revision` until `unpin`. Reads and responses that span
+   * event-loop turns need this. Compactions are still accepted, and new reads below them are rejected. Throws
+   * CompactedError or FutureRevisionError, unless an older pin already protects the revision.
    */
   pin(revision: number): void {
     const { revision: current } = this.#state;
@@ -299,24 +301,24 @@ export class Store {
     this.#compactor.unpin(revision);
   }
 
-  /** Number of reads and answers under way that have pinned a revision. */
+  /** The number of pins held by reads and responses in progress. */
   get pinCount(): number {
     return this.#compactor.pinCount;
   }
 
   /**
-   * Points `span` at the record of an index node, a put's or a tombstone's. Borrowed until the next call of any method
-   * here.
+   * Points `span` at the record of an index node, which may be a tombstone. The bytes are borrowed until the next call
+   * to the store.
    */
   read(node: number, span: RecordSpan): void {
     this.#state.read(node, span);
   }
 
   /**
-   * Shows the visitor every change still stored from `revision` on, ascending, until it returns false. Of `revision`
-   * itself it begins at sub revision `sub`, for a reader that stopped in the middle of it. The visitor may read the
-   * index but must not call the store. From the compacted revision on, no change is missing. Throws CompactedError for
-   * an earlier one, unless a pin holds it.
+   * Visits every stored change from (revision, sub) on, in ascending order, until the visitor returns false. `sub` lets
+   * a reader resume in the middle of a revision. The visitor may read the index but must not call the store. The
+   * history is complete from the compact revision on. Throws CompactedError for an earlier revision, unless it is
+   * pinned.
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub = 0): void {
     const { compactRevision } = this.#state;
@@ -329,8 +331,8 @@ export class Store {
   }
 
   /**
-   * Finds the value that a key had before its change at `revision`: points `span` at the record visible at revision -
-   * 1. False if there is none or if it can no longer be read.
+   * Points `span` at the key's record as of `revision - 1`, the prev_kv of a change at `revision`. Returns false if the
+   * key did not exist then or that revision is compacted.
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean {
     const state = this.#state;
@@ -342,7 +344,7 @@ export class Store {
     return true;
   }
 
-  /** Cost of the reads of old revisions since the last call, in revisions of keys gone back over. */
+  /** Returns and resets the cost of reads at old revisions, as the number of key revisions traversed. */
   takeStepsBack(): number {
     return this.#state.index.takeStepsBack();
   }
@@ -350,8 +352,8 @@ export class Store {
   // Compaction.
 
   /**
-   * Compacts: from now on readers are refused revisions below `revision`, and their records are removed in the
-   * background. Throws CompactedError or FutureRevisionError, having changed nothing.
+   * Schedules a compaction. Reads below `revision` are rejected from now on, and their records are removed in the
+   * background. Throws CompactedError or FutureRevisionError before changing anything.
    */
   compact(revision: number): void {
     assert(!this.#write.isOpen, "a compaction is not part of a transaction");
@@ -360,22 +362,22 @@ export class Store {
     this.#compactor.accept(revision);
   }
 
-  /** Records written since the store was opened, tombstones included. */
+  /** The number of records written since the store was opened, including tombstones. */
   get writtenRecords(): number {
     return this.#state.backend.writtenRecords;
   }
 
   /**
-   * Goes on with the compaction under way for about as long as `budget` records of a few hundred bytes take. It seals
-   * its work by telling the backend the applied index again, so it may only be called between entries. True if there is
-   * more to do now; false if there is nothing left, or if a pin holds the compaction back.
+   * Continues the pending compaction for about `budget` small records. It seals its work by repeating the applied index
+   * to the backend, so it may only be called between Raft entries. Returns true if more work can be done now, and false
+   * if the compaction is finished or blocked by a pin.
    */
   compactionStep(budget: number): boolean {
     assert(!this.#write.isOpen, "compaction steps come between transactions");
     return this.#compactor.step(budget);
   }
 
-  /** The pending compaction needs records that cannot be read. The next one tries again. */
+  /** True if the pending compaction must keep unreadable records and cannot proceed. The next compaction retries. */
   get isCompactionStuck(): boolean {
     return this.#compactor.isStuck;
   }
@@ -386,8 +388,8 @@ export class Store {
   }
 
   /**
-   * Calls the waiter once, when all pending compactions are carried out: at once if there are none. Their removals are
-   * not flushed yet then.
+   * Calls the waiter once all pending compactions have finished, or immediately if there are none. Their removals are
+   * not yet flushed at that point.
    */
   whenCompacted(waiter: CompactionWaiter): void {
     this.#compactor.whenDone(waiter);
@@ -396,9 +398,9 @@ export class Store {
   // Hashes.
 
   /**
-   * Starts HashKV at `revision` (0 is now): step the result until it returns false, or cancel it. If that revision's
-   * compaction hash is cached, it is the answer, together with the compacted revision at which it was taken. Later
-   * compactions are held back until the hash is complete. Throws CompactedError or FutureRevisionError.
+   * Starts HashKV at `revision` (0 means the current one): call `step` on the result until it returns false, or cancel
+   * it. If a compaction hash is cached for that revision, it is returned with the compact revision at which it was
+   * computed. Later compactions are blocked until the hash is complete. Throws CompactedError or FutureRevisionError.
    */
   startHash(revision: number): HashTask {
     const state = this.#state;
@@ -417,7 +419,7 @@ export class Store {
     return this.#hashes.all();
   }
 
-  /** Starts etcd's Hash over all tables in storage. It covers what is durable, so flush before. */
+  /** Starts etcd's Hash over all tables in storage. It covers only durable data, so flush first. */
   startTablesHash(): TablesHashing {
     return new TablesHashing(this.#state.backend.storage);
   }
@@ -425,12 +427,12 @@ export class Store {
   // Checkpoint.
 
   /**
-   * Starts writing a checkpoint of the index, so that the next start reads that instead of every record: step the
-   * result until it returns false, or cancel it. The checkpoint is of this moment, whatever is put meanwhile. It may be
-   * used only once storage has everything applied until now, so put the file in place after the flush that follows.
+   * Starts writing an index checkpoint, so that the next startup need not read every record: call `step` on the result
+   * until it returns false, or cancel it. The checkpoint reflects this moment, regardless of later writes. It is usable
+   * only once storage has everything applied so far, so rename the file into place after the next flush.
    *
-   * Null if there can be no checkpoint now: while a compaction is pending and not stuck, which comes first; when nothing was ever
-   * written; or when restoring a snapshot has raised the revision, which a checkpoint cannot express.
+   * Returns null if a compaction is pending and not stuck (it takes priority), if nothing was ever written, or if a
+   * snapshot restore has bumped the revision, which a checkpoint cannot represent.
    */
   startCheckpoint(write: CheckpointWriter): CheckpointTask | null {
     const isCompacting = this.#compactor.jobCount > 0 && !this.#compactor.isStuck;
@@ -440,7 +442,7 @@ export class Store {
   }
 }
 
-/** A store being opened: its records are indexed first, then keys are attached to their leases. */
+/** An incremental store open: first indexes the records, then attaches keys to their leases. */
 export class StoreOpening {
   readonly #store: Store;
   readonly #state: StoreState;
@@ -449,7 +451,7 @@ export class StoreOpening {
   #restore: IndexRestore | null;
   #isDone = false;
 
-  /** Made by {@link Store.startOpening}. */
+  /** Created by {@link Store.startOpening}. */
   constructor(store: Store, state: StoreState, restore: IndexRestore) {
     this.#store = store;
     this.#state = state;
@@ -458,8 +460,8 @@ export class StoreOpening {
   }
 
   /**
-   * Indexes `budgetRecords` records, at about a microsecond each, or attaches as many keys; false when the store is
-   * open.
+   * Indexes `budgetRecords` records, at about a microsecond each, or attaches as many keys. Returns false once the
+   * store is open.
    * @throws RecordCorruptError
    */
   step(budgetRecords: number): boolean {
@@ -470,8 +472,8 @@ export class StoreOpening {
     } else if (!this.#restore.step(budgetRecords)) {
       const state = this.#state;
       state.lastSub = Math.max(0, this.#restore.lastSub);
-      // Compaction may have removed the records of the newest revisions, if they were tombstones. The remaining records
-      // alone would lead the revision back.
+      // Compaction may have removed the newest revisions' records, if they were tombstones. Include the compact
+      // revision, so that the store's revision never goes backwards.
       state.revision = Math.max(state.revision, this.#restore.lastMain, state.compactRevision);
       this.#restore = null;
     }
@@ -485,7 +487,7 @@ export class StoreOpening {
   }
 }
 
-/** A HashKV under way. */
+/** A HashKV computation in progress. */
 export class HashTask {
   readonly #result: KvHash;
   readonly #hashing: KvHashing | null;
@@ -499,14 +501,14 @@ export class HashTask {
     pins?.pin(result.compactRevision);
   }
 
-  /** Hashes about `budget` records; false when the hash is complete. */
+  /** Hashes about `budget` records. Returns false when the hash is complete. */
   step(budget: number): boolean {
     if (this.#hashing?.step(budget)) return true;
     this.cancel();
     return false;
   }
 
-  /** Gives the hash up and releases its pin. A complete task needs no cancel. */
+  /** Abandons the hash and releases its pin. Not needed after completion. */
   cancel(): void {
     this.#pinned?.unpin(this.#result.compactRevision);
     this.#pinned = null;
@@ -528,7 +530,7 @@ export class HashTask {
   }
 }
 
-/** Hides the records that an open transaction has written. */
+/** Wraps a visitor so that it stops after `revision`, which hides the records of an open transaction. */
 function upTo(revision: number, visitor: RecordVisitor): RecordVisitor {
   return {
     visit: (main, sub, isTombstone, bytes, start, end) =>
@@ -536,7 +538,7 @@ function upTo(revision: number, visitor: RecordVisitor): RecordVisitor {
   };
 }
 
-/** Hides the empty records that raise the revision: they change no key (state.ts). */
+/** Wraps a visitor so that it skips revision bumps, which are empty records that change no key (state.ts). */
 function withoutBumps(visitor: RecordVisitor): RecordVisitor {
   return {
     visit: (main, sub, isTombstone, bytes, start, end) =>

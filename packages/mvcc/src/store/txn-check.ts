@@ -1,10 +1,9 @@
 /**
- * Checks that need nothing but the request: whether it is well formed, whether a txn only reads, what it costs. Pure
- * functions, called before a request is proposed and for the quota and authorisation checks of every member.
+ * Stateless request checks: whether a txn is well formed, whether it is read-only, and its quota cost. These pure
+ * functions run before a request is proposed, and in every member's quota and authorization checks.
  *
- * Most of them go through a txn with one walker, {@link walkOps}, so that none forgets a nested operation: a check that
- * did would let a client past authorisation or the quota. None is recursive, because txns may be nested deeper than the
- * stack.
+ * Most of them traverse a txn with {@link walkOps}, so that none can miss a nested operation and let a client bypass
+ * authorization or the quota. None is recursive, because txns may be nested deeper than the call stack allows.
  */
 import { ApiError, checkPut, checkRange, type ErrorKind } from "@quorate/api";
 import {
@@ -19,8 +18,8 @@ import {
 } from "./requests.ts";
 
 /**
- * Makes every check that can refuse a txn before it is proposed. Throws ApiError: TooManyOperations, the error of an
- * operation that would be refused by itself, KeyNotFound for an operation without content, or DuplicateKey.
+ * Validates a txn before it is proposed. Throws ApiError: TooManyOperations, the error of any operation that is invalid
+ * on its own, KeyNotFound for an empty operation, or DuplicateKey.
  */
 export function checkTxn(txn: TxnInput, maxOperations: number): void {
   checkShape(txn, maxOperations);
@@ -39,7 +38,9 @@ export interface OpVisitor {
   compare?(compare: CompareInput): boolean;
 }
 
-/** Visits every compare and operation of a txn, nested ones included; false if the visitor ended it. */
+/**
+ * Visits every compare and operation of a txn, including nested ones. Returns false if the visitor stopped the walk.
+ */
 export function walkOps(root: TxnInput, visitor: OpVisitor): boolean {
   const outer: WalkPosition[] = [];
   let txn = root;
@@ -63,13 +64,13 @@ export function walkOps(root: TxnInput, visitor: OpVisitor): boolean {
   }
 }
 
-/** The position in a txn at which the walk goes on after a nested txn. */
+/** The position in an outer txn at which the walk resumes after a nested txn. */
 interface WalkPosition {
   readonly txn: TxnInput;
   readonly at: number;
 }
 
-/** Operation `at` of both branches taken as one list; undefined past its end. */
+/** Returns operation `at` of the success and failure branches concatenated, or undefined past the end. */
 function opAt({ success, failure }: TxnInput, at: number): OpInput | undefined {
   return at < success.length ? success[at] : failure[at - success.length];
 }
@@ -86,7 +87,7 @@ function visitOp(op: Exclude<OpInput, { kind: "txn" }>, visitor: OpVisitor): boo
   return true;
 }
 
-/** Every txn inside a txn, the outer before the inner. */
+/** Returns all txns nested in `root`, outer ones before inner ones. */
 function nestedIn(root: TxnInput): readonly TxnInput[] {
   const nested: TxnInput[] = [];
   let txn: TxnInput | undefined = root;
@@ -98,15 +99,15 @@ function nestedIn(root: TxnInput): readonly TxnInput[] {
 }
 
 /**
- * Whether a txn is answered as a read instead of being proposed: every operation of both branches is a range. As in
- * etcd, a nested txn makes it a write even if it only reads, and a txn without operations is a read.
+ * True if a txn can be served as a read instead of being proposed: every operation in both branches is a range. As in
+ * etcd, any nested txn makes it a write, and a txn with no operations is a read.
  */
 export function isReadOnlyTxn(txn: TxnInput): boolean {
   return walkOps(txn, { put: () => false, deleteRange: () => false, txn: () => false });
 }
 
 /**
- * Whether a read-only txn may be answered without asking the leader: all its ranges are serializable, or it has none.
+ * True if a read-only txn can be served without contacting the leader: all its ranges are serializable, or it has none.
  */
 export function isSerializableTxn(txn: TxnInput): boolean {
   return walkOps(txn, {
@@ -117,14 +118,14 @@ export function isSerializableTxn(txn: TxnInput): boolean {
   });
 }
 
-/** Bytes that a put counts against the quota: its key, its value, and a flat 256. */
+/** Returns the quota cost of a put, in bytes: its key, its value, and a flat 256. */
 function putCost(keyLength: number, valueLength: number): number {
   return 256 + keyLength + valueLength;
 }
 
 /**
- * Bytes that a txn counts against the quota: those of its dearer branch, nested txns included. With 0 it passes a full
- * quota.
+ * Returns the quota cost of a txn, in bytes: that of its more expensive branch, including nested txns. A txn that costs
+ * 0 is allowed even when the quota is exhausted.
  */
 export function txnCost(txn: TxnInput): number {
   const nested = nestedIn(txn);
@@ -134,7 +135,7 @@ export function txnCost(txn: TxnInput): number {
   return costlierBranch(txn, costs);
 }
 
-/** Costs of the txns that are nested in the one being looked at. */
+/** The already computed costs of nested txns. */
 type Costs = ReadonlyMap<TxnInput, number>;
 const NO_COSTS: Costs = new Map();
 
@@ -152,8 +153,8 @@ function branchCost(branch: readonly OpInput[], costs: Costs): number {
 }
 
 /**
- * Refuses a txn with too many operations or a malformed one. Each level of nesting may use what the levels above have
- * left of `maxOperations`, after their longest lists, which also bounds the depth.
+ * Rejects a txn that has too many operations or a malformed one. Each nesting level may use what remains of
+ * `maxOperations` after subtracting the longest list of every outer level, which also bounds the depth.
  */
 function checkShape(root: TxnInput, maxOperations: number): void {
   const outer: (WalkPosition & { readonly budget: number })[] = [];
@@ -178,7 +179,7 @@ function checkShape(root: TxnInput, maxOperations: number): void {
   }
 }
 
-/** Checks the lists and compares of one txn; returns how many operations the txns nested in it may have. */
+/** Checks the list lengths and compares of one txn. Returns the operation limit for the txns nested in it. */
 function budgetInside({ compare, success, failure }: TxnInput, maxOperations: number): number {
   const count = Math.max(compare.length, success.length, failure.length);
   if (count > maxOperations) throw new ApiError("TooManyOperations");
@@ -186,7 +187,7 @@ function budgetInside({ compare, success, failure }: TxnInput, maxOperations: nu
   return maxOperations - count;
 }
 
-/** The error that refuses the operation when it is a request of its own; null if it is well formed. */
+/** Returns the error that the operation would get as a standalone request, or null if it is valid. */
 function validationErrorOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | null {
   switch (op.kind) {
     case "range":
@@ -205,27 +206,27 @@ function validationErrorOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | n
 }
 
 /**
- * Finds out whether a branch of a txn may write one key twice, which etcd refuses as `duplicate key`. It decides
- * exactly as etcd does, whose order of checks allows two cases that a stricter rule would refuse: a put in one nested
- * txn and a delete of that key in a *later* one, and writes of one key in the two branches of a nested txn. Deletes
- * never conflict with each other.
+ * Detects whether a txn branch may write the same key twice, which etcd rejects as `duplicate key`. The result matches
+ * etcd's exactly, including two cases that a stricter rule would reject: a put in one nested txn and a delete of that
+ * key in a *later* one, and writes to one key in both branches of a nested txn. Deletes never conflict with each other.
  *
- * A branch is gone through in this order: its own deletes, its nested txns, its own puts. A put conflicts with each
- * delete before it, and with any other put, unless a txn has them in different branches. To tell these apart every
- * write has two places, one in a walk that takes each success first and one in a walk that takes each failure first:
+ * A branch is traversed in this order: its own deletes, its nested txns, its own puts. A put conflicts with every
+ * earlier delete and with any other put of the key, unless they are in opposite branches of one txn. To detect that
+ * case, every write gets two positions: one from a success-first traversal, and a swapped one from a failure-first
+ * traversal:
  *
  *     delete a, txn { success: put b, put c; failure: put b }, put d
- *     place            0   1   2   3   4
- *     turned place     0   2   3   1   4       only writes of different branches have changed their order
+ *     position           0   1   2   3   4
+ *     swapped position   0   2   3   1   4       only writes in opposite branches change their relative order
  *
- * Takes n log n steps for n operations, however deep they are nested.
+ * Takes O(n log n) time for n operations, regardless of nesting depth.
  */
 type Write = Extract<OpInput, { readonly kind: "put" | "deleteRange" }>;
 
 export function writesTwice(branch: readonly OpInput[]): boolean {
   if (isTrivial(branch)) return false;
   const { writes, swappedPositions } = inOrder(branch);
-  /** The turned places of each key's last put and first delete. */
+  /** The swapped positions of each key's last put and first delete. */
   const puts = new Map<string, number>();
   const deletes = new Map<string, number>();
   let rangeCount = 0;
@@ -242,7 +243,7 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
       if (deleted === undefined || swapped < deleted) deletes.set(key, swapped);
       continue;
     }
-    // Puts of a key that do not conflict have descending turned places.
+    // Non-conflicting puts of the same key have descending swapped positions.
     const put = puts.get(key);
     if ((put !== undefined && put < swapped) || (deleted !== undefined && deleted < swapped)) return true;
     puts.set(key, swapped);
@@ -250,7 +251,7 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
   return rangeCount > 0 && puts.size > 0 && putsIntoRanges(writes, swappedPositions, [...puts.keys()].sort());
 }
 
-/** Whether a branch has at most one write and no nested txn, as most have. */
+/** True if a branch has at most one write and no nested txn, which is the common case. */
 function isTrivial(branch: readonly OpInput[]): boolean {
   let writeCount = 0;
   for (let i = 0; i < branch.length; i++) {
@@ -261,24 +262,29 @@ function isTrivial(branch: readonly OpInput[]): boolean {
   return writeCount <= 1;
 }
 
-/** Places of a nested txn's writes: its success is [start, middle), its failure [middle, end). */
+/**
+ * The positions of a nested txn's writes: [start, middle) for its success branch and [middle, end) for its failure
+ * branch.
+ */
 interface Branches {
   readonly start: number;
   readonly middle: number;
   readonly end: number;
 }
 
-/** The position in a branch at which the walk goes on after a nested txn, and the places of that txn's writes. */
+/** The point in a branch at which the traversal resumes after a nested txn, and the positions of that txn's writes. */
 interface BranchPosition {
   readonly branch: readonly OpInput[];
   readonly at: number;
   readonly txn: TxnInput;
   readonly start: number;
-  /** Place of the first write of its failure branch; -1 while its success branch is gone through. */
+  /**
+   * The position of the first write in the nested txn's failure branch; -1 while its success branch is being traversed.
+   */
   middle: number;
 }
 
-/** All writes in the order of their places, and the turned place of each. */
+/** Returns all writes in success-first order, and the swapped position of each. */
 function inOrder(root: readonly OpInput[]): {
   readonly writes: readonly Write[];
   readonly swappedPositions: Int32Array;
@@ -316,9 +322,9 @@ function addAll(writes: Write[], branch: readonly OpInput[], kind: Write["kind"]
   for (const op of branch) if (op.kind === kind) writes.push(op as Write);
 }
 
-/** The turned places of `count` writes: the success and failure branches of each txn have changed places. */
+/** Returns the positions of `count` writes after swapping the success and failure branches of every txn. */
 function swapped(count: number, txns: readonly Branches[]): Int32Array {
-  // First the difference between each write's shift and that of the write before it; then, summed up, the places.
+  // Build a difference array of the shifts, then turn it into positions with a prefix sum.
   const positions = new Int32Array(count + 1);
   for (const { start, middle, end } of txns) {
     positions[start]! += end - middle;
@@ -334,9 +340,9 @@ function swapped(count: number, txns: readonly Branches[]): Int32Array {
 }
 
 /**
- * Whether a put writes a key of a range that is deleted before it. `keys` are those of all puts, ascending. They are
- * the leaves of a tree (a heap in `firstDelete`) whose nodes hold the smallest turned place of a delete that covers all
- * keys below them.
+ * True if a put writes a key in a range that was deleted before it. `keys` are the sorted keys of all puts. They are
+ * the leaves of a segment tree (`firstDelete`), whose nodes hold the smallest swapped position of a delete that covers
+ * their whole subtree.
  */
 function putsIntoRanges(writes: readonly Write[], swappedPositions: Int32Array, keys: readonly string[]): boolean {
   const count = keys.length;
@@ -360,7 +366,10 @@ function putsIntoRanges(writes: readonly Write[], swappedPositions: Int32Array, 
   return false;
 }
 
-/** A range_end of `\0` counts as an empty interval here, as it does in etcd: such a delete conflicts with nothing. */
+/**
+ * True if the delete covers a non-empty interval. As in etcd, a range_end of `\0` counts as empty here, so such a
+ * delete conflicts with nothing.
+ */
 function holdsKeys({ key, rangeEnd }: DeleteRangeInput): boolean {
   return !isSingleKey(rangeEnd) && compareKeys(key, rangeEnd) < 0;
 }
@@ -380,7 +389,7 @@ function firstNotBefore(keys: readonly string[], key: string): number {
   return low;
 }
 
-/** Keys as strings of one character a byte, which order and compare as the bytes do. */
+/** Converts a key to a latin1 string, which sorts and compares like its bytes. */
 function textOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1");
 }

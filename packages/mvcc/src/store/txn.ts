@@ -1,15 +1,15 @@
 /**
- * Executes puts, deletes and txns: first it checks everything, then it changes something, so that no error leaves half
- * a transaction behind. Every member takes the same steps. `respond` says only whether a client of this member waits
- * for the answer, and never changes what is accepted or written: members that decided differently would diverge.
+ * Executes puts, deletes and txns. All checks run before the first change, so an error never leaves a partial
+ * transaction. Every member executes the same steps. `respond` indicates only whether a client of this member is
+ * waiting for the response, and never affects what is accepted or written, since members would otherwise diverge.
  *
  *     compares of the whole chosen tree ──▶ checks of every chosen operation ──▶ execution in order
- *     (on the state before)                 (nothing written yet)               (each sees the earlier ones)
+ *     (on the previous state)               (nothing written yet)               (each sees the earlier ones)
  *
- * A request that may touch more than a few keys is executed at a pace, with pauses. Nothing else is written during a
- * pause, so the checks and the chosen branches stay valid; readers go on at the revision before.
+ * A request that may touch more than a few keys is executed in time slices. Nothing else is written between slices, so
+ * the checks and the chosen branches stay valid. Reads continue at the previous revision.
  *
- * The caller has validated the shape of the request (txn-check.ts).
+ * The caller has already validated the request (txn-check.ts).
  */
 
 import { CompareTarget } from "@quorate/api";
@@ -26,16 +26,16 @@ import type { StoreState } from "./state.ts";
 import { LONG_VALUE_BYTES, type WriteTxn } from "./write-txn.ts";
 
 export interface PutResult {
-  /** For the answer's header. */
+  /** The revision for the response header. */
   readonly revision: number;
-  /** At most one record; null if not asked for. */
+  /** The previous record, if there was one; null unless prev_kv was requested. */
   readonly prevKv: RecordList | null;
 }
 
 export interface DeleteRangeResult {
   readonly revision: number;
   readonly deleted: number;
-  /** null if not asked for. */
+  /** The deleted records; null unless prev_kv was requested. */
   readonly prevKvs: RecordList | null;
 }
 
@@ -48,10 +48,10 @@ export interface OpResult {
 }
 
 export interface TxnResult {
-  /** For the header of the outermost answer; those of nested ones stay empty. */
+  /** The revision for the outermost response's header. Nested responses have empty headers. */
   readonly revision: number;
   readonly succeeded: boolean;
-  /** One per operation of the chosen branch; empty when no client of this member waits. */
+  /** One result per operation of the chosen branch; empty if no client of this member is waiting. */
   readonly responses: readonly OpResult[];
 }
 
@@ -64,7 +64,7 @@ export class Executor {
     this.#write = write;
   }
 
-  /** Throws {@link LeaseNotFoundError} or {@link KeyNotFoundError}, having changed nothing. */
+  /** Executes a put. Throws {@link LeaseNotFoundError} or {@link KeyNotFoundError} before changing anything. */
   put(put: PutInput, respond: boolean): PutResult {
     this.#checkPut(put);
     this.#write.open();
@@ -80,7 +80,7 @@ export class Executor {
     return result;
   }
 
-  /** A put at a pace, for values longer than LONG_VALUE_BYTES. Throws as {@link txn}, before its first change. */
+  /** A time-sliced put, for values longer than LONG_VALUE_BYTES. Throws like {@link txn}, before its first change. */
   *putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     this.#checkPut(put);
     this.#write.open();
@@ -90,8 +90,8 @@ export class Executor {
   }
 
   /**
-   * Executes a txn at once, however long it takes. Throws LeaseNotFoundError, KeyNotFoundError, CompactedError or
-   * FutureRevisionError if an operation of the chosen branches is refused, having changed nothing.
+   * Executes a txn synchronously, however long it takes. Throws LeaseNotFoundError, KeyNotFoundError, CompactedError or
+   * FutureRevisionError before changing anything, if an operation in the chosen branches is rejected.
    */
   txn(txn: TxnInput, respond: boolean): TxnResult {
     if (!isShortTxn(txn)) {
@@ -111,7 +111,7 @@ export class Executor {
     return { revision: this.#write.commit(), succeeded, responses };
   }
 
-  /** {@link txn} at a pace. Throws before its first change. */
+  /** A time-sliced {@link txn}. Throws before its first change. */
   *txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     this.#state.counts.txns++;
     const plan = yield* this.#plan(txn, budget);
@@ -165,7 +165,7 @@ export class Executor {
   #holdsNow(compare: CompareInput): boolean {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
     while (scan.step(UNLIMITED_BUDGET)) {
-      // A single key takes one step.
+      // A single-key compare finishes in one step.
     }
     this.#write.copied(scan.readBytes);
     return scan.holds;
@@ -176,7 +176,8 @@ export class Executor {
     for (let i = 0; i < steps.length; i++) {
       const step = steps[i]!;
       if (step.kind === "range") {
-        // Only 0 means now here; a negative revision is below any compacted one (QUIRK, as etcd).
+        // Only 0 means the current revision here. A negative revision counts as below any compact revision (QUIRK, as
+        // in etcd).
         if (step.request.revision !== 0) this.#state.checkReadable(step.request.revision);
       } else if (step.kind === "put") {
         this.#checkPut(step.request);
@@ -267,7 +268,7 @@ export class Executor {
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
   }
 
-  /** The value and lease that a put sets, and the key's previous node if the request needs it. */
+  /** Returns the value and lease that a put sets, and the key's previous node if the request needs it. */
   #resolve(put: PutInput): { node: number; value: Uint8Array; lease: bigint } {
     const node = keepsOld(put) || put.prevKv ? this.#liveNode(put.key) : NONE;
     let value = put.value;
@@ -295,7 +296,7 @@ export class Executor {
     return result;
   }
 
-  /** Counts the cost of records that are read and copied into the answer within this turn. */
+  /** Charges the cost of reading these records and copying them into the response in this event-loop turn. */
   #chargeRecords(records: RecordList): RecordList {
     records.measure(INLINE_RESPONSE_RECORDS_MAX);
     this.#write.copied(2 * records.measuredBytes);
@@ -322,8 +323,8 @@ export class Executor {
 }
 
 /**
- * Whether a txn can be executed at once: it touches only a few keys, which it names, and reads and copies no more than
- * a long value.
+ * True if a txn is cheap enough to execute without time slicing: it touches only a few single keys, and reads and
+ * copies no more than one long value's worth of bytes.
  */
 export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
   let recordsRead = 0;
@@ -336,18 +337,21 @@ export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
 }
 
 /**
- * Most stored values that a short txn may read. A request only names them, and each may be as long as the longest
- * request.
+ * The maximum number of stored values that a short txn may read. A small request can refer to values that are each as
+ * large as the maximum request size.
  */
 const SHORT_READS_MAX = 4;
 
-/** An answer with more records is written over several turns. */
+/** A response with more records than this is encoded over several event-loop turns. */
 const INLINE_RESPONSE_RECORDS_MAX = 1000;
 
-/** So many keys are looked at in the time in which one is changed. */
+/** Cost model: changing one key takes as long as visiting this many keys. */
 const VISITS_PER_KEY = 8;
 
-/** Most operations of a short txn's branch. A request of the default size has room for some 50,000 puts. */
+/**
+ * The maximum number of operations in a short txn's branch. A request of the default maximum size can hold about 50,000
+ * puts.
+ */
 const SHORT_OPS_MAX = 1024;
 
 function areShort(ops: readonly OpInput[]): boolean {
@@ -368,18 +372,18 @@ function areShort(ops: readonly OpInput[]): boolean {
   return valueBytes <= LONG_VALUE_BYTES && valuesKept <= SHORT_READS_MAX;
 }
 
-/** An operation that holds no others. */
+/** An operation other than a nested txn. */
 type PlainOp = Exclude<OpInput, { readonly kind: "txn" }>;
 
 /**
- * The operations of a nested txn stand between a "begin" and an "end" step: a flat list, so that txns may be nested
- * deeper than the stack.
+ * One step of a flattened txn. A nested txn's operations are enclosed by "begin" and "end" steps, so that nesting depth
+ * is not limited by the call stack.
  */
 type Step = PlainOp | { readonly kind: "begin"; readonly succeeded: boolean } | { readonly kind: "end" };
 
 const END: Step = { kind: "end" };
 
-/** A txn whose branches are chosen. */
+/** A txn's execution plan, after all its compares have chosen their branches. */
 interface Plan {
   readonly succeeded: boolean;
   readonly steps: readonly Step[];
@@ -397,10 +401,9 @@ function keepsOld(put: PutInput): boolean {
 }
 
 /**
- * The keys that the operations checked so far will have deleted. Validation refuses a put after a delete of its key,
- * except where the delete's range_end is `\0`; such a put may ask to keep a value that is gone by then. etcd's process
- * panics on that in the middle of the txn; here the txn is refused before it starts. (test: "a put that keeps the value
- * of a key deleted ...")
+ * The keys deleted by the operations checked so far. Validation rejects a put after a delete of its key, except if the
+ * delete's range_end is `\0`. Such a put may use ignore_value on a key that is already deleted. etcd panics on that in
+ * the middle of the txn; here the txn is rejected before it starts.
  */
 interface EarlierWrites {
   /** All keys from this one on are deleted; null if no keys are. */

@@ -1,16 +1,16 @@
 /**
- * The store's only write transaction. All its changes share one main revision and are numbered by sub revision in the
- * order in which they are made. Readers see none of them before `commit`; the transaction itself sees each at once.
+ * The store's single write transaction. Its changes share one main revision and get consecutive sub revisions. Readers
+ * see none of them before `commit`, while the transaction sees its own changes immediately.
  *
- *     begin ──▶ put / delete … ──▶ commit        without a change the revision stays as it is
+ *     begin ──▶ put / delete … ──▶ commit        without a change, the revision stays the same
  *
- * It may stay open over many turns, when millions of keys change: readers go on at the revision before, nothing is
- * sealed for storage, and no other transaction is opened meanwhile.
+ * When millions of keys change, the transaction may stay open over many event-loop turns. Meanwhile, reads see the
+ * previous revision, nothing is sealed for storage, and no other transaction is opened.
  *
- * There is no rollback. A change goes into the index and the record log as it is made, and a request that fails halfway
- * would leave half of it behind. So callers check everything that could refuse a request first, and then execute it.
+ * There is no rollback: each change goes directly into the index and the record buffer. Callers must therefore run
+ * every check that could reject a request before they execute it.
  *
- * Hot: bench/store.ts. One object per store, reused; a put allocates nothing unless a lease is involved.
+ * Hot path: see bench/store.ts. The object is reused, and a put allocates nothing unless a lease is involved.
  */
 import { assert, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { StorageCorruptError } from "../backend/storage.ts";
@@ -23,23 +23,29 @@ import { isSingleKey } from "./requests.ts";
 import type { StoreState } from "./state.ts";
 
 /**
- * A transaction with more changes is not given to the listener as a list: to make a list of millions, and to go through
- * it, would take a turn of its own.
+ * The maximum number of changes passed to the commit listener as a list. Building and iterating a list of millions
+ * would block the event loop.
  */
 export const LISTED_CHANGES_MAX = 8192;
 
-/** Longer values are copied over several turns: a megabyte takes up to 4 ms where memory is new to the process. */
+/**
+ * Longer values are copied over several event-loop turns, because copying a megabyte into untouched memory takes up to
+ * 4 ms.
+ */
 export const LONG_VALUE_BYTES: number = 1024 * 1024;
-/** Copying this many bytes takes as long as changing a key. */
+/** Cost model: copying this many bytes takes as long as changing a key. */
 const COPIED_PER_KEY_BYTES = 2048;
 
-/** The place in the record log that a long value is to be copied to. */
+/** The location in the record buffer to which a long value must be copied. */
 interface ValueTarget {
   buffer: Uint8Array;
   start: number;
 }
 
-/** The changes of one transaction in order; change `i` has sub revision `i`. Reused: valid during the call it is given to. */
+/**
+ * The changes of one transaction, where change `i` has sub revision `i`. The list is reused, and is valid only during
+ * the listener's call.
+ */
 export class ChangeList {
   readonly #state: StoreState;
   readonly #nodes = new NodeList();
@@ -52,7 +58,7 @@ export class ChangeList {
     return this.#nodes.length;
   }
 
-  /** The index node of the change; `Store.read` gives its record, which starts with the key. */
+  /** Returns the index node of change `i`. `Store.read` returns its record, which starts with the key. */
   node(i: number): number {
     return this.#nodes.nodes[i]!;
   }
@@ -70,13 +76,16 @@ export class ChangeList {
   }
 }
 
-/** Told of every committed transaction that changed something, in order, before anything else happens to the store. */
+/** Notified synchronously and in order of every committed transaction that changed something. */
 export interface CommitListener {
-  /** `changes` is borrowed until return. Must not write. */
+  /** Called for a committed revision. `changes` is borrowed until return. Must not write to the store. */
   committed(revision: number, changes: ChangeList): void;
-  /** The revision has more than {@link LISTED_CHANGES_MAX} changes: they are read from history. Must not write. */
+  /**
+   * Called instead of `committed` for a revision with more than {@link LISTED_CHANGES_MAX} changes, which must be read
+   * from history. Must not write to the store.
+   */
   committedMany(revision: number): void;
-  /** Called before a compaction at `revision`: what was before it cannot be read any more after this call. */
+  /** Called just before a compaction at `revision`. Earlier revisions are unreadable once this call returns. */
   compacting?(revision: number): void;
 }
 
@@ -100,27 +109,27 @@ export class WriteTxn {
     return this.#isOpen;
   }
 
-  /** Keys that existed when the transaction was opened. */
+  /** The number of keys that existed when the transaction was opened. */
   get keyCountBefore(): number {
     return this.#keyCountBefore;
   }
 
   /**
-   * The revision that reads within the transaction see, and that answers state: one more than the store's once
-   * something changed.
+   * The revision that reads inside the transaction see and that responses report: the store's revision, plus one once
+   * something has changed.
    */
   get revision(): number {
     return this.#changeCount === 0 ? this.#state.revision : this.#state.revision + 1;
   }
 
-  /** Counts bytes that had to be read or copied besides those that {@link put} writes, such as the previous value. */
+  /** Accounts for bytes read or copied in addition to those that {@link put} writes, such as a previous value. */
   copied(sizeBytes: number): void {
     this.#copiedBytes += sizeBytes;
   }
 
   /**
-   * The cost of all copying since the last call, in keys changed. It cannot be told from the requests, which may name
-   * long values in few bytes.
+   * Returns and resets the cost of all copying, in key changes. It cannot be derived from request sizes, because a
+   * small request may refer to long values.
    */
   takeCopied(): number {
     const cost = Math.floor(this.#copiedBytes / COPIED_PER_KEY_BYTES);
@@ -149,8 +158,8 @@ export class WriteTxn {
   }
 
   /**
-   * Sets a key, which must not be empty; key and value are copied. `lease` 0n detaches the key from its lease; a lease
-   * that no longer exists is recorded but nothing is attached (only a put that keeps an old lease can name one).
+   * Sets a non-empty key. Key and value are copied. A `lease` of 0n detaches the key from its lease. A lease that does
+   * not exist is stored in the record but not attached, which only a put with ignore_lease can cause.
    */
   put(
     key: Uint8Array,
@@ -165,8 +174,8 @@ export class WriteTxn {
   }
 
   /**
-   * {@link put} at a pace, for a value that may be very long. Key and value stay borrowed until it ends. Nobody sees
-   * the record before it is complete: its revision is not committed, and nothing is sealed meanwhile.
+   * A time-sliced {@link put}, for a value that may be very long. Key and value are borrowed until it finishes. The
+   * partial record is never visible, because its revision is neither committed nor sealed meanwhile.
    */
   *putIncrementally(key: Uint8Array, value: Uint8Array, lease: bigint, budget: WorkBudget): SlicedWork<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
@@ -180,7 +189,7 @@ export class WriteTxn {
     }
   }
 
-  /** With `valueTarget` the value is not copied; instead `valueTarget` is pointed at the place for it. */
+  /** Writes a put. If `valueTarget` is given, the value is not copied, and `valueTarget` is set to its destination. */
   #put(
     key: Uint8Array,
     keyStart: number,
@@ -208,7 +217,7 @@ export class WriteTxn {
     const span = backend.reserve(main, sub, false, size);
     const { position, buffer, start } = span;
     if (valueTarget === null) {
-      // A request, or a turn, may bring very many values that are each just short enough to be copied at once.
+      // Charge the copy, because one request or event-loop turn may contain many values just below LONG_VALUE_BYTES.
       this.#copiedBytes += size;
       const end = writeRecord(
         buffer,
@@ -251,8 +260,8 @@ export class WriteTxn {
   }
 
   /**
-   * Deletes one key; false, and no change, if it does not exist. A caller that knows the key's lease passes it as
-   * `lease`, which saves reading the record, perhaps from the disk.
+   * Deletes one key. Returns false, changing nothing, if the key does not exist. A caller that knows the key's lease
+   * can pass it as `lease` to avoid reading the record, possibly from disk.
    */
   delete(key: Uint8Array, keyStart: number, keyEnd: number, lease?: bigint): boolean {
     assert(this.#isOpen, "a delete is within a transaction");
@@ -263,8 +272,8 @@ export class WriteTxn {
   }
 
   /**
-   * Deletes the keys of a range in ascending order; returns how many there were. The nodes they had go to `previous`,
-   * if given. `key` and `rangeEnd` stay borrowed to the end.
+   * Deletes the keys of a range in ascending order and returns their count. Their previous nodes are appended to
+   * `previous`, if given. `key` and `rangeEnd` are borrowed until it finishes.
    */
   *deleteRange(
     key: Uint8Array,
@@ -297,7 +306,7 @@ export class WriteTxn {
     }
   }
 
-  /** Makes the changes visible, tells the listener, and returns the store's revision. */
+  /** Makes the changes visible, notifies the listener, and returns the store's revision. */
   commit(): number {
     assert(this.#isOpen, "a commit ends an open transaction");
     this.#isOpen = false;
@@ -335,7 +344,7 @@ export class WriteTxn {
     if (oldLease !== 0n) this.#moveLease(key.subarray(0, keyLength), oldLease, 0n);
   }
 
-  /** The lease of a live key; 0n if it has none. */
+  /** Returns the lease ID of a live key, or 0n if it has none. */
   #leaseOf(slot: number): bigint {
     const { index } = this.#state;
     if (!index.hasLease(slot)) return 0n;
@@ -344,7 +353,8 @@ export class WriteTxn {
     try {
       return this.#state.view(node).lease;
     } catch (error) {
-      // A corrupt key can still be overwritten or deleted, which is how it is repaired.
+      // Fall back to the lease registry, so that a key with a corrupt record can be repaired by overwriting or deleting
+      // it.
       const { leases } = this.#state;
       if (!(error instanceof StorageCorruptError) || leases.leaseOf === undefined) throw error;
       const key = new Uint8Array(index.keyLength(slot));
@@ -353,7 +363,7 @@ export class WriteTxn {
     }
   }
 
-  /** A lease that does not exist has no keys attached: a restart found it missing and attached none. */
+  /** Moves a key between leases, skipping leases that do not exist: a restart attaches no keys to a missing lease. */
   #moveLease(key: Uint8Array, from: bigint, to: bigint): void {
     const { leases } = this.#state;
     if (from !== 0n && leases.exists(from)) leases.detach(from, key);
@@ -361,22 +371,25 @@ export class WriteTxn {
   }
 }
 
-/** Deleting a key takes as long as passing this many keys that no longer exist. */
+/** Cost model: deleting a key takes as long as skipping this many already deleted keys. */
 const DELETED_KEY = 8;
 /**
- * Copying this many bytes of a key, once out of the index and once into the tombstone, takes as long as passing a key.
+ * Cost model: copying this many key bytes, out of the index and into the tombstone, takes as long as skipping one key.
  */
 const KEY_BYTES_PER_STEP = 128;
 
 /**
- * Finds the keys that a deletion of a range has to delete, a slice at a time: those of a slice are deleted before the
- * next is looked for.
+ * Finds the live keys of a range delete, one slice at a time. Each slice's keys are deleted before the next slice is
+ * scanned.
  */
 class DeleteRangeScan extends RangeWalk {
-  /** Index slots of the live keys that the last step has found, in ascending order of the keys. */
+  /** The slots of the live keys found by the last step, in ascending key order. */
   readonly slots: NodeList = new NodeList();
 
-  /** Finds as many keys as the pace leaves time to delete, and takes that time from it; false if there are no more. */
+  /**
+   * Finds as many keys as the budget allows to delete, and charges the budget for them. Returns false at the end of the
+   * range.
+   */
   step(budget: WorkBudget): boolean {
     this.slots.clear();
     this.allow(budget.left * DELETED_KEY);

@@ -1,6 +1,6 @@
 /**
- * What the store's tests share: a store over memory that can be flushed, crashed and reopened, a book of leases that can
- * be looked at, short ways to write requests, and records as plain objects.
+ * Shared helpers for the store's tests: an in-memory store that can be flushed, crashed and reopened, an inspectable
+ * lease registry, request builders, and decoders for records.
  */
 
 import { silentLog } from "@quorate/platform";
@@ -24,7 +24,7 @@ export function text(of: Uint8Array): string {
   return Buffer.from(of).toString("latin1");
 }
 
-/** A lease book that tells which keys are attached to each lease, in the text of {@link text}. */
+/** A lease registry that exposes the keys attached to each lease, as latin1 strings. */
 export class TestLeases implements LeaseRegistry {
   readonly keys: Map<bigint, Set<string>> = new Map();
 
@@ -46,7 +46,7 @@ export class TestLeases implements LeaseRegistry {
     if (!this.keys.get(lease)?.delete(text(key))) throw new Error(`detach of ${text(key)} from ${lease}`);
   }
 
-  /** Attachments as sorted texts, leases without keys left out. */
+  /** Returns all attachments as sorted "lease:key" strings. */
   attachments(): string[] {
     const all: string[] = [];
     for (const [lease, keys] of this.keys) for (const key of keys) all.push(`${lease}:${key}`);
@@ -59,11 +59,11 @@ interface TestStoreOptions {
   image?: MemoryImage;
   checkpoint?: CheckpointReader;
   restoreChunkRecords?: number;
-  /** Size of the record cache; 0 makes flushed records be read from storage. */
+  /** The size of the record cache. With 0, flushed records are read from storage. */
   cacheBytes?: number;
 }
 
-/** A store with its backend, its storage in memory and its leases. */
+/** A store together with its backend, in-memory storage and lease registry. */
 export class TestStore {
   readonly store: Store;
   readonly backend: Backend;
@@ -87,7 +87,7 @@ export class TestStore {
     this.#entries = this.backend.appliedIndex;
   }
 
-  /** Tells the backend that everything done so far was one entry. */
+  /** Seals all changes so far as one applied Raft entry. */
   applied(): void {
     this.#entries++;
     this.backend.applied(this.#entries, 1);
@@ -99,7 +99,7 @@ export class TestStore {
     this.flushSealed();
   }
 
-  /** Makes whole entries durable, and nothing of one that is under way. */
+  /** Flushes the sealed entries, but nothing of an entry that is still being applied. */
   flushSealed(): void {
     let failure: Error | null | undefined;
     this.backend.flush((error) => {
@@ -111,7 +111,7 @@ export class TestStore {
     if (failure instanceof Error) throw failure;
   }
 
-  /** A new store over what was durable, as after a crash. Leases are as they were. */
+  /** Simulates a crash and opens a new store from the durable state, with the same leases. */
   reopen(options: Partial<TestStoreOptions> = {}): TestStore {
     this.storage.crash();
     const { checkpoint: _, ...rest } = this.options;
@@ -120,14 +120,14 @@ export class TestStore {
 
   compactAll(budget = 1000): void {
     while (this.store.compactionStep(budget)) {
-      // Until the queue is empty.
+      // Step until no compaction is pending.
     }
   }
 
   hashKv(revision = 0, budget = 1000): { hash: number; compactRevision: number; revision: number } {
     const task = this.store.startHash(revision);
     while (task.step(budget)) {
-      // Until everything is taken in.
+      // Step until the hash is complete.
     }
     return { hash: task.hash, compactRevision: task.compactRevision, revision: task.revision };
   }

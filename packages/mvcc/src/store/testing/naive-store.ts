@@ -1,6 +1,6 @@
 /**
- * A store as one would write it in an afternoon, for comparison: a list of every change ever made, and every answer is
- * a search through it. Nothing is ever removed; reads of compacted revisions are refused.
+ * A simple reference model of the store for tests: a list of every change ever made, searched linearly for each
+ * request. Nothing is ever removed, but reads of compacted revisions are rejected.
  */
 
 import { crc32c } from "@quorate/crc32c";
@@ -15,7 +15,7 @@ interface Change {
   readonly kv: KeyValue | null;
 }
 
-/** The reason for which a request is refused. */
+/** The reason for which a request is rejected. */
 export type Rejection = "Compacted" | "FutureRevision" | "LeaseNotFound" | "KeyNotFound";
 
 class Rejected {
@@ -25,7 +25,7 @@ class Rejected {
   }
 }
 
-/** Runs `body`, turning a refusal into its kind. */
+/** Runs `body` and returns its result, or the kind of rejection that it throws. */
 export function outcome<T>(body: () => T): T | Rejection {
   try {
     return body();
@@ -49,7 +49,7 @@ export class NaiveStore {
   revision = 1;
   compactRevision = -1;
   #sub = 0;
-  /** The main revision that the next changes get. */
+  /** The main revision assigned to the next changes. */
   #main = 2;
 
   constructor(leases: Iterable<bigint>) {
@@ -82,7 +82,7 @@ export class NaiveStore {
     this.compactRevision = revision;
   }
 
-  /** The key as a reader at `revision` sees it. */
+  /** Returns the key's value at `revision`, or null if it does not exist then. */
   at(key: string, revision: number): KeyValue | null {
     let kv: KeyValue | null = null;
     for (const change of this.changes) if (change.key === key && change.main <= revision) kv = change.kv;
@@ -99,12 +99,15 @@ export class NaiveStore {
     return { revision: now, count: all.length, ...select(all, input) };
   }
 
-  /** The changes at `revision` and later. */
+  /** Returns the changes at `revision` and later. */
   changesFrom(revision: number): Change[] {
     return this.changes.filter((change) => change.main >= revision);
   }
 
-  /** null where the number depends on how far the removal has come: when no key is live at the revision. */
+  /**
+   * Computes HashKV. Returns null if no key is live at the revision, because the hash then depends on the compaction's
+   * progress.
+   */
   hash(requested: number): number | null {
     const revision = requested === 0 ? this.revision : requested;
     const keep = new Set<Change>();
@@ -128,7 +131,7 @@ export class NaiveStore {
     return crc;
   }
 
-  /** As TestLeases.attachments. */
+  /** Returns the lease attachments in the format of TestLeases.attachments. */
   attachments(): string[] {
     return this.#visible("\0", "\0", this.revision)
       .filter((kv) => this.leases.has(kv.lease))
@@ -242,7 +245,7 @@ function covers(input: DeleteRangeInput, key: string): boolean {
   return end === "" ? key === start : key >= start && (end === "\0" || key < end);
 }
 
-/** The keys that a range returns of all that it covers, in its order. */
+/** Applies a range's filters, sort order and limit to all the keys that it covers. */
 export function select(all: readonly KeyValue[], input: RangeInput): { more: boolean; kvs: KeyValue[] } {
   const { sortOrder: order, sortTarget: target, limit } = input;
   const isFiltered =
@@ -298,7 +301,7 @@ function matches(compare: CompareInput, kv: KeyValue): boolean {
   return [difference === 0, difference > 0, difference < 0, difference !== 0][compare.result] ?? true;
 }
 
-/** The canonical KeyValue, written the long way. */
+/** Encodes the canonical KeyValue, independently of the production encoder. */
 function encode(change: Change): Uint8Array {
   const { kv, key } = change;
   const out: number[] = [0x0a, ...varint(BigInt(key.length)), ...Buffer.from(key, "latin1")];
