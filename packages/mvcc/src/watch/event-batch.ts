@@ -1,6 +1,6 @@
 /**
- * The events that one run has found for the watchers of one key or range. They are encoded once for each variant
- * (shared-events.ts), so that ten thousand watchers cost one encoding and ten thousand calls.
+ * The events that one delivery pass has found for the watchers of one key or range. They are encoded once per variant
+ * (shared-events.ts), so ten thousand watchers cost one encoding and ten thousand calls.
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";
@@ -25,7 +25,10 @@ import {
 } from "./shared-events.ts";
 import type { WatchSource } from "./store-interface.ts";
 
-/** Usually there is one event, and very many ranges may match it: they share it, instead of each having a batch. */
+/**
+ * A single event or a batch. The common single event is shared by all matching ranges, without allocating a batch for
+ * each.
+ */
 export type FoundEvents = ChangeEvent | EventBatch;
 
 export function withEvent(found: FoundEvents | null, event: ChangeEvent): FoundEvents {
@@ -38,17 +41,17 @@ export function withEvent(found: FoundEvents | null, event: ChangeEvent): FoundE
 export class EventBatch {
   /** The revision of the first event. */
   readonly #firstRevision: number;
-  /** Ascending by revision. */
+  /** The events not yet packed, in ascending revision order. */
   #events: ChangeEvent[];
-  /** The earlier events, packed, if there are very many or if their previous values are very large. */
+  /** The earlier events in packed form, used if there are very many or their previous values are very large. */
   #packs: EventPack[] | null = null;
   /**
-   * For each variant the last result of `compose`, and from where on it has events: an index in `#events`, or a
-   * revision once events are packed.
+   * For each variant, the cached result of `compose` and its starting point: an index into `#events`, or a revision
+   * once events are packed.
    */
   #composed: (SharedEvents | null)[] | null = null;
   #composedFrom: number[] | null = null;
-  /** A composition that the work did not last for. */
+  /** A composition that ran out of budget, to be resumed by the next `compose` call. */
   #unfinished: Composition | null = null;
 
   constructor(first: ChangeEvent) {
@@ -62,8 +65,9 @@ export class EventBatch {
   }
 
   /**
-   * Composes the events from `revision` on for watchers of `variant`; empty if it wants none of them. Null if the work
-   * is spent before they are composed: the next call with the same arguments goes on. Hot when repeated.
+   * Encodes the events from `revision` on for watchers of `variant`. The result is empty if the filters exclude them
+   * all. Returns null if the budget runs out; the next call with the same arguments resumes. Hot path: repeated calls
+   * hit the cache.
    */
   compose(revision: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     const events = this.#events;
@@ -95,7 +99,7 @@ export class EventBatch {
     return fresh;
   }
 
-  /** Packs the events; returns the new, empty list. */
+  /** Moves the events into a new pack and returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
     this.#packs ??= [];
     this.#packs.push(new EventPack(events));
@@ -103,7 +107,7 @@ export class EventBatch {
   }
 }
 
-/** The index of the first event not before `revision`. */
+/** Returns the index of the first event at or after `revision`. */
 function firstIndexFrom(events: readonly ChangeEvent[], revision: number): number {
   if (events[0]!.revision >= revision) return 0;
   let low = 0;
@@ -116,7 +120,9 @@ function firstIndexFrom(events: readonly ChangeEvent[], revision: number): numbe
   return low;
 }
 
-/** Composes the events from index `from` on at once; null if that is too much for one turn. */
+/**
+ * Encodes the events from index `from` on in one call. Returns null if that is too much work for one event-loop turn.
+ */
 function composeVariant(
   events: readonly ChangeEvent[],
   from: number,
@@ -158,13 +164,13 @@ function composeVariant(
 }
 
 /**
- * Very many events, without prev_kv, packed into a few arrays. A revision may have a million events, and as many
- * objects that live for seconds would keep the garbage collector busy for longer than an election timeout.
+ * Many events, without prev_kv, packed into a few typed arrays. A revision may have a million events, and that many
+ * long-lived objects would keep the garbage collector busy for longer than an election timeout.
  */
 class EventPack {
-  /** The encoded events, one after the other. */
+  /** The encoded events, concatenated. */
   readonly bytes: Uint8Array;
-  /** For each event: where it ends in `bytes`, its revision, and 1 if it is a delete. */
+  /** For each event: its end offset in `bytes`, its revision, and 1 if it is a delete. */
   readonly ends: Float64Array;
   readonly revisions: Float64Array;
   readonly deletes: Uint8Array;
@@ -195,29 +201,29 @@ class EventPack {
   }
 }
 
-// Holds nothing between calls.
+// Scratch object: holds no state between calls.
 const scratchPrevious = new PreviousValue();
 
 /**
- * Puts a delivery of very many events together over several turns. A watcher gets all events of a revision in one
+ * Encodes a very large delivery over several event-loop turns. A watcher receives all events of a revision in one
  * response, and there may be a million of them.
  *
- *     packs ── encode, as the variant wants them ──▶ blocks: the bytes of one message
+ *     packs ── encode for the variant ──▶ blocks: the bytes of one message
  */
 class Composition {
   readonly #packs: readonly EventPack[];
   readonly #from: number;
   readonly #variant: number;
-  /** The next event to encode: the index of its pack, and its index there. */
+  /** The next event to encode: the index of its pack, and its index within that pack. */
   #pack = 0;
   #at = 0;
-  /** The position at which each event composed so far ends. */
+  /** The end offset of each event encoded so far. */
   readonly #ends: Float64Array;
   #count = 0;
   #sizeBytes = 0;
   #firstRevision = 0;
   #lastRevision = 0;
-  /** The full blocks, the block being filled, and the bytes used in that. */
+  /** The full output blocks, the current block, and the number of bytes used in the current block. */
   readonly #blocks: Uint8Array[] = [];
   #block: Uint8Array = NO_BYTES;
   #used = 0;
@@ -236,7 +242,7 @@ class Composition {
     return this.#from === from && this.#variant === variant;
   }
 
-  /** Goes on until all events are composed, and returns them; null if the work is spent before. */
+  /** Continues encoding. Returns the events once all are encoded, or null if the budget runs out first. */
   step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;

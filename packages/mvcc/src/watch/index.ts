@@ -1,4 +1,4 @@
-/** Watching: which watchers there are, and the delivery of events to them. */
+/** The watch subsystem: registers watchers and delivers events to them. Start with watch-hub.ts. */
 
 export {
   type ControlFields,

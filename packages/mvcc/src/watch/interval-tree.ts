@@ -1,7 +1,7 @@
 /**
- * Finds which of many ranges contain a key. An AVL tree ordered by (start, end), in which every node also knows the
- * greatest end below it, so that a search skips subtrees that end too early. O(log n) to change, O(log n + hits) to
- * search.
+ * An interval tree that finds the ranges containing a key. It is an AVL tree ordered by (start, end), in which each
+ * node stores the greatest end in its subtree, so that a search can skip subtrees that end too early. Updates take
+ * O(log n), and searches O(log n + hits).
  *
  *              [c, m)  max z
  *             ╱            ╲
@@ -9,7 +9,7 @@
  *           ╲                                        and right only where starts are ≤ e
  *          [b, f)
  *
- * An end of null is no bound and greater than every other. Ranges are unique; each carries one value.
+ * A null end is unbounded and sorts after all others. Ranges are unique, and each has one value.
  */
 
 import { compareKey } from "./key-bytes.ts";
@@ -49,12 +49,12 @@ export class IntervalTree<Value> {
     return undefined;
   }
 
-  /** Adds the range or replaces its value. Keeps `start` and `end`: they must not change. */
+  /** Adds the range or replaces its value. `start` and `end` are retained and must not be modified. */
   set(start: Uint8Array, end: Uint8Array | null, value: Value): void {
     this.#root = this.#insert(this.#root, start, end, value);
   }
 
-  /** Removing an absent range changes nothing. */
+  /** Removes the range. Does nothing if it is absent. */
   remove(start: Uint8Array, end: Uint8Array | null): void {
     this.#root = this.#removeFrom(this.#root, start, end);
   }
@@ -75,7 +75,7 @@ export class IntervalTree<Value> {
     if (this.#root !== null) stab(this.#root, buffer, keyStart, keyEnd, into, limit);
   }
 
-  /** {@link stab} among the ranges that come after (start, end) in order; (start, end) need not be in the tree. */
+  /** Like {@link stab}, but only among the ranges that sort after (start, end), which need not be in the tree. */
   stabAfter(
     start: Uint8Array,
     end: Uint8Array | null,
@@ -85,8 +85,8 @@ export class IntervalTree<Value> {
     into: Value[],
     limit: number,
   ): void {
-    // Ranges after a node's own are right of it, or are the nearest parent that it is left of, and the ranges right of
-    // that.
+    // The later ranges are the ancestors at which the search goes left, each followed by its right subtree, deepest
+    // ancestor first.
     const parents: Node<Value>[] = [];
     for (let node = this.#root; node !== null; ) {
       const isAfter = compareRanges(start, end, node) < 0;
@@ -188,10 +188,7 @@ function heightOf<Value>(node: Node<Value> | null): number {
   return node === null ? 0 : node.height;
 }
 
-/**
- * Restores the balance of a subtree whose children's heights are at most two apart, so that they are at most one apart;
- * returns its root.
- */
+/** Rebalances a subtree whose children differ in height by at most two, and returns its new root. */
 function balanced<Value>(node: Node<Value>): Node<Value> {
   const lean = heightOf(node.left) - heightOf(node.right);
   if (lean > 1) {

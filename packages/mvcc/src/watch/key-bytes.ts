@@ -1,18 +1,18 @@
 /**
- * Keys that lie inside larger buffers: finding a record's key, comparing two keys, and turning a key into a string for
- * a map.
+ * Helpers for keys embedded in larger buffers: locating a record's key, comparing keys, and converting a key to a map
+ * key.
  */
 
 import { assert, compareBytes } from "@quorate/platform";
 
 const KEY_TAG = 0x0a;
 
-/** The position of a record's key. Reused. */
+/** A reusable holder for the start and end offsets of a record's key. */
 export class KeyView {
   start = 0;
   end = 0;
 
-  /** Every record, a put's or a tombstone's, begins with its key. */
+  /** Locates the key, which is the first field of every put and tombstone record. */
   parse(record: Uint8Array, start: number): void {
     assert(record[start] === KEY_TAG, "a record begins with its key");
     let at = start + 1;
@@ -34,7 +34,7 @@ export function compareKey(a: Uint8Array, aStart: number, aEnd: number, b: Uint8
   return compareBytes(a, aStart, aEnd, b, 0, b.length);
 }
 
-/** The key as a string of one character a byte, so that equal strings are equal keys. */
+/** Returns the key as a latin1 string, so that equal keys give equal strings. */
 export function keyText(buffer: Uint8Array, start: number, end: number): string {
   return Buffer.from(buffer.buffer, buffer.byteOffset + start, end - start).toString("latin1");
 }

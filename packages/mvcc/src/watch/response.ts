@@ -1,5 +1,5 @@
 /**
- * The head of a WatchResponse: all its fields but the events, which follow as they are (shared-events.ts).
+ * Encodes the fields of a WatchResponse other than the events, which are appended pre-encoded (shared-events.ts).
  *
  *     0a header   10 watch_id   18 created   20 canceled   28 compact_revision   32 cancel_reason   38 fragment │ 5a events …
  *     └ HeaderEncoder           └────────────────── zero fields are absent ──────────────────────────────────┘
@@ -17,13 +17,16 @@ const COMPACT_REVISION = 0x28;
 const CANCEL_REASON = 0x32;
 const FRAGMENT = 0x38;
 
-/** Bytes of the field that marks all fragments but the last. */
+/** The encoded size of the `fragment` field, which is set on all fragments but the last. */
 const FRAGMENT_FIELD_SIZE_BYTES = 2;
 
-/** The watch_id of an answer that concerns no watcher: to a refused create request, or progress of the whole stream. */
+/**
+ * The watch_id of a response that is not for a specific watcher: a rejected create request, or a stream-wide progress
+ * notification.
+ */
 export const NO_WATCH_ID: bigint = -1n;
 
-/** Bytes of the field watch_id. */
+/** Returns the encoded size of the watch_id field. */
 export function watchIdSizeBytes(id: bigint): number {
   return id === 0n ? 0 : 1 + varintSizeBig(id);
 }
@@ -34,7 +37,7 @@ function writeWatchId(writer: Writer, id: bigint): void {
   writer.varintBig(id);
 }
 
-/** Appends watch_id, then the fragment mark: all that a response with events has. Hot. */
+/** Appends watch_id and the fragment flag, the only fields that a response with events needs. Hot path. */
 export function writeEventsHead(writer: Writer, watcher: Pick<Watcher, "id" | "smallId">, isFragment: boolean): void {
   if (watcher.smallId === 0) writeWatchId(writer, watcher.id);
   else {
@@ -56,7 +59,7 @@ export interface ControlFields {
   readonly cancelReason: string;
 }
 
-/** Appends the fields of an answer to a create or cancel request, of a compaction, or of progress. */
+/** Appends the fields of a create, cancel, compaction or progress response. */
 export function writeControl(writer: Writer, fields: ControlFields): void {
   writeWatchId(writer, fields.watchId);
   if (fields.created) {
@@ -74,22 +77,22 @@ export function writeControl(writer: Writer, fields: ControlFields): void {
   if (fields.cancelReason !== "") writer.stringField(CANCEL_REASON, fields.cancelReason);
 }
 
-/** etcd cuts responses larger than max-request-bytes plus this. */
+/** etcd fragments responses larger than max-request-bytes plus this overhead. */
 export const FRAGMENT_OVERHEAD_SIZE_BYTES: number = 512 * 1024;
 
 /**
- * Cuts one delivery into several responses, for watchers created with `fragment`, as etcd does: each response gets as many
- * events as fit, at least one. Returns where each response's events end: `[3, 5]` means events 0 to 2, marked as a fragment,
- * then 3 to 4. One number means that nothing is cut.
+ * Splits one delivery into several responses for a watcher created with `fragment`. As in etcd, each response gets as
+ * many events as fit, and at least one. Returns the end index of each response's events: `[3, 5]` means events 0 to 2,
+ * flagged as a fragment, then 3 to 4. A single number means no fragmentation.
  *
- * @param headSizeBytes size of header and watch_id, without the fragment mark.
- * @param limitBytes responses stay below this unless a single event does not: max-request-bytes + 512 KiB.
+ * @param headSizeBytes the size of the header and watch_id, without the fragment flag.
+ * @param limitBytes max-request-bytes + 512 KiB. Responses stay below this unless a single event exceeds it.
  */
 export function fragmentEnds(headSizeBytes: number, events: SharedEvents, limitBytes: number): number[] {
   const { count, ends: eventEnds } = events;
   if (headSizeBytes + events.sizeBytes < limitBytes || count < 2) return [count];
   const ends: number[] = [];
-  // etcd counts the mark for the last fragment too, which then goes out without it.
+  // etcd counts the fragment flag in the last fragment's size too, although that fragment is sent without it.
   const markedHeadSizeBytes = headSizeBytes + FRAGMENT_FIELD_SIZE_BYTES;
   let startBytes = 0;
   for (let from = 0; ; ) {

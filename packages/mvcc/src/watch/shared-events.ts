@@ -1,15 +1,15 @@
 /**
- * Events as the bytes that are sent, encoded once and shared by all watchers that get them.
+ * Watch events in wire format, encoded once and shared by all watchers that receive them.
  *
- * An encoded event is a whole `events` field of a WatchResponse, so a response is a head followed by these bytes:
+ * An encoded event is a complete `events` field of a WatchResponse, so a response is its other fields followed by these
+ * bytes:
  *
  *     5a length │ 08 01   12 length KeyValue   1a length KeyValue         mvccpb.Event: type, kv, prev_kv
- *               └ deletes only                 └ if asked for, known and readable
+ *               └ deletes only                 └ if requested, present and readable
  *
- * The kv of a put is the stored record; that of a delete is the tombstone's record, which holds the key, and the
- * mod_revision.
+ * A put's kv is the stored record. A delete's kv is the tombstone record, which holds the key, plus the mod_revision.
  *
- * Invariant: the bytes never change once a sink has been given them.
+ * Invariant: the bytes are immutable once they have been passed to a sink.
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";
@@ -20,8 +20,8 @@ import { BLOCK_BYTES } from "./limits.ts";
 import type { WatchSource } from "./store-interface.ts";
 
 /**
- * The form in which a watcher wants its events, as a small number, so that watchers with the same variant can share
- * encoded events:
+ * A variant is a small number that encodes a watcher's event options. Watchers with the same variant share encoded
+ * events:
  *
  *     variant = filters (2 bits: no puts, no deletes) + 4 if prev_kv is wanted
  */
@@ -36,7 +36,7 @@ export function wantsPrevious(variant: number): boolean {
   return (variant & PREV_KV_VARIANT) !== 0;
 }
 
-/** Whether the variant's filters let the event pass: bit 0 drops puts, bit 1 drops deletes. */
+/** True if the event passes the variant's filters: bit 0 excludes puts, and bit 1 excludes deletes. */
 export function isWanted(isDelete: boolean, variant: number): boolean {
   return (variant & (isDelete ? 2 : 1)) === 0;
 }
@@ -49,12 +49,12 @@ const PREV_KV = 0x1a;
 const CREATE_REVISION = 0x10;
 const MOD_REVISION = 0x18;
 
-/** Deliveries from this size on have memory of their own: see {@link joined}. */
+/** Deliveries of at least this size get a dedicated, unpooled buffer: see {@link joined}. */
 const OWN_MEMORY_BYTES = 4096;
 
 /** The events of one delivery: those of one revision or, in a replay, of several. Never empty when delivered. */
 export class SharedEvents {
-  /** The position at which each event ends in the bytes of all of them. */
+  /** The end offset of each event in the concatenated bytes. */
   readonly ends: ArrayLike<number>;
   /** Size of all events together. */
   readonly sizeBytes: number;
@@ -65,8 +65,8 @@ export class SharedEvents {
   #isJoined = false;
 
   /**
-   * `parts` are the bytes of all events, in pieces of any size; beyond {@link BLOCK_BYTES} in all, the pieces should be
-   * large.
+   * `parts` are the encoded events, in pieces of any size. If the total exceeds {@link BLOCK_BYTES}, the pieces should
+   * be large.
    */
   constructor(parts: readonly Uint8Array[], ends: ArrayLike<number>, firstRevision: number, lastRevision: number) {
     this.#parts = parts;
@@ -81,8 +81,8 @@ export class SharedEvents {
   }
 
   /**
-   * The bytes of the events `from` to before `to`, shared by all callers. They are in one piece unless all events
-   * together are larger than {@link BLOCK_BYTES}. Hot.
+   * Returns the encoded events [from, to), shared by all callers. The result is a single piece unless the whole
+   * delivery exceeds {@link BLOCK_BYTES}. Hot path.
    */
   pieces(from = 0, to: number = this.ends.length): readonly Uint8Array[] {
     const { sizeBytes } = this;
@@ -94,13 +94,13 @@ export class SharedEvents {
     return cut(this.#parts, this.endOf(from), this.endOf(to));
   }
 
-  /** The position at which the first `count` events end. */
+  /** Returns the end offset of the first `count` events. */
   endOf(count: number): number {
     return count === 0 ? 0 : this.ends[count - 1]!;
   }
 }
 
-/** The bytes from `start` to before `end` of all `parts` together. */
+/** Returns views of the byte range [start, end) of the concatenated `parts`. */
 function cut(parts: readonly Uint8Array[], start: number, end: number): Uint8Array[] {
   const pieces: Uint8Array[] = [];
   let at = 0;
@@ -113,9 +113,8 @@ function cut(parts: readonly Uint8Array[], start: number, end: number): Uint8Arr
 }
 
 /**
- * Joins the parts into one piece. Connections copy small pieces but hold large ones until a slow client has taken them.
- * So a large piece gets memory of its own: events are encoded in pooled slabs of 64 KiB, and each piece would hold a
- * whole slab.
+ * Joins the parts into one buffer. Connections copy small buffers but retain large ones until a slow client has read
+ * them. A large result therefore gets its own allocation, since a pooled buffer would keep a whole 64 KiB slab alive.
  */
 function joined(parts: readonly Uint8Array[], sizeBytes: number): Uint8Array {
   const first = parts[0]!;
@@ -131,13 +130,11 @@ function joined(parts: readonly Uint8Array[], sizeBytes: number): Uint8Array {
 
 export const NO_EVENTS: SharedEvents = new SharedEvents([], [], 0, 0);
 
-// Hold nothing between calls.
+// Scratch objects: they hold no state between calls.
 const scratchKey = new KeyView();
 const scratchReader = new Reader();
 
-/**
- * A change that at least one watcher wants, with the encoded forms of its event, each made when it is first asked for.
- */
+/** A change that at least one watcher matches, with its encoded event variants, each created on first use. */
 export class ChangeEvent {
   readonly revision: number;
   readonly isDelete: boolean;
@@ -155,8 +152,8 @@ export class ChangeEvent {
   }
 
   /**
-   * The event with prev_kv, the key's value before this revision. It is the plain event if the change created the key
-   * or if that value can no longer be read: after a compaction prev_kv may be missing, but never wrong.
+   * Returns the event with prev_kv, the key's value before this revision. Returns the plain event if the change created
+   * the key or the previous value is compacted: prev_kv may be missing, but is never wrong.
    */
   withPrevious(source: WatchSource): Uint8Array {
     if (this.#withPrevious === null) {
@@ -170,13 +167,13 @@ export class ChangeEvent {
     return this.#withPrevious;
   }
 
-  /** Returns what `EventBatch.compose` would for this event alone. Hot. */
+  /** The equivalent of `EventBatch.compose` for this single event. Hot path. */
   compose(revision: number, variant: number, source: WatchSource): SharedEvents {
     if (this.revision < revision || !isWanted(this.isDelete, variant)) return NO_EVENTS;
     return this.alone(wantsPrevious(variant), source);
   }
 
-  /** The event as the only one of its delivery, which is the common case; shared by all ranges that match it. */
+  /** Returns a delivery of only this event, which is the common case. It is shared by all matching ranges. */
   alone(hasPrevious: boolean, source: WatchSource): SharedEvents {
     if (hasPrevious) {
       this.#withPreviousAlone ??= aloneOf(this.withPrevious(source), this.revision);
@@ -212,21 +209,21 @@ function encodePlain(revision: number, isDelete: boolean, record: Uint8Array, st
 }
 
 /**
- * Turns a plain event into one with prev_kv. Reused; what it has found is borrowed until the next call of any method of
- * the source.
+ * Adds prev_kv to an encoded event. The object is reused, and the value that it finds is borrowed until the next call
+ * to the source.
  */
 export class PreviousValue {
   /** Size of the event with prev_kv, after `find` has returned true. */
   eventSizeBytes = 0;
   readonly #span = new RecordSpan();
   #plain: Uint8Array = NO_BYTES;
-  /** Where the contents of the plain event's field lie. */
+  /** The offsets of the plain event's contents, after its tag and length. */
   #plainStart = 0;
   #plainEnd = 0;
 
   /**
-   * Looks for the previous value of the plain event at [start, end). False if there is none or it can no longer be
-   * read: then the plain event is also the one with prev_kv.
+   * Looks up the previous value for the plain event at [start, end). Returns false if there is none or it is compacted,
+   * in which case the plain event is sent unchanged.
    */
   find(
     plain: Uint8Array,
@@ -269,7 +266,7 @@ export class PreviousValue {
     return copyBytes(buffer, previousStart, previousEnd, bytes, at);
   }
 
-  /** Size of the contents of the event's field. */
+  /** The size of the event with prev_kv, excluding its tag and length. */
   get #sizeBytes(): number {
     const previousSize = this.#span.end - this.#span.start;
     return this.#plainEnd - this.#plainStart + 1 + varintSize(previousSize) + previousSize;

@@ -1,6 +1,6 @@
 /**
- * The part of the store that watching uses: the changes just committed, and history. `Store` and its `ChangeList` have
- * this shape; tests bring their own.
+ * The interface to the store that the watch hub needs: newly committed changes, and history. `Store` and its
+ * `ChangeList` implement it, and tests use their own implementation.
  */
 
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
@@ -8,20 +8,19 @@ import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 export interface WatchSource {
   /** Newest committed revision. */
   readonly revision: number;
-  /** Revisions below cannot be read, unless they are pinned; -1 if never compacted. */
+  /** Revisions below this one are unreadable unless pinned; -1 if the store was never compacted. */
   readonly compactRevision: number;
   /**
-   * Keeps `revision`, which must be readable, and all later ones readable here until `unpin`, whatever is compacted
-   * meanwhile.
+   * Keeps `revision`, which must be readable, and all later revisions readable until `unpin`, regardless of
+   * compactions.
    */
   pin(revision: number): void;
   unpin(revision: number): void;
   /** Points `span` at the record of a committed change; borrowed until the next call of any method here. */
   read(node: number, span: RecordSpan): void;
   /**
-   * Shows the visitor all changes from `revision` on, ascending, until it returns false; of `revision` itself only
-   * those from `sub` on. `revision` must not be below the compacted one, unless it is pinned. The visitor must not call
-   * the source.
+   * Visits all changes from (revision, sub) on, in ascending order, until the visitor returns false. `revision` must
+   * not be below the compact revision, unless it is pinned. The visitor must not call the source.
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub?: number): void;
   /**
@@ -29,11 +28,11 @@ export interface WatchSource {
    * there is none or it can no longer be read.
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean;
-  /** Cost of `previous` since the last call, in revisions gone back over; short ways do not count. */
+  /** Returns and resets the number of revisions that `previous` has traversed. Short traversals are not counted. */
   takeStepsBack(): number;
 }
 
-/** The changes of one committed revision in their order. Borrowed for the call that brings them. */
+/** The changes of one committed revision, in order. Valid only during the call that receives them. */
 export interface CommittedChanges {
   readonly length: number;
   /** The change's node, for `WatchSource.read`. */

@@ -1,18 +1,19 @@
 /**
- * Delivers committed changes to synced watchers, over several turns if one is too short.
+ * Delivers committed changes to synced watchers, over several event-loop turns if necessary. Each pass over the
+ * affected watchers is called a run.
  *
- *     commit ──▶ groups of the changed keys ──▶ their synced watchers ──▶ Roster.offer
- *                     ▲                             │ the work is spent
- *     next turn: what was committed meanwhile, ◀────┘
+ *     commit ──▶ groups of the changed keys ──▶ their synced watchers ──▶ WatcherRegistry.offer
+ *                     ▲                             │ the budget runs out
+ *     next turn: the commits since then,     ◀──────┘
  *     read from history as one run
  *
  *     revisions   … settled │ being delivered … revision │ to be read … newest
  *
- * So a watcher that is kept waiting gets fewer and larger deliveries, and only one run is kept in memory for all of
- * them. A synced watcher either needs nothing up to `revision`, or is one of those that the run delivers to.
+ * A delayed watcher therefore gets fewer, larger deliveries, and only one run is held in memory for all watchers. A
+ * synced watcher either needs no events up to `revision`, or is served by the current run.
  *
- * A compaction does not wait for the run and takes nothing from it: history after `settled` stays readable here until
- * it has been delivered.
+ * A compaction neither waits for the run nor removes its data: history after `settled` stays pinned until it has been
+ * delivered.
  */
 import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
@@ -25,11 +26,11 @@ import { ChangeMatcher, type MatchListener, type WatcherIndex } from "./watcher-
 import type { WatcherRegistry } from "./watcher-registry.ts";
 
 export class SyncedDelivery implements MatchListener {
-  /** Every synced watcher has been given everything up to this revision. */
+  /** All events up to this revision have been delivered to every synced watcher. */
   settled: number;
   /** Everything up to this revision has been delivered or is being delivered. */
   revision: number;
-  /** The store's revision. */
+  /** The store's current revision. */
   newest: number;
   readonly #registry: WatcherRegistry;
   readonly #work: WatchBudget;
@@ -37,12 +38,12 @@ export class SyncedDelivery implements MatchListener {
   readonly #matcher: ChangeMatcher;
   readonly #scan: HistoryScan;
   #isReading = false;
-  /** The revision pinned because a later one was compacted before the changes after it were delivered; 0 if none is. */
+  /** The revision pinned to protect undelivered changes from a compaction; 0 if none is pinned. */
   #pinned = 0;
-  /** The groups that have events of this run, and the index of the one being served. */
+  /** The groups that have events in this run, and the index of the group being served. */
   readonly #touched: WatchGroup[] = [];
   #at = 0;
-  // Holds nothing between calls.
+  // Scratch object: holds no state between calls.
   readonly #span = new RecordSpan();
 
   constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, revision: number) {
@@ -56,14 +57,14 @@ export class SyncedDelivery implements MatchListener {
     this.newest = revision;
   }
 
-  /** Whether there are changes that have not been delivered to all synced watchers. */
+  /** True if some committed changes have not been delivered to all synced watchers. */
   get hasPending(): boolean {
     return this.settled < this.newest;
   }
 
   /**
-   * Delivers a newly committed revision. Hot: bench/watch.ts. Per watcher a few comparisons and the call; per change
-   * one lookup and one copy of the record.
+   * Delivers a newly committed revision. Hot path (bench/watch.ts): a few comparisons and one call per watcher, and one
+   * lookup and one record copy per change.
    */
   committed(revision: number, changes: CommittedChanges, source: WatchSource): void {
     const hadPending = this.hasPending;
@@ -78,7 +79,7 @@ export class SyncedDelivery implements MatchListener {
     this.#deliver(source);
   }
 
-  /** {@link committed} for a revision whose changes are not listed: `step` reads them from history. */
+  /** Like {@link committed}, for a revision with too many changes to list. `step` reads them from history. */
   committedMany(revision: number): void {
     assert(revision > this.newest, "revisions are committed in order");
     const hadPending = this.hasPending;
@@ -88,7 +89,7 @@ export class SyncedDelivery implements MatchListener {
     this.settled = revision;
   }
 
-  /** Goes on with what is left to deliver, until the work is spent or the run is over. */
+  /** Continues pending deliveries until the budget runs out or the run is complete. */
   step(source: WatchSource): void {
     if (!this.hasPending) return;
     if (this.settled === this.revision) {
@@ -100,8 +101,8 @@ export class SyncedDelivery implements MatchListener {
     if (this.#isReading) {
       if (!this.#scan.read(source)) return;
       this.#isReading = false;
-      // The run may have ended early. No watcher has been given anything beyond it, because replays go no further than
-      // `settled`.
+      // The scan may have stopped early. Lowering `revision` is safe: no watcher has received later events, because
+      // replays never go beyond `settled`.
       this.revision = this.#scan.reached;
       this.#begin();
     }
@@ -109,8 +110,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * A compaction at `revision` is about to remove history. Pins what is still needed for deliveries, previous values
-   * included.
+   * Called before a compaction at `revision`. Pins the history that pending deliveries still need, including previous
+   * values.
    */
   compacting(revision: number, source: WatchSource): void {
     if (!this.hasPending || this.settled >= revision || this.#pinned !== 0) return;
@@ -119,8 +120,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Starts anew with another store, at its `revision`; `source` is the old one. All synced watchers have been made
-   * unsynced.
+   * Resets the delivery state for a new store at `revision`. `source` is the old store. The caller has marked all
+   * watchers unsynced.
    */
   restart(revision: number, source: WatchSource): void {
     this.#release();
@@ -142,8 +143,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Matches the listed changes; false if the work is spent before, and the whole revision is to be read from history
-   * instead.
+   * Matches the listed changes against the watchers. Returns false if the budget runs out, in which case the whole
+   * revision is read from history instead.
    */
   #collect(revision: number, changes: CommittedChanges, source: WatchSource): boolean {
     const span = this.#span;
@@ -194,7 +195,7 @@ export class SyncedDelivery implements MatchListener {
     if (this.#pinned !== 0) this.#movePin(source);
   }
 
-  /** Lets a compaction go on up to the revision delivered last. */
+  /** Advances the pin to the last delivered revision, or releases it, so that the compaction can proceed. */
   #movePin(source: WatchSource): void {
     const before = this.#pinned;
     this.#pinned = this.settled < source.compactRevision ? this.settled : 0;
@@ -212,25 +213,25 @@ export class SyncedDelivery implements MatchListener {
 }
 
 export interface ScanLimits {
-  /** Revisions that one run covers. */
+  /** The maximum number of revisions in one run. */
   readonly revisionCount: number;
   /**
-   * Sizes of the records read and of the events found. They are checked between revisions, so the first revision is
-   * read whatever its size.
+   * The maximum sizes of the records read and the events found in one run. They are checked between revisions, so the
+   * first revision is always read in full.
    */
   readonly recordsSizeBytes: number;
   readonly eventsSizeBytes: number;
 }
 
 /**
- * Reads a run of whole revisions from history and matches each change once for all watchers that wait for it. It may
- * pause within a revision, which may have a million changes.
+ * Reads consecutive whole revisions from history, and matches each change once for all watchers that need it. Can pause
+ * within a revision, which may have a million changes.
  */
 export class HistoryScan implements RecordVisitor {
   readonly #limits: ScanLimits;
   readonly #work: WatchBudget;
   readonly #matcher: ChangeMatcher;
-  /** The next change to read. */
+  /** The revision of the next change to read. */
   #main = 0;
   #sub = 0;
   #last = 0;
@@ -256,28 +257,28 @@ export class HistoryScan implements RecordVisitor {
     this.#matcher.reset();
   }
 
-  /** The last revision of the run, once `read` has returned true. */
+  /** The last revision read, valid once `read` has returned true. */
   get reached(): number {
     return this.#last;
   }
 
-  /** The revision from which on the source must still have all changes when `read` is called. */
+  /** The oldest revision that must still be readable at the next `read` call. */
   get position(): number {
     return this.#main;
   }
 
-  /** Goes on reading; true when the whole run has been read, false if the work is spent before. */
+  /** Continues reading. Returns true when all revisions have been read, or false if the budget ran out. */
   read(source: WatchSource): boolean {
     this.#isPaused = false;
     source.changesFrom(this.#main, this, this.#sub);
     return !this.#isPaused;
   }
 
-  /** Called by the source for each change. */
+  /** Matches one change. Called by the store's history scan. */
   visit(main: number, sub: number, isTombstone: boolean, record: Uint8Array, start: number, end: number): boolean {
     if (main > this.#last) return false;
     if (main !== this.#seen) {
-      // A run ends between revisions, because watchers get each revision whole.
+      // Stop only at a revision boundary, because watchers must receive each revision atomically.
       if (this.#seen !== 0 && this.#isFull()) {
         this.#last = main - 1;
         return false;
@@ -290,7 +291,7 @@ export class HistoryScan implements RecordVisitor {
     return true;
   }
 
-  /** The next `read` goes on with this change. */
+  /** Pauses the scan so that the next `read` resumes at this change. */
   #pause(main: number, sub: number): false {
     this.#main = main;
     this.#sub = sub;

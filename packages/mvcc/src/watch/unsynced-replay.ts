@@ -1,7 +1,7 @@
 /**
- * Delivers history to watchers that are behind: chooses some that need the same stretch of it, reads that once for all
- * of them, and moves them on. Events that a stream refuses are not kept: the watcher stays where it is, and when the
- * stream has drained the events are read again.
+ * Catches up unsynced watchers from history. Each run selects watchers that need the same revisions, reads those once
+ * for all of them, and advances the watchers. Events that a stream rejects are not buffered: the watcher keeps its
+ * position, and the events are read again once the stream has drained.
  */
 import { withEvent } from "./event-batch.ts";
 import type { WatchBudget } from "./limits.ts";
@@ -16,7 +16,7 @@ import { WatcherIndex } from "./watcher-index.ts";
 import type { WatcherRegistry } from "./watcher-registry.ts";
 
 interface ReplayLimits extends ScanLimits {
-  /** Watchers that one run serves. */
+  /** The maximum number of watchers served by one run. */
   readonly watcherCount: number;
 }
 
@@ -29,7 +29,7 @@ export class UnsyncedReplay implements MatchListener {
   readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
   #isReading = false;
-  /** The watchers that this run serves, and how many of them have been served. */
+  /** The watchers selected for this run, and the number already served. */
   readonly #chosen: Watcher[] = [];
   #at = 0;
 
@@ -41,13 +41,13 @@ export class UnsyncedReplay implements MatchListener {
     this.#scan = new HistoryScan(this.#index, limits, work, this);
   }
 
-  /** Goes on with the run under way, or makes one, until the work is spent or the run is over. */
+  /** Continues the current run or starts a new one, until the budget runs out or the run is complete. */
   step(source: WatchSource): void {
     if (this.#chosen.length === 0) this.#choose(source);
     if (this.#chosen.length === 0) return;
     if (this.#isReading) {
       if (this.#scan.position < source.compactRevision) {
-        // The watchers that still need it are told when the next run looks at them.
+        // The history being read was compacted. The next run notifies the watchers that needed it.
         this.abandon();
         return;
       }
@@ -57,7 +57,7 @@ export class UnsyncedReplay implements MatchListener {
     this.#serve(source);
   }
 
-  /** Gives the run up; its watchers stay where they are. */
+  /** Discards the current run. Its watchers keep their positions. */
   abandon(): void {
     for (const { group } of this.#chosen) {
       group.replay = null;
@@ -78,8 +78,8 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   /**
-   * Looks at the first watchers in line. Those that need nothing from history, or can no longer have it, leave the
-   * line; the others are served if they need the same stretch as the first.
+   * Selects watchers for a run from the front of the queue. Watchers that are caught up or compacted leave the queue.
+   * The others are selected if they need the same revision range as the first.
    */
   #choose({ compactRevision }: WatchSource): void {
     const { revisionCount, watcherCount } = this.#limits;
@@ -131,11 +131,10 @@ export class UnsyncedReplay implements MatchListener {
     while (this.#at < chosen.length) {
       if (this.#work.isSpent) return;
       const watcher = chosen[this.#at]!;
-      // Not served: a watcher that was cancelled meanwhile, whose stream is full, or that starts after the point where
-      // the run was cut.
+      // Skip a watcher that was cancelled meanwhile, whose stream is full, or that starts after the last revision read.
       const isServed = watcher.state === "unsynced" && !watcher.stream.isBlocked && watcher.next <= reached;
-      // Nor one whose previous values have been compacted meanwhile: the next run tells it so, which is better than
-      // deletes without prev_kv.
+      // Also skip a watcher whose previous values were compacted meanwhile. The next run reports the compaction to it,
+      // which is better than sending deletes without prev_kv.
       if (!isServed || (watcher.next < source.compactRevision && wantsPrevious(watcher.variant))) {
         this.#at++;
         continue;
@@ -148,7 +147,7 @@ export class UnsyncedReplay implements MatchListener {
         composed = events;
         this.#work.spend(events.sizeBytes / BYTES_PER_WORK);
       }
-      // The header states the current revision although older events may still follow, as etcd's does.
+      // As in etcd, the header carries the current revision, even though older events may still follow.
       if (events.count > 0 && !registry.offer(watcher, this.#live.newest, events)) continue;
       watcher.next = reached + 1;
       if (watcher.next > this.#live.revision) registry.sync(watcher);

@@ -1,23 +1,23 @@
 /**
- * All watchers of one member. The hub gives each watcher, through its stream's sink, the events of every change that it
- * asked for: in order, once, and each revision whole.
+ * Manages all watchers of one member. The hub delivers every matching change to each watcher through its stream's sink:
+ * in order, exactly once, and never splitting a revision.
  *
- *     commit ──▶ committed() ─┬─▶ LiveRun ───▶ synced watchers ───┐
- *                   step() ───┤                                  ├─▶ sink.deliver ──▶ stream
- *     history ────────────────┴─▶ ReplayRun ─▶ unsynced watchers ─┘      │ refused: the watcher keeps its place
- *                   drained() ◀──────────────────────────────────────────┘
+ *     commit ──▶ committed() ─┬─▶ SyncedDelivery ─▶ synced watchers ───┐
+ *                   step() ───┤                                        ├─▶ sink.deliver ──▶ stream
+ *     history ────────────────┴─▶ UnsyncedReplay ─▶ unsynced watchers ─┘      │ rejected: the watcher keeps its position
+ *                   drained() ◀───────────────────────────────────────────────┘
  *
- * No call does more than a turn has time for; `step` goes on with the rest. There are no timers here. The owner calls
- * `turnEnded` at the end of each turn in which it has committed anything or opened, closed or drained a stream, and
- * calls `step` once a turn while there is more to do. So history is read at the pace at which streams take it.
+ * No call exceeds the budget of one event-loop turn; `step` continues the remaining work. The hub has no timers. The
+ * caller calls `turnEnded` after each turn in which it committed something or opened, closed or drained a stream, and
+ * calls `step` once per turn while work remains. History is therefore read only as fast as the streams accept it.
  *
- * Invariants, asserted by every method that finds something to do:
- *  - every registered watcher is in exactly one of synced, unsynced, compacted, so that none is forgotten;
- *  - a watcher is offered only events that are newer than all it was given before, and not from before its start;
- *  - sinks do not call back into the hub.
+ * Invariants, asserted by every method that does work:
+ * - Every registered watcher is in exactly one of the states synced, unsynced and compacted, so none can be lost.
+ * - A watcher is offered only events that are newer than all its previous events and not before its start revision.
+ * - Sinks do not call back into the hub.
  *
- * Callers: the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
- * `restored` is called when the installation of a snapshot has replaced the store.
+ * The callers are the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
+ * `restored` is called when installing a snapshot has replaced the store.
  */
 import { assert, Rejection } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
@@ -39,22 +39,22 @@ import { UnsyncedReplay } from "./unsynced-replay.ts";
 import { Watcher, type WatcherOptions, type WatchSink, WatchStream } from "./watcher.ts";
 import { WatcherRegistry } from "./watcher-registry.ts";
 
-/** `undeliveredRevisions` looks at this many watchers that are behind, and takes the others to be like them. */
+/** `undeliveredRevisions` samples at most this many unsynced watchers and extrapolates to the rest. */
 const COUNTED_WATCHERS_MAX = 10_000;
 
 export interface WatchHubOptions {
   readonly source: WatchSource;
-  /** Revisions read from history at a time. Default 1000. */
+  /** The maximum number of revisions per history read. Default 1000. */
   readonly replayRevisionCount?: number;
-  /** Bytes of records read from history at a time, but at least one revision. Default 1 MiB. */
+  /** The maximum bytes of records per history read, which always covers at least one revision. Default 1 MiB. */
   readonly replaySizeBytes?: number;
-  /** Bytes of events found in history at a time, but at least one revision. Default 64 KiB. */
+  /** The maximum bytes of events per history read, which always covers at least one revision. Default 64 KiB. */
   readonly replayEventsSizeBytes?: number;
-  /** Watchers served by one reading of history. Default 1000. */
+  /** The maximum number of watchers served by one history read. Default 1000. */
   readonly replayWatcherCount?: number;
-  /** Work of one turn, in events given to watchers. Default 20,000. */
+  /** The work budget per event-loop turn, in events delivered to watchers. Default 20,000. */
   readonly turnWork?: number;
-  /** Default 1,000,000. */
+  /** The maximum number of watchers. Default 1,000,000. */
   readonly maxWatchers?: number;
 }
 
@@ -67,7 +67,7 @@ export class WatchHub {
   readonly #live: SyncedDelivery;
   readonly #replay: UnsyncedReplay;
   readonly #streams = new Set<WatchStream>();
-  /** Watchers of closed streams that are still to be removed, stream by stream. */
+  /** The watchers of closed streams that still have to be removed, one iterator per stream. */
   readonly #leaving: Iterator<Watcher>[] = [];
   #isBusy = false;
 
@@ -87,7 +87,7 @@ export class WatchHub {
     this.#work.renew(this.#turnWork);
   }
 
-  /** Watchers that are not cancelled, compacted ones included. */
+  /** The number of watchers that are not cancelled, including compacted ones. */
   get watcherCount(): number {
     return this.#registry.watcherCount;
   }
@@ -96,14 +96,14 @@ export class WatchHub {
     return this.#streams.size;
   }
 
-  /** Watchers that are behind: etcd's slow watchers. */
+  /** The number of unsynced watchers, which etcd calls slow watchers. */
   get slowWatcherCount(): number {
     return this.#registry.unsyncedCount;
   }
 
   /**
-   * Revisions that have not been delivered to watchers, or not been searched for their events, counted once for every
-   * watcher that is behind. An estimate if very many are.
+   * The watch backlog: revisions not yet delivered to or scanned for watchers, counted once per unsynced watcher. An
+   * estimate if there are very many unsynced watchers.
    */
   get undeliveredRevisions(): number {
     const { settled, newest } = this.#live;
@@ -121,12 +121,12 @@ export class WatchHub {
     return newest - settled + Math.round((undelivered * unsyncedCount) / Math.max(1, seen));
   }
 
-  /** Distinct keys and ranges watched. */
+  /** The number of distinct keys and ranges being watched. */
   get groupCount(): number {
     return this.#registry.index.groupCount;
   }
 
-  /** Whether {@link step} has something to do. Streams that are full do not count. */
+  /** True if {@link step} has work to do. Blocked streams do not count. */
   get needsStep(): boolean {
     return this.#live.hasPending || this.#registry.ready.length > 0 || this.#leaving.length > 0;
   }
@@ -152,9 +152,9 @@ export class WatchHub {
   }
 
   /**
-   * Adds a watcher; nothing is delivered to it before this returns. One that starts at a compacted revision is created
-   * all the same, and its sink is told in the next step. Throws EmptyWatcherRangeError, DuplicateWatchIdError,
-   * TooManyWatchersError, in that order.
+   * Adds a watcher. Nothing is delivered to it before this returns. A watcher that starts at a compacted revision is
+   * still created, and its sink is notified in the next step. Throws EmptyWatcherRangeError, DuplicateWatchIdError or
+   * TooManyWatchersError, checked in that order.
    */
   create(stream: WatchStream, options: WatcherOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
@@ -175,7 +175,8 @@ export class WatchHub {
       startRevision,
       variantOf(options.filters, options.prevKv),
       this.#registry.index.groupOf(key, rangeEnd),
-      // A watcher that starts below the compacted revision is told so, even if that history is still pinned for others.
+      // A watcher that starts below the compact revision must be reported as compacted, even if that history is pinned
+      // for other watchers.
       next > revision && next >= this.#source.compactRevision ? "synced" : "unsynced",
       next,
     );
@@ -185,7 +186,7 @@ export class WatchHub {
     return watcher;
   }
 
-  /** Ends a watcher; its sink is not called for it again, and its id is free. Cancelling twice changes nothing. */
+  /** Cancels a watcher and frees its ID. Its sink is not called for it again. Cancelling twice has no effect. */
   cancel(watcher: Watcher): void {
     if (watcher.state === "cancelled" || watcher.stream.isClosed) return;
     this.#enter();
@@ -194,7 +195,7 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** The revision up to which the watcher has been given everything; 0 if it is behind or has not begun. */
+  /** Returns the revision up to which the watcher has received all events; 0 if it is lagging or has not started. */
   watcherProgress(watcher: Watcher): number {
     this.#enter();
     const { settled, revision } = this.#live;
@@ -204,10 +205,10 @@ export class WatchHub {
   }
 
   /**
-   * The revision up to which *every* watcher of the stream has been given everything; 0 if one of them has not, or if
-   * there are none. A progress notification with this revision must be sent after everything that the sink has taken so
-   * far, or it would overtake events. It counts the revisions searched, so a watcher that never matched an event makes
-   * progress too.
+   * Returns the revision up to which *every* watcher of the stream has received all events; 0 if any is lagging or
+   * there are none. A progress notification with this revision must be sent after everything that the sink has accepted
+   * so far, or it would overtake events. Progress counts scanned revisions, so a watcher that never matches an event
+   * also advances.
    */
   streamProgress(stream: WatchStream): number {
     this.#enter();
@@ -216,14 +217,17 @@ export class WatchHub {
     return isUpToDate ? this.#live.settled : 0;
   }
 
-  /** Delivers a committed revision: each synced watcher that it concerns gets all its events of it in one delivery. */
+  /**
+   * Delivers a committed revision. Each matching synced watcher receives all its events for that revision in one
+   * delivery.
+   */
   committed(revision: number, changes: CommittedChanges): void {
     this.#enter();
     this.#live.committed(revision, changes, this.#source);
     this.#leave();
   }
 
-  /** {@link committed} for a revision with more changes than are listed, which `step` reads from history. */
+  /** Like {@link committed}, for a revision with too many changes to list. `step` reads them from history. */
   committedMany(revision: number): void {
     this.#enter();
     this.#live.committedMany(revision);
@@ -231,9 +235,9 @@ export class WatchHub {
   }
 
   /**
-   * A compaction at `revision` is about to remove earlier history, and with it the previous values for changes at
-   * `revision`. Synced watchers that have not been given their events yet get them all the same: a watcher that waits
-   * only because others are served first must lose neither its place nor a prev_kv. The source is pinned until then.
+   * Called before a compaction at `revision` removes earlier history, including the previous values of changes at
+   * `revision`. Pins the source until all synced watchers have received their pending events: a watcher that is only
+   * waiting for others to be served must lose neither its position nor a prev_kv.
    */
   compacting(revision: number): void {
     this.#enter();
@@ -241,7 +245,7 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** Renews the work that a turn may do. True if there is something left for `step`. */
+  /** Resets the work budget for the next event-loop turn. Returns true if `step` has work to do. */
   turnEnded(): boolean {
     this.#enter();
     this.#work.renew(this.#turnWork);
@@ -250,16 +254,16 @@ export class WatchHub {
   }
 
   /**
-   * Does a turn's worth of what is left: delivers to synced watchers what there was no time for, reads a run of history
-   * for those that are behind, tells those whose position is compacted, and syncs those that have caught up. True if
-   * there is more to do now; streams that are full wait for `drained`.
+   * Does one event-loop turn's worth of pending work: continues deliveries to synced watchers, replays history for
+   * unsynced watchers, notifies compacted watchers, and syncs those that have caught up. Returns true if more work can
+   * be done now. Blocked streams wait for `drained`.
    */
   step(): boolean {
     this.#enter();
     const work = this.#work;
     work.renew(this.#turnWork);
     this.#live.step(this.#source);
-    // Each of the three gets some time, even if the one before has used up the turn's.
+    // Give each of the three phases some budget, even if the previous phase used it all.
     if (work.isSpent) work.renew(this.#turnWork / 4);
     this.#replay.step(this.#source);
     if (work.isSpent) work.renew(this.#turnWork / 4);
@@ -269,7 +273,7 @@ export class WatchHub {
     return this.needsStep;
   }
 
-  /** Delivers nothing more to the stream until {@link drained}, as if its sink had refused a delivery. */
+  /** Blocks the stream until {@link drained}, as if its sink had rejected a delivery. */
   hold(stream: WatchStream): void {
     if (stream.isClosed || stream.isBlocked) return;
     this.#enter();
@@ -277,7 +281,7 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** The stream's sink has room again after it refused a delivery. The next steps deliver what it has missed. */
+  /** Unblocks a stream whose sink can accept deliveries again. The next steps deliver the events that it missed. */
   drained(stream: WatchStream): void {
     if (stream.isClosed || !stream.isBlocked) return;
     this.#enter();
@@ -286,8 +290,8 @@ export class WatchHub {
   }
 
   /**
-   * The installation of a snapshot has replaced the store. Every watcher goes on from where it was: new changes are
-   * read from history, nothing is delivered twice, and a watcher that starts at a future revision still starts there.
+   * Switches to the store installed from a snapshot. Every watcher resumes at its position: new changes are read from
+   * history, nothing is delivered twice, and a future start revision is preserved.
    */
   restored(source: WatchSource): void {
     this.#enter();
@@ -313,12 +317,15 @@ export class WatchHub {
     return true;
   }
 
-  /** Whether the watcher's start has been reached: one that starts in the future makes no progress before. */
+  /**
+   * True if the watcher's start revision has been reached. A watcher that starts in the future reports no progress
+   * until then.
+   */
   #hasBegun({ startRevision, next }: Watcher): boolean {
     return Math.max(startRevision, next - 1) <= this.#live.revision;
   }
 
-  /** Removes watchers until there are no more, which returns true, or until the work is spent. */
+  /** Removes watchers until the budget runs out. Returns true if all have been removed. */
   #removeWatchers(watchers: Iterator<Watcher>): boolean {
     while (!this.#work.isSpent) {
       const { done, value } = watchers.next();
@@ -347,10 +354,10 @@ function freeId(stream: WatchStream): bigint {
 }
 
 /**
- * The reasons for which a watcher is not created. The server then answers created and canceled in one response, with
- * etcd's text for the reason.
+ * The range's end is not after its start, so no key could match.
  *
- * The range ends at or before its start, so that nothing could ever match.
+ * This and the following classes are the reasons for which a watcher is not created. The server then sends one response
+ * with both `created` and `canceled` set, and etcd's text as the reason.
  */
 export class EmptyWatcherRangeError extends Rejection {
   readonly kind = "EmptyWatcherRange";
@@ -360,7 +367,7 @@ export class EmptyWatcherRangeError extends Rejection {
   }
 }
 
-/** The id asked for belongs to another watcher of the stream. */
+/** The requested watch ID belongs to another watcher on the same stream. */
 export class DuplicateWatchIdError extends Rejection {
   readonly kind = "DuplicateWatchId";
   constructor(id: bigint) {
@@ -369,7 +376,7 @@ export class DuplicateWatchIdError extends Rejection {
   }
 }
 
-/** The member has as many watchers as it may have. */
+/** The member has reached its watcher limit. */
 export class TooManyWatchersError extends Rejection {
   readonly kind = "TooManyWatchers";
   constructor(limit: number) {

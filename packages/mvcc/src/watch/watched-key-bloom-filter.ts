@@ -1,33 +1,37 @@
 /**
- * Tells of most changed keys that nobody watches them, before the map of keys and the tree of ranges are asked. Among 100,000
- * watchers those cost a string and some thirty reads from all over the heap; this costs a pass over the key and a read or two.
+ * Rules out most unwatched keys before the key map and the interval tree are searched. With 100,000 watchers those
+ * lookups cost a string allocation and about thirty scattered heap reads; this filter costs one pass over the key and
+ * one or two reads.
  *
- * It is a counting Bloom filter with one hash. A watched key is counted by its own hash, a range by that of its *stem*, with which all
- * keys in it begin:
+ * It is a counting Bloom filter with one hash function. A watched key is counted under its own hash, and a range under
+ * the hash of its *stem*, the common prefix of all keys in the range:
  *
  *     [pods/a/, pods/a0)   stem "pods/a/"          [pods/a, pods/m)   stem "pods/"          [a, no end)   the empty stem
  *
- * Invariant: it may say yes for a key that nobody watches, but never no for one that is watched.
+ * Invariant: false positives are possible, but false negatives are not.
  *
- * Hot: bench/observers.ts, idle-watchers.
+ * Hot path: see "idle-watchers" in bench/observers.ts.
  */
 import { NO_BYTES } from "@quorate/platform";
 
-/** With 100,000 keys and ranges, a tenth of the counters is in use. The system provides their memory only as it is written. */
+/**
+ * The filter has 2^20 counters, of which 100,000 keys and ranges use a tenth. The OS commits the memory only as it is
+ * written.
+ */
 const COUNTER_BITS = 20;
-/** A counter that has come so far has lost count, and stays. */
+/** A counter saturates at this value and is never decremented afterwards. */
 const COUNT_MAX = 255;
-/** Only so many bytes are hashed: the first of a stem, and the last of a key. */
+/** At most this many bytes are hashed: the first bytes of a stem, or the last bytes of a key. */
 const HASHED_BYTES_MAX = 128;
-/** Keys and stems begin with different hashes, so that a key does not stand for the prefix of the same bytes. */
+/** Keys and stems use different hash seeds, so that a watched key does not match as a prefix. */
 const [KEY_SEED, STEM_SEED] = [0x2c1b_3c6d, 0x297a_2d39];
 
 export class WatchedKeyBloomFilter {
   #counters: Uint8Array = NO_BYTES;
-  /** By length, the number of ranges with a stem so long. The last element is not 0. */
+  /** The number of ranges for each stem length. The last element is never 0. */
   readonly #stemCounts: number[] = [];
 
-  /** Counts a key or range that is watched from now on (1), or that was counted and is not watched any more (-1). */
+  /** Adds (`change` = 1) or removes (`change` = -1) a watched key or range. */
   count(key: Uint8Array, rangeEnd: Uint8Array | "open" | null, change: 1 | -1): void {
     if (this.#counters === NO_BYTES) this.#counters = new Uint8Array(1 << COUNTER_BITS);
     if (rangeEnd === null) return this.#change(keyHashOf(key, 0, key.length), change);
@@ -44,12 +48,12 @@ export class WatchedKeyBloomFilter {
     this.#stemCounts.length = 0;
   }
 
-  /** False if no single key that is counted is `buffer[start, end)`. */
+  /** Returns false only if `buffer[start, end)` is definitely not watched as a single key. */
   mayHaveKey(buffer: Uint8Array, start: number, end: number): boolean {
     return this.#counters[counterIndexOf(keyHashOf(buffer, start, end))]! > 0;
   }
 
-  /** False if no range that is counted contains `buffer[start, end)`. */
+  /** Returns false only if `buffer[start, end)` is definitely not in any watched range. */
   mayHaveRange(buffer: Uint8Array, start: number, end: number): boolean {
     const counts = this.#stemCounts;
     const longest = Math.min(end - start, counts.length - 1);
@@ -67,7 +71,7 @@ export class WatchedKeyBloomFilter {
   }
 }
 
-/** The number of bytes with which all keys from `start` to before `end` begin. */
+/** Returns the length of the common prefix of all keys in [start, end). */
 function stemLengthOf(start: Uint8Array, end: Uint8Array): number {
   let length = 0;
   while (length < start.length && start[length] === end[length]) length++;

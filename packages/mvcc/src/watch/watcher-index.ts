@@ -1,6 +1,6 @@
 /**
- * Finds the watch groups that a changed key matches: by a map for single keys and a tree for ranges. Either costs
- * nothing while it is empty.
+ * Finds the watch groups that match a changed key, using a map for single keys and an interval tree for ranges. Each is
+ * skipped while it is empty.
  */
 import { ShardedMap } from "@quorate/platform";
 import { IntervalTree } from "./interval-tree.ts";
@@ -15,7 +15,7 @@ export class WatcherIndex {
   readonly #ranges = new IntervalTree<WatchGroup>();
   readonly #filter: WatchedKeyBloomFilter | null;
 
-  /** `filter` is empty. An index that is small and short-lived does better without one. */
+  /** `filter` must be empty. Pass null for a small, short-lived index, which is faster without one. */
   constructor(filter: WatchedKeyBloomFilter | null) {
     this.#filter = filter;
   }
@@ -24,7 +24,7 @@ export class WatcherIndex {
     return this.#keys.size + this.#ranges.size;
   }
 
-  /** The group of exactly this key or range; a new one if there is none. Copies what it keeps. */
+  /** Returns the group for exactly this key or range, creating it if necessary. The arguments are copied. */
   groupOf(key: Uint8Array, rangeEnd: Uint8Array | "open" | null): WatchGroup {
     if (rangeEnd === null) {
       const text = keyText(key, 0, key.length);
@@ -45,7 +45,7 @@ export class WatcherIndex {
     return group;
   }
 
-  /** Adds a group, which another index may have made. */
+  /** Adds an existing group, which may have been created by another index. */
   add(group: WatchGroup): void {
     const { key, rangeEnd } = group;
     if (rangeEnd === null) this.#keys.set(keyText(key, 0, key.length), group);
@@ -68,8 +68,8 @@ export class WatcherIndex {
   }
 
   /**
-   * Fills `into`, which must be empty, with groups that match the key, at most `limit`. A search that found so many
-   * goes on with `last`, the last group found; else that is null.
+   * Fills the empty array `into` with at most `limit` groups that match the key. Pass null as `last` for a new search,
+   * or the last group found to continue a search that reached the limit.
    */
   find(
     buffer: Uint8Array,
@@ -90,7 +90,7 @@ export class WatcherIndex {
   }
 }
 
-/** The range's end in the form that the tree takes. */
+/** Converts a range end to the interval tree's form, in which null means unbounded. */
 function boundOf(rangeEnd: Uint8Array | "open"): Uint8Array | null {
   return rangeEnd === "open" ? null : rangeEnd;
 }
@@ -100,15 +100,15 @@ function copyOf(bytes: Uint8Array): Uint8Array {
 }
 
 export interface MatchListener {
-  /** Whether a watcher of the group waits for a change of that revision. */
+  /** True if some watcher in the group needs changes at this revision. */
   wants(group: WatchGroup, revision: number): boolean;
-  /** The event matches the group. It is the same object for all groups. */
+  /** Called for each group that an event matches. All groups receive the same event object. */
   found(group: WatchGroup, event: ChangeEvent): void;
 }
 
 /**
- * Gives a change to every watched key or range that it matches. One key may lie in a million watched ranges, so it can
- * pause within a change.
+ * Matches a change against all watched keys and ranges. One key may be in a million watched ranges, so matching can
+ * pause in the middle of a change.
  */
 export class ChangeMatcher {
   readonly #index: WatcherIndex;
@@ -116,11 +116,11 @@ export class ChangeMatcher {
   readonly #work: WatchBudget;
   readonly #key = new KeyView();
   readonly #found: WatchGroup[] = [];
-  /** The last group that was given the change under way; null if none was. */
+  /** The last group matched for the current change, where matching resumes; null at the start of a change. */
   #last: WatchGroup | null = null;
-  /** The event of the change under way; null while no group wants it. */
+  /** The event for the current change; null until some group needs it. */
   #event: ChangeEvent | null = null;
-  /** Size of the last change's event; 0 if no group wanted it. */
+  /** The encoded size of the last change's event; 0 if no group needed it. */
   eventSizeBytes = 0;
 
   constructor(index: WatcherIndex, work: WatchBudget, listener: MatchListener) {
@@ -129,15 +129,15 @@ export class ChangeMatcher {
     this.#listener = listener;
   }
 
-  /** Gives up the change under way. */
+  /** Abandons the current change. */
   reset(): void {
     this.#last = null;
     this.#event = null;
   }
 
   /**
-   * Gives a change to its groups. The record is borrowed until return. False if the work is spent before all groups
-   * have it: the next call, with the same change, goes on. Hot: bench/watch.ts.
+   * Reports a change to all matching groups. The record is borrowed until return. Returns false if the budget runs out
+   * first; the next call with the same change resumes. Hot path: see bench/watch.ts.
    */
   match(revision: number, isDelete: boolean, record: Uint8Array, start: number, end: number): boolean {
     const key = this.#key;

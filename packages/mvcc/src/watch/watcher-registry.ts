@@ -1,7 +1,7 @@
 /**
- * Keeps the state of every registered watcher: it is in exactly one of synced (in a chain of its group), unsynced (in a
- * chain of its stream) and compacted (in no chain). A move costs the same however many watchers there are. Deliveries
- * are made here, because a refused one changes the state of the stream.
+ * Tracks the state of every registered watcher, which is exactly one of synced (in its group's list), unsynced (in its
+ * stream's list) or compacted (in no list). State changes take constant time. Deliveries go through this class, because
+ * a rejected delivery blocks the stream.
  */
 import { assert } from "@quorate/platform";
 import type { WatchBudget } from "./limits.ts";
@@ -14,9 +14,11 @@ import { WatcherIndex } from "./watcher-index.ts";
 
 export class WatcherRegistry {
   readonly index: WatcherIndex = new WatcherIndex(new WatchedKeyBloomFilter());
-  /** Streams that take deliveries and have unsynced watchers, in the order in which they are served. */
+  /** The unblocked streams that have unsynced watchers, in the order in which they are served. */
   readonly ready: LinkedList<WatchStream> = new LinkedList();
-  /** The watcher that `LiveRun` serves next within its group; moved on here when that watcher leaves the chain. */
+  /**
+   * The next watcher that `SyncedDelivery` serves in its current group. Advanced here if that watcher leaves the list.
+   */
   cursor: Watcher | null = null;
   watcherCount = 0;
   syncedCount = 0;
@@ -29,7 +31,7 @@ export class WatcherRegistry {
     this.#work = work;
   }
 
-  /** Adds a new watcher in the state that it has. */
+  /** Registers a new watcher in its initial state. */
   register(watcher: Watcher): void {
     watcher.stream.watchers.set(watcher.id, watcher);
     watcher.group.watcherCount++;
@@ -37,7 +39,7 @@ export class WatcherRegistry {
     this.#link(watcher);
   }
 
-  /** Removes a watcher for good. The caller removes it from its stream's map. */
+  /** Removes a watcher permanently. The caller removes it from its stream's map. */
   unregister(watcher: Watcher): void {
     this.#unlink(watcher);
     watcher.stream.waiting.delete(watcher);
@@ -46,13 +48,13 @@ export class WatcherRegistry {
     this.watcherCount--;
   }
 
-  /** The watcher has caught up with the synced ones, or wants nothing before a future revision. */
+  /** Marks a watcher as synced, because it has caught up or starts at a future revision. */
   sync(watcher: Watcher): void {
     assert(watcher.state === "unsynced", "only an unsynced watcher becomes synced");
     this.#move(watcher, "synced");
   }
 
-  /** The watcher is to go on from `next` in history. */
+  /** Marks a watcher as unsynced, to be replayed from revision `next`. */
   markUnsynced(watcher: Watcher, next: number): void {
     assert(watcher.state === "synced" && next >= watcher.next, "positions never move back");
     watcher.next = next;
@@ -65,8 +67,8 @@ export class WatcherRegistry {
   }
 
   /**
-   * Moves an unsynced watcher that was served and is still behind to the end of the line, after its stream's others and
-   * after other streams.
+   * Moves a served but still unsynced watcher to the back of its stream's queue, and that stream to the back of the
+   * stream queue.
    */
   toEnd(watcher: Watcher): void {
     const { stream } = watcher;
@@ -86,8 +88,8 @@ export class WatcherRegistry {
   }
 
   /**
-   * Delivers events to a watcher; false if its stream takes nothing now, and it is not offered anything again until it
-   * has drained. Hot.
+   * Delivers events to a watcher. Returns false if its stream is full, which blocks the stream until it drains. Hot
+   * path.
    */
   offer(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     const { stream } = watcher;

@@ -1,6 +1,6 @@
 /**
- * The watcher, the stream it belongs to, and the group of watchers of the same key or range. They are plain records:
- * only the hub changes them, all others only read.
+ * The data structures for a watcher, its stream, and a group of watchers on the same key or range. Only the hub
+ * modifies them.
  *
  *      start in the past                       start now or later
  *            │                                         │
@@ -13,10 +13,10 @@
  *       │ compacted │                   any ── cancel, close ──▶ cancelled
  *       └───────────┘
  *
- * For a slow reader no events are kept, only a place in history: `next`, the first revision not delivered yet. A synced
- * watcher has everything that `LiveRun` has settled, so its `next` matters only while it lies in the future. `next`
- * never moves back. It moves forward only by a delivery, or past changes that the watcher does not match: otherwise a
- * slow watcher would lose events without an error.
+ * No events are buffered for a slow watcher, only its position in history: `next`, the first undelivered revision. A
+ * synced watcher has received everything up to `SyncedDelivery.settled`, so its `next` matters only while it is in the
+ * future. `next` never decreases, and advances only after a delivery or past changes that the watcher does not match.
+ * Otherwise a slow watcher would silently lose events.
  */
 import { ShardedMap } from "@quorate/platform";
 import type { FoundEvents } from "./event-batch.ts";
@@ -28,8 +28,7 @@ export interface Linked<Item> {
 }
 
 /**
- * A doubly linked list whose links are fields of its items, so that adding to it and taking out of its middle cost the
- * same however long it is. An item is in one chain at most.
+ * An intrusive doubly linked list, with constant-time insertion and removal. An item can be in only one list at a time.
  */
 export class LinkedList<Item extends Linked<Item>> {
   first: Item | null = null;
@@ -46,7 +45,7 @@ export class LinkedList<Item extends Linked<Item>> {
     this.length++;
   }
 
-  /** Adds the item right after `anchor`, which is in this chain. */
+  /** Inserts the item directly after `anchor`, which must be in this list. */
   addAfter(anchor: Item, item: Item): void {
     const { after } = anchor;
     if (after === null) {
@@ -78,29 +77,31 @@ export type WatcherState = "synced" | "unsynced" | "compacted" | "cancelled";
 export const WatchFilter = { NoPut: 1, NoDelete: 2 } as const;
 
 export interface WatcherOptions {
-  /** 0n: the stream's next free number, counted from 0. Any other id must be free. */
+  /** The watch ID, which must be unused on the stream. 0n assigns the stream's next free ID, starting from 0. */
   readonly id: bigint;
-  /** Not empty. Copied. */
+  /** The key to watch, or the start of the range. Must not be empty. Copied. */
   readonly key: Uint8Array;
   /** null: the key alone; "open": all keys from it on; otherwise the first key past the range, copied. */
   readonly rangeEnd: Uint8Array | "open" | null;
-  /** The first revision wanted; 0: the next one. Not negative. */
+  /** The first revision to deliver; 0 means the next revision. Must not be negative. */
   readonly startRevision: number;
   readonly filters: number;
   readonly prevKv: boolean;
 }
 
-/** Takes the deliveries of one stream; the server implements it. It must not call the hub from within these methods. */
+/**
+ * Receives the deliveries for one watch stream. The server implements it, and must not call the hub from these methods.
+ */
 export interface WatchSink {
   /**
-   * Takes all of `events`, to be sent after what it took before, with `revision` in the header. The events are shared
-   * and never change. Returns false if there is no room: then nothing was taken, and the owner calls `WatchHub.drained`
-   * when there is room again. A sink that holds nothing must take anything.
+   * Queues all of `events` after the earlier deliveries, with `revision` in the response header. The events are shared
+   * and immutable. Returns false, accepting nothing, if the sink is full; its owner then calls `WatchHub.drained` once
+   * there is space. An empty sink must accept any delivery.
    */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean;
   /**
-   * The watcher gets nothing more, because the revision that it needed next is compacted. Called once per watcher, when
-   * its stream has room.
+   * Reports that the watcher's next revision is compacted, so it receives no more events. Called once per watcher, when
+   * its stream is not blocked.
    */
   compacted(watcher: Watcher, compactRevision: number): void;
 }
@@ -108,18 +109,20 @@ export interface WatchSink {
 export class WatchStream implements Linked<WatchStream> {
   readonly sink: WatchSink;
   readonly watchers: ShardedMap<bigint, Watcher> = new ShardedMap();
-  /** Watchers that are behind, in the order in which they are served; a served one goes to the end. */
+  /** The queue of unsynced watchers. A served watcher moves to the back. */
   readonly unsynced: LinkedList<Watcher> = new LinkedList();
-  /** Synced watchers that may not have begun: they started in the future when they were created, and may still. */
+  /** Synced watchers whose start revision was in the future when they were created, and may still be. */
   readonly waiting: Set<Watcher> = new Set();
   compactedCount = 0;
-  /** The watcher that was synced last, if it still is. The next one of the same group is put beside it. */
+  /**
+   * The most recently synced watcher, if it is still synced. The next watcher of the same group is inserted next to it.
+   */
   latestSynced: Watcher | null = null;
-  /** The sink refused a delivery and has not drained since, or the owner holds the stream. */
+  /** True if the sink rejected a delivery or `WatchHub.hold` was called, and the stream has not drained since. */
   isBlocked = false;
   isClosed = false;
   nextId = 0n;
-  /** Its neighbours in the chain of streams that have watchers to be served from history. */
+  /** The links in the queue of streams that have unsynced watchers to serve. */
   before: WatchStream | null = null;
   after: WatchStream | null = null;
 
@@ -133,15 +136,20 @@ export class WatchGroup {
   readonly key: Uint8Array;
   /** null: the key alone; "open": all keys from it on; otherwise the first key past the range. */
   readonly rangeEnd: Uint8Array | "open" | null;
-  /** Its synced watchers. Those of one stream mostly stand together, so that each connection is written to once. */
+  /**
+   * The group's synced watchers. Those of one stream are mostly adjacent, so that each connection is written to once.
+   */
   readonly synced: LinkedList<Watcher> = new LinkedList();
-  /** Watchers of any state that may still get events. */
+  /** The number of synced and unsynced watchers in the group. */
   watcherCount = 0;
-  /** Events that `LiveRun` has found for the synced watchers; null outside a run. */
+  /** The events that `SyncedDelivery` has found for the synced watchers; null outside a run. */
   live: FoundEvents | null = null;
-  /** The first revision that `ReplayRun` reads for unsynced watchers of this group; 0 if it reads for none. */
+  /**
+   * The first revision that `UnsyncedReplay` reads for this group's unsynced watchers; 0 if the group is not in the
+   * current run.
+   */
   replayFrom = 0;
-  /** Events that `ReplayRun` has found for them. */
+  /** The events that `UnsyncedReplay` has found for the group's unsynced watchers. */
   replay: FoundEvents | null = null;
 
   constructor(key: Uint8Array, rangeEnd: Uint8Array | "open" | null) {
@@ -150,29 +158,29 @@ export class WatchGroup {
   }
 }
 
-/** V8 keeps numbers up to this one within the object. */
+/** The largest integer that V8 stores inline as a Smi. */
 const SMALL_ID_MAX = 2n ** 30n - 1n;
 
 export class Watcher implements Linked<Watcher> {
   readonly stream: WatchStream;
   readonly id: bigint;
-  /** The id as a number, which is far cheaper to encode; 0 if it is negative or large. */
+  /** The watch ID as a number, which is much cheaper to encode; 0 if the ID is negative or large. */
   readonly smallId: number;
-  /** The start revision that the client asked for. */
+  /** The start revision that the client requested. */
   readonly startRevision: number;
-  /** The form in which it gets events (shared-events.ts). */
+  /** The watcher's filters and prev_kv option, encoded as a variant (shared-events.ts). */
   readonly variant: number;
   readonly group: WatchGroup;
   state: WatcherState;
   next: number;
-  /** For the sink to keep a number in; the hub does not use it. */
+  /** Flags for the sink's own use. The hub ignores them. */
   sinkFlags = 0;
   /**
-   * The newest revision of which its sink has taken events. It is kept apart from `next` so that an assertion can check
-   * one against the other.
+   * The revision of the newest event that the sink has accepted. It is separate from `next` so that an assertion can
+   * cross-check the two.
    */
   deliveredRevision = 0;
-  /** Its neighbours in the chain of its group while it is synced, or of its stream while it is behind. */
+  /** The links in the group's list while the watcher is synced, or in the stream's list while it is unsynced. */
   before: Watcher | null = null;
   after: Watcher | null = null;
 

@@ -1,7 +1,7 @@
 /**
- * A store for tests of watching: every change is in one list, and every answer is found by looking at all of it. A
- * compaction removes at once what etcd's would: of each key the changes before the newest one up to its revision, and
- * that one too if it is an earlier delete.
+ * A simple store for watch tests: all changes are in one list, which is searched linearly. A compaction immediately
+ * removes what etcd's would: each key's changes before its newest one up to the compact revision, and that one too if
+ * it is an earlier delete.
  */
 
 import type { RecordSpan, RecordVisitor } from "../../backend/storage.ts";
@@ -15,7 +15,7 @@ export interface NaiveChange {
   readonly revision: number;
   readonly sub: number;
   readonly key: string;
-  /** null: deleted. */
+  /** Null for a delete. */
   readonly value: string | null;
   readonly createRevision: number;
   readonly record: Uint8Array;
@@ -28,17 +28,18 @@ export class NaiveStore implements WatchSource {
   changes: NaiveChange[] = [];
   /** All changes ever made, compacted or not. */
   readonly history: NaiveChange[] = [];
-  /** Records that `changesFrom` has shown, for tests of how much a replay reads. */
+  /** The number of records that `changesFrom` has visited, for testing how much a replay reads. */
   visitedCount = 0;
-  /** Calls of `previous`. */
+  /** The number of calls to `previous`. */
   previousCount = 0;
-  /** The cost that `takeStepsBack` states for each. */
+  /** The simulated cost of each `previous` call, as reported by `takeStepsBack`. */
   stepsBack = 0;
   #stepsBack = 0;
   readonly #pins: number[] = [];
 
   /**
-   * Commits one transaction of puts and of deletes of existing keys. True if it changed something; then `hub` is told.
+   * Commits one transaction of puts and of deletes of existing keys. If it changed something, notifies `hub` and
+   * returns true.
    */
   commit(writes: readonly Write[], hub: WatchHub | null): boolean {
     const revision = this.revision + 1;
@@ -100,7 +101,7 @@ export class NaiveStore implements WatchSource {
     });
   }
 
-  /** Another store with the same content, as a snapshot brings it. */
+  /** Returns a new store with the same contents, as if restored from a snapshot. */
   snapshot(): NaiveStore {
     const store = new NaiveStore();
     store.revision = this.revision;
@@ -122,7 +123,7 @@ export class NaiveStore implements WatchSource {
       this.visitedCount++;
       const lent = surrounded(change.record);
       const hasMore = visitor.visit(change.revision, change.sub, change.value === null, lent, 2, lent.length - 1);
-      lent.fill(0xee); // the loan is over
+      lent.fill(0xee); // overwrite the buffer, to catch a visitor that retains it
       if (!hasMore) return;
     }
   }
@@ -169,7 +170,7 @@ function encode(key: string, value: string | null, createRevision: number, revis
   return record;
 }
 
-/** Somewhere inside a larger buffer, as the real ones are. */
+/** Copies the record into the middle of a larger buffer, as real records are stored. */
 function surrounded(record: Uint8Array): Uint8Array {
   const copy = new Uint8Array(record.length + 3).fill(0xdd);
   copy.set(record, 2);

@@ -1,4 +1,4 @@
-/** A stream's sink for tests: keeps the deliveries, decoded, and takes only as many as it has room for. */
+/** A WatchSink for tests that records decoded deliveries, and rejects deliveries beyond its capacity. */
 
 import { Reader } from "@quorate/protobuf";
 import type { SharedEvents } from "../shared-events.ts";
@@ -22,13 +22,13 @@ interface Delivery {
   readonly events: readonly SeenEvent[];
   /** The delivered object itself, so that tests can see what is shared. */
   readonly shared: SharedEvents | null;
-  /** The compacted revision if the watcher was told of a compaction; else 0. */
+  /** The compact revision if this is a compaction notification; otherwise 0. */
   readonly compactRevision: number;
 }
 
 export class RecordingSink implements WatchSink {
   readonly deliveries: Delivery[] = [];
-  /** Deliveries it may hold undrained. */
+  /** The number of deliveries that the sink accepts before it must be drained. */
   capacity: number;
   undrained = 0;
   rejectedCount = 0;
@@ -57,7 +57,7 @@ export class RecordingSink implements WatchSink {
     this.deliveries.push({ watcher, revision: 0, events: [], shared: null, compactRevision });
   }
 
-  /** Makes room, as a connection does when its peer reads on. */
+  /** Frees the sink's capacity, as a connection does when the client reads. */
   drain(hub: WatchHub, stream: WatchStream): void {
     this.undrained = 0;
     hub.drained(stream);
@@ -67,7 +67,10 @@ export class RecordingSink implements WatchSink {
     return this.deliveries.filter((delivery) => delivery.watcher === watcher);
   }
 
-  /** What a watcher got, one string a delivery, of `revision key=value` and `revision -key`. */
+  /**
+   * Returns one string per delivery to the watcher, listing `revision key=value` for puts and `revision -key` for
+   * deletes.
+   */
   summary(watcher: Watcher): string[] {
     return this.of(watcher).map((delivery) =>
       delivery.compactRevision !== 0
@@ -81,7 +84,10 @@ export class RecordingSink implements WatchSink {
   }
 }
 
-/** One `events` field of a WatchResponse, read strictly: fields in order, nothing unknown, nothing left over. */
+/**
+ * Strictly decodes one `events` field of a WatchResponse: fields must be in order, with no unknown fields or trailing
+ * bytes.
+ */
 export function decodeEvent(part: Uint8Array): SeenEvent {
   const reader = new Reader();
   reader.reset(part, 0, part.length);
