@@ -6,7 +6,7 @@ import { RecordSpan, StorageFailedError, TABLE_KEY_BYTES_MAX, type Table, TableK
 import { collect, put, Rng, recordBytes, revisionName } from "./testing/records.ts";
 import { ReferenceBackend } from "./testing/reference-backend.ts";
 
-test("a record is readable at once, while its batch is in flight, and after it is only in storage", () => {
+test("a record is readable immediately, while its batch is in flight, and after it is evicted from memory", () => {
   const storage = new MemoryStorage();
   const backend = new Backend({ storage, chunkBytes: 64, cacheBytes: 0 });
   const span = new RecordSpan();
@@ -32,7 +32,7 @@ test("a record is readable at once, while its batch is in flight, and after it i
   assert.equal(span.position, -1, "read from storage");
 });
 
-test("storage may show the batch in flight early without a scan showing it twice", () => {
+test("a scan returns each record once, even if storage exposes the in-flight batch early", () => {
   // covers: ST-09 (etcd#17230, etcd#17263)
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
@@ -62,7 +62,7 @@ test("a batch ends at the last applied entry and carries that entry's index", ()
   backend.put("lease", Buffer.from("l"), Buffer.from("8"));
   backend.drop(2, 0, false);
   backend.flush(() => {});
-  // Entry 8 is finished before the commit is: its index must not slip into the batch of entry 7.
+  // Entry 8 is applied before the commit completes. Its index must not leak into the batch of entry 7.
   backend.applied(8, 4);
   storage.step();
   assert.equal(backend.flushedIndex, 7);
@@ -93,7 +93,7 @@ test("an entry without effects advances the durable index", () => {
   assert.deepEqual(storage.get("meta", Buffer.from("term")), new Uint8Array([0, 0, 0, 0, 0, 0, 0, 5]));
 });
 
-test("the applied index and term never go back", () => {
+test("the applied index and term never decrease", () => {
   // covers: AP-05 (etcd#12855)
   const backend = new Backend({ storage: new MemoryStorage() });
   backend.applied(5, 2);
@@ -101,7 +101,7 @@ test("the applied index and term never go back", () => {
   assert.throws(() => backend.applied(6, 1), /never goes back/);
 });
 
-test("work between entries is sealed by repeating the index", () => {
+test("work between entries is sealed by repeating the applied index", () => {
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
   put(backend, 2, 0, "a");
@@ -114,7 +114,7 @@ test("work between entries is sealed by repeating the index", () => {
   assert.equal(backend.unflushedCount, 0);
 });
 
-test("after a failed flush nothing is flushed again, and everything is still read", () => {
+test("after a failed flush nothing is flushed again, but all records stay readable", () => {
   // covers: WA-08
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
@@ -147,7 +147,7 @@ test("after a failed flush nothing is flushed again, and everything is still rea
   );
 });
 
-test("sizes count what is not flushed yet, and free pages absorb it", () => {
+test("sizes include unflushed changes, which first use up free space", () => {
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
   assert.equal(backend.sizeBytes(), 0);
@@ -169,7 +169,7 @@ test("sizes count what is not flushed yet, and free pages absorb it", () => {
   assert.ok(backend.sizeInUseBytes() >= 500);
 });
 
-test("counts what is not durable, in flight or not", () => {
+test("the unflushed counters include both pending and in-flight changes", () => {
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
   put(backend, 2, 0, "a");
@@ -199,7 +199,7 @@ test("a table key is 1 to 1024 bytes long", () => {
   }
 });
 
-test("what is put is copied", () => {
+test("a table put copies its key and value", () => {
   // covers: ST-10
   const storage = new MemoryStorage();
   const backend = new Backend({ storage });
@@ -218,7 +218,7 @@ test("what is put is copied", () => {
   assert.deepEqual(collect(backend), ["2/0 eco"]);
 });
 
-test("a scan does not nest, and nothing changes under it or takes its bytes", () => {
+test("nested scans, and writes or reads during a scan, are rejected", () => {
   const backend = new Backend({ storage: new MemoryStorage() });
   const position = put(backend, 2, 0, "a");
   const during = (act: () => void): void => {
@@ -237,14 +237,14 @@ test("a scan does not nest, and nothing changes under it or takes its bytes", ()
   assert.deepEqual(collect(backend), ["2/0 a"], "the guard is lifted when a visitor throws");
 });
 
-test("random work, flushes, scans and crashes agree with a naive twin", () => {
+test("random writes, flushes, scans and crashes agree with the reference model", () => {
   // covers: AP-01 AP-04 ST-09 ST-10
   for (let seed = 1; seed <= 400; seed++) runAgainstReference(seed, 250);
 });
 
 /**
- * Runs one life after another of a backend with tiny chunks and compares it with its twin. Fails with the seed in the
- * message.
+ * Runs random operations and restarts on a backend with tiny chunks, and compares it with the reference model. Failure
+ * messages include the seed.
  */
 function runAgainstReference(seed: number, steps: number): void {
   const rng = new Rng(seed);
@@ -317,7 +317,7 @@ function runAgainstReference(seed: number, steps: number): void {
       const limit = 1 + rng.below(40);
       assert.deepEqual(collect(backend, fromMain, fromSub, limit), reference.scan(fromMain, fromSub, limit));
     } else if (choice < 97) {
-      // One slice of a scan that goes on over many turns, with everything else happening in between.
+      // One step of a long-running scan, interleaved with all the other operations.
       if (resume.main === 0) resume.alive = reference.names();
       let taken = 0;
       const limit = 1 + rng.below(8);

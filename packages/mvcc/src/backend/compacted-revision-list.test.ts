@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { CompactedRevisionList } from "./compacted-revision-list.ts";
 import { Rng } from "./testing/records.ts";
 
-test("finds exactly what was added, through growth and cuts", () => {
+test("the list contains exactly the added revisions, across growth and splits", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const rng = new Rng(seed);
     let list = new CompactedRevisionList();

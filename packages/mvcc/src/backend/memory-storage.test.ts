@@ -10,7 +10,7 @@ storageSuite("MemoryStorage", () => {
   return { open: () => new MemoryStorage({ image, schedule: queueMicrotask }), dispose() {} };
 });
 
-test("a commit happens when its step is taken, and one that never is leaves no trace", () => {
+test("a commit takes effect only when stepped, and an unfinished commit changes nothing", () => {
   const storage = new MemoryStorage();
   assert.equal(storage.step(), false);
   let isDone = false;

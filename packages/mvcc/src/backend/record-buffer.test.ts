@@ -29,7 +29,7 @@ function unflushed(log: RecordBuffer, main = 0, sub = 0): string[] {
   return found;
 }
 
-test("a log without records holds no memory", () => {
+test("an empty record buffer allocates no memory", () => {
   const log = new RecordBuffer(1024, 1024);
   assert.equal(log.memoryBytes, 0);
   assert.deepEqual(log.regionsBefore(log.endPosition), []);
@@ -37,7 +37,7 @@ test("a log without records holds no memory", () => {
   assert.equal(log.firstUnflushed({ main: 0, sub: 0 }), false);
 });
 
-test("a span stays valid and apart until the next reserve, whatever the size", () => {
+test("reserved spans of any size do not overlap and stay valid until the next reserve", () => {
   const log = new RecordBuffer(64, 0);
   const positions: number[] = [];
   const sizes = [0, 1, 47, 48, 49, 64, 200, 8, 5000, 3];
@@ -54,7 +54,7 @@ test("a span stays valid and apart until the next reserve, whatever the size", (
   assert.equal(new Set(positions).size, sizes.length);
 });
 
-test("flushed chunks stay as a cache and go oldest first when memory is needed", () => {
+test("flushed chunks stay cached and are evicted oldest first", () => {
   const log = new RecordBuffer(64, 128);
   const a = add(log, 2, 0, "a".repeat(40));
   const b = add(log, 3, 0, "b".repeat(40));
@@ -71,7 +71,7 @@ test("flushed chunks stay as a cache and go oldest first when memory is needed",
   assert.equal(read(log, d, 5, 0), "d".repeat(40));
 });
 
-test("a reused chunk is never mistaken for what it held before", () => {
+test("a reused chunk is never mistaken for its previous contents", () => {
   const log = new RecordBuffer(64, 64);
   const old = add(log, 2, 0, "old");
   add(log, 2, 1, "o".repeat(24));
@@ -81,7 +81,7 @@ test("a reused chunk is never mistaken for what it held before", () => {
   assert.equal(log.memoryBytes, 64);
 });
 
-test("memory of evicted chunks is used again, for records of every size", () => {
+test("the memory of evicted chunks is reused for records of every size", () => {
   const log = new RecordBuffer(64, 128);
   const most = 64 * 32;
   for (let main = 2; main < 5000; main++) {
@@ -91,7 +91,7 @@ test("memory of evicted chunks is used again, for records of every size", () => 
   }
 });
 
-test("only flushed chunks are evicted, and a batch in flight is not", () => {
+test("only flushed chunks are evicted, not those of an in-flight batch", () => {
   const log = new RecordBuffer(64, 0);
   add(log, 2, 0, "a".repeat(40));
   const info = log.endPosition;
@@ -103,7 +103,7 @@ test("only flushed chunks are evicted, and a batch in flight is not", () => {
   assert.equal(unflushed(log).length, 17);
 });
 
-test("a cut in the middle of a chunk separates what is flushed from what is not", () => {
+test("a flush boundary in the middle of a chunk separates flushed from unflushed records", () => {
   const log = new RecordBuffer(1024, 1024);
   add(log, 2, 0, "a");
   add(log, 2, 1, "b", true);
@@ -122,7 +122,7 @@ test("a cut in the middle of a chunk separates what is flushed from what is not"
   assert.deepEqual(first, { main: 3, sub: 0 });
 });
 
-test("revisions must ascend, and limits are kept", () => {
+test("revisions must ascend, and size limits are enforced", () => {
   const log = new RecordBuffer(1024, 1024);
   add(log, 2, 1, "a");
   assert.throws(() => add(log, 2, 1, "b"), /revisions ascend/);
@@ -133,7 +133,7 @@ test("revisions must ascend, and limits are kept", () => {
   assert.deepEqual(unflushed(log), ["2/1 a", `3/${SUB_MAX}t the largest sub`]);
 });
 
-test("asking at a position for another revision than it holds is a broken invariant", () => {
+test("reading a position with the wrong revision fails an assertion", () => {
   const log = new RecordBuffer(1024, 1024);
   const position = add(log, 2, 0, "a");
   assert.throws(() => log.read(position, 2, 1, false, span), /revision asked for/);

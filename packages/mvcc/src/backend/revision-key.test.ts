@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
 import { Rng } from "./testing/records.ts";
 
-test("keys are etcd's, byte for byte", () => {
+test("revision keys are byte-identical to etcd's", () => {
   const key = Buffer.alloc(20, 0xee);
   assert.equal(writeRevisionKey(key, 1, 0x01_0203_0405_0607, 0x08, false), 1 + REVISION_KEY_BYTES);
   assert.equal(key.toString("hex"), "ee0001020304050607" + "5f" + "0000000000000008" + "eeee");
@@ -11,7 +11,7 @@ test("keys are etcd's, byte for byte", () => {
   assert.equal(key.toString("hex"), "ee0000000000000002" + "5f" + "0000000000000000" + "74" + "ee");
 });
 
-test("order of bytes is order of revisions, and reading gives back what was written", () => {
+test("revision keys sort in revision order and round-trip", () => {
   const rng = new Rng(1);
   const bounds = [3, 300, 2 ** 31, 2 ** 32, 2 ** 33, 2 ** 53 - 1];
   let last: { revision: Revision; key: Buffer } | null = null;

@@ -6,7 +6,7 @@ import { REVISION_REQUEST_KINDS, type RevisionMetadata } from "./revision-metada
 
 const NOON = Date.UTC(2026, 0, 1, 12);
 
-/** The table "stamps", and a start over it. */
+/** A fake of the table "stamps", from which the revision metadata can be reloaded. */
 class Table {
   readonly rows = new Map<string, Uint8Array>();
 
@@ -39,7 +39,7 @@ function put(revision: number, timeMs: number): RevisionMetadata {
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 
-test("stamps are those of a plain list, through gaps, clocks that go back, compactions and restarts", () => {
+test("revision metadata matches a plain list, across gaps, backward clock jumps, compactions and restarts", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const random = new SeededRandom(seed);
     const table = new Table();
@@ -94,7 +94,7 @@ test("a revision of unknown time may be newer than any time after the last known
   assert.deepEqual(stamps.revisionsAtTime(NOON + 1000), { revisionBefore: 2, firstRevisionSince: 3, revisionAfter: 4 });
 });
 
-test("a write a second takes less than four bytes, although each has a batch of its own", () => {
+test("metadata for one write per second takes under four bytes per revision, even with one batch per write", () => {
   const table = new Table();
   const stamps = table.open();
   for (const revision of upTo(5000)) {
@@ -104,7 +104,7 @@ test("a write a second takes less than four bytes, although each has a batch of 
   assert.ok(table.sizeBytes < 4 * 5000, `${table.sizeBytes} bytes`);
 });
 
-test("the few stamps that compactions leave share a row", () => {
+test("the few metadata entries that survive compactions are merged into one row", () => {
   const table = new Table();
   const stamps = table.open();
   for (const revision of upTo(20_000)) add(stamps, put(revision, NOON + revision));

@@ -8,7 +8,7 @@ import { fileOf, minimal, named, record, revisionKey, sourceOf, tombstone } from
 
 // covers: WA-14
 
-/** Damaged databases, by what is wrong with them, and the text of the refusal. */
+/** Returns corrupt database files, keyed by their defect, each with the expected error message. */
 function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> {
   const good = fileOf(minimal());
   const { key, meta } = minimal();
@@ -61,7 +61,7 @@ function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> 
 }
 
 for (const [problem, [bytes, text]] of Object.entries(corruptFiles())) {
-  test(`refused as a database: ${problem}`, () => {
+  test(`an invalid database is rejected: ${problem}`, () => {
     assert.throws(
       () => readDatabase("/the/file", sourceOf(bytes), new MemoryImage()),
       (error) => {
@@ -74,7 +74,7 @@ for (const [problem, [bytes, text]] of Object.entries(corruptFiles())) {
   });
 }
 
-test("one altered byte ends in a refusal, or in records that ascend, and in nothing else", () => {
+test("a file with one altered byte is either rejected or yields ascending records", () => {
   const { key, ...others } = minimal();
   const records = Object.fromEntries(
     Array.from({ length: 40 }, (_, i) => [revisionKey(i + 3), Buffer.from(record(i + 3)).toString("latin1")]),
@@ -96,7 +96,7 @@ test("one altered byte ends in a refusal, or in records that ascend, and in noth
   assert.ok(refusals > 1000, `${refusals} refusals`);
 });
 
-test("what target and source throw goes through unchanged", () => {
+test("errors thrown by the target or the source propagate unchanged", () => {
   const cause = new Error("mine");
   const refusing = {
     addRecord: () => {

@@ -11,7 +11,7 @@ test("the status has the last revision, the live keys, and the hash of all bucke
   const cases = [
     [put, 3, 1],
     [{ ...put, [`${revisionKey(4)}t`]: latin(tombstone()) }, 4, 0],
-    // etcd counts the empty record that raises the revision after a restore.
+    // etcd counts the empty record that bumps the revision after a restore as a key.
     [{ ...put, [revisionKey(9)]: "" }, 9, 2],
   ] as const;
   for (const [key, revision, totalKeys] of cases) {
@@ -22,11 +22,11 @@ test("the status has the last revision, the live keys, and the hash of all bucke
   }
 });
 
-test("a file of etcd before 3.6 has no storage version", () => {
+test("a file from etcd before 3.6 has no storage version", () => {
   assert.equal(statusOfSnapshot(sourceOf(fileOf(minimal()))).storageVersion, "");
 });
 
-test("a record whose key is no revision is rejected", () => {
+test("a record whose key is not a revision is rejected", () => {
   const file = fileOf({ ...minimal(), key: { foo: latin(record(2)) } });
   assert.throws(() => statusOfSnapshot(sourceOf(file)), { kind: "SnapshotKey", message: /0x666f6f/ });
 });

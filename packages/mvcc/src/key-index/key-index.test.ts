@@ -26,13 +26,13 @@ function remove(index: KeyIndex, key: string, main: number, sub = 0): void {
   index.tombstone(find(index, key), main, sub, main * 100, 5);
 }
 
-/** The key's revisions in the index, oldest first. */
+/** Returns the key's revisions in the index, oldest first. */
 function revisions(index: KeyIndex, key: string): string[] {
   const slot = find(index, key);
   return slot === NONE ? [] : revisionsAt(index, slot).reverse();
 }
 
-/** Newest first. */
+/** Returns the revisions of the key in this slot, newest first. */
 function revisionsAt(index: KeyIndex, slot: number): string[] {
   const names: string[] = [];
   for (let node = index.newest(slot); node !== NONE; node = index.older(node)) {
@@ -41,7 +41,7 @@ function revisionsAt(index: KeyIndex, slot: number): string[] {
   return names;
 }
 
-/** Every revision of every key. */
+/** Returns every revision of every key. */
 function allRevisions(index: KeyIndex): string[] {
   const names: string[] = [];
   index.walk(ANY, null, { visit: (slot) => names.push(...revisionsAt(index, slot)) > 0 });
@@ -118,7 +118,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     }
   }
 
-  test("compactions one after the other keep what the last alone would", () => {
+  test("successive compactions keep the same revisions as the last one alone", () => {
     const index = example();
     for (const [revision, kept] of table) {
       compact(index, revision);
@@ -145,7 +145,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     }
   });
 
-  test("looking far back along a key that changes all the time answers as a walk does, whatever is put and compacted", () => {
+  test("old-revision lookups on a frequently updated key match a linear search, across puts and compactions", () => {
     const below = seededBelow(11);
     const index = new KeyIndex();
     const names = ["hot", "hotter", "hottest"];
@@ -155,7 +155,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     for (let step = 0; step < 6000; step++) {
       const name = names[below(3)]!;
       const slot = find(index, name);
-      // Each key is removed now and then, so that its slot and nodes are reused for others.
+      // Delete each key occasionally, so that its slot and nodes are reused by other keys.
       if (slot !== NONE && index.isLive(slot) && below(40) === 0) remove(index, name, ++main);
       else if (slot === NONE || step % 1500 < 1300) put(index, name, ++main, below(2));
       if (cursor === -1 && below(200) === 0) {
@@ -172,7 +172,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     }
   });
 
-  test("looking far back again and again costs one walk", () => {
+  test("repeated old-revision lookups traverse the chain only once", () => {
     const index = new KeyIndex();
     for (let main = 1; main <= 100_000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
@@ -182,7 +182,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
       assert.equal(index.main(index.nodeAt(slot, revision)), revision);
     }
     const { user } = process.cpuUsage(before);
-    // A walk each time takes more than ten seconds.
+    // Traversing the chain for every lookup would take more than ten seconds.
     assert.ok(user < 2_000_000, `${user} µs`);
     assert.ok(index.memoryBytes() < 100_000 * 50);
   });
@@ -199,7 +199,7 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     assert.equal(index.createRevision(slot), 8);
   });
 
-  test("a key deleted and put again in the transaction compacted at keeps both events", () => {
+  test("a key deleted and recreated at the compact revision keeps both events", () => {
     const index = new KeyIndex();
     const slot = put(index, "b", 5);
     remove(index, "b", 7, 0);
@@ -234,7 +234,7 @@ describe("compaction", () => {
     assert.equal(index.revisionCount, 0);
   });
 
-  test("a slice goes on where it stopped within a chain that grows meanwhile", () => {
+  test("a compaction slice resumes correctly in a chain that has grown meanwhile", () => {
     const index = new KeyIndex();
     let main = 0;
     while (main < 100) put(index, "hot", ++main);
@@ -266,7 +266,7 @@ describe("compaction", () => {
     assert.equal(index.liveKeyCount, main - 2000);
   });
 
-  test("what it keeps is asked for as cheaply after a million newer revisions as before", () => {
+  test("the compaction filter stays fast after a million newer revisions", () => {
     const index = new KeyIndex();
     for (let main = 1; main <= 1_000_000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
@@ -274,11 +274,11 @@ describe("compaction", () => {
     const before = process.cpuUsage();
     for (let main = 1; main <= 10_000; main++) assert.equal(kept.keeps(slot, main, 0), main === 10_000);
     const { user } = process.cpuUsage(before);
-    // A walk each time takes more than ten seconds.
+    // Traversing the chain for every query would take more than ten seconds.
     assert.ok(user < 2_000_000, `${user} µs`);
   });
 
-  test("memory of removed keys and revisions is used again", () => {
+  test("the memory of removed keys and revisions is reused", () => {
     const index = new KeyIndex();
     let main = 1;
     let afterFirst = 0;
@@ -293,9 +293,9 @@ describe("compaction", () => {
   });
 });
 
-describe("order and keys", () => {
+describe("key order and limits", () => {
   // covers: MV-09
-  test("keys are ordered bytewise, whatever text they might be", () => {
+  test("keys are ordered bytewise, regardless of text encoding", () => {
     const names = [
       [0x00],
       [0x00, 0x00],
@@ -307,7 +307,7 @@ describe("order and keys", () => {
       [0x7f],
       [0x80],
       [0xed, 0xa0, 0x80],
-      [0xef, 0xbf, 0xbf], // U+FFFF, before the next in UTF-8 and after it in UTF-16
+      [0xef, 0xbf, 0xbf], // U+FFFF sorts before the next key in UTF-8, but after it in UTF-16
       [0xf0, 0x90, 0x80, 0x80],
       [0xff],
       [0xff, 0x00],
@@ -327,7 +327,7 @@ describe("order and keys", () => {
     );
   });
 
-  test("keys of 1.5 MB that differ in the last byte are told apart", () => {
+  test("1.5 MB keys that differ only in the last byte are distinct", () => {
     const index = new KeyIndex();
     const key = Buffer.alloc(1_500_000, 0x6b);
     for (let last = 0; last < 4; last++) {
@@ -355,7 +355,7 @@ describe("order and keys", () => {
     assert.ok(index.memoryBytes() < 1_000_000, `${index.memoryBytes()} bytes for one key of 1000`);
   });
 
-  test("a key may take up most of a large entry, here and in a checkpoint", () => {
+  test("a key nearly as large as a Raft entry works in the index and in a checkpoint", () => {
     const index = new KeyIndex();
     const key = Buffer.alloc(65 * 1024 * 1024, 0x6b);
     index.put(key, 0, key.length, 1, 0, 0, 10, false);
@@ -364,7 +364,7 @@ describe("order and keys", () => {
     assert.ok(KEY_BYTES_MAX >= 512 * 1024 * 1024, "an entry of the log has 512 MiB");
   });
 
-  test("a key beyond the limit is refused and nothing has changed", () => {
+  test("an oversized key is rejected without changing the index", () => {
     const index = new KeyIndex();
     const key = Buffer.allocUnsafe(KEY_BYTES_MAX + 1);
     assert.throws(() => index.put(key, 0, key.length, 1, 0, 0, 1, false), { kind: "KeyIndexLimit" });
@@ -372,7 +372,7 @@ describe("order and keys", () => {
     assert.equal(index.revisionCount, 0);
   });
 
-  test("revisions, versions and positions beyond 32 bits are kept exactly", () => {
+  test("revisions, versions and positions beyond 32 bits are stored exactly", () => {
     const index = new KeyIndex();
     const key = bytes("k");
     const main = 2 ** 52 + 12345;
@@ -393,7 +393,7 @@ describe("order and keys", () => {
     assert.equal(index.hasLease(slot), false);
   });
 
-  test("an empty index costs next to nothing and answers", () => {
+  test("an empty index uses almost no memory and serves lookups", () => {
     const index = new KeyIndex();
     assert.ok(index.memoryBytes() < 1_000_000);
     assert.equal(find(index, "a"), NONE);
@@ -482,7 +482,7 @@ describe("checkpoint", () => {
     return index;
   }
 
-  test("what was loaded saves to the same bytes, its positions being on disk", () => {
+  test("a loaded index saves to identical bytes, and its positions are on disk", () => {
     for (const keyCount of [1, 10, 300, 20_000]) {
       const index = sample(keyCount);
       const file = saved(index);
@@ -497,7 +497,7 @@ describe("checkpoint", () => {
     }
   });
 
-  test("altered bytes are refused wherever they are", () => {
+  test("an altered byte at any offset is rejected", () => {
     const file = saved(sample(60));
     for (let at = 0; at < file.length; at++) {
       const mask = [0x01, 0x80, 0xff][at % 3]!;
@@ -508,7 +508,7 @@ describe("checkpoint", () => {
     load(file);
   });
 
-  test("altered, missing and exchanged bytes are refused in a checkpoint of many blocks", () => {
+  test("altered, missing and swapped bytes are rejected in a checkpoint of many blocks", () => {
     const file = saved(sample(15_000));
     assert.ok(file.length > 600_000, `${file.length} bytes`);
     const below = seededBelow(3);
@@ -520,7 +520,7 @@ describe("checkpoint", () => {
       file[at]! ^= mask;
       assert.throws(() => load(file.subarray(0, at)), { kind: "KeyIndexCheckpoint" });
     }
-    // Whole blocks, each with a checksum of its own: left out, repeated, exchanged.
+    // Omit, repeat and swap whole blocks, each of which has its own checksum.
     const blocks: Buffer[] = [file.subarray(0, 8)];
     for (let at = 8; at < file.length; at += blocks.at(-1)!.length) {
       blocks.push(file.subarray(at, at + 8 + (file.readUInt32LE(at) || 16)));
@@ -567,14 +567,14 @@ describe("checkpoint", () => {
     for (const [bad, message] of cases) assert.throws(() => load(bad), { kind: "KeyIndexCheckpoint", message });
   });
 
-  test("a checkpoint cut short anywhere is refused", () => {
+  test("a checkpoint truncated at any offset is rejected", () => {
     const file = saved(sample(60));
     for (let length = 0; length < file.length; length++) {
       assert.throws(() => load(file.subarray(0, length)), { kind: "KeyIndexCheckpoint" }, `${length} bytes`);
     }
   });
 
-  test("saved in slices while keys are written, it is the index as of its revision", () => {
+  test("an incremental save with concurrent writes contains the index as of its revision", () => {
     const below = seededBelow(5);
     for (const budget of [1, 7, 100]) {
       const index = sample(400);
@@ -583,7 +583,7 @@ describe("checkpoint", () => {
       const saving = index.startSave(800, (chunk) => chunks.push(Buffer.from(chunk)));
       let main = 801;
       while (!saving.slice(budget)) {
-        if (main > 1600) continue; // a save must be faster than the keys that come before it
+        if (main > 1600) continue; // stop adding keys eventually, so that the save can finish
         for (let i = 0; i < 3; i++) put(index, `/registry/${"x".repeat(below(40))}${below(400)}`, main++);
         put(index, `/registry/new-${main}`, main++);
       }
@@ -592,7 +592,7 @@ describe("checkpoint", () => {
     }
   });
 
-  test("saved in slices between slices of a compaction, compacting again makes it the compacted index", () => {
+  test("a save interleaved with a compaction equals the compacted index after compacting it again", () => {
     for (const [saveBudget, compactBudget] of [
       [5, 30],
       [60, 5],
@@ -613,7 +613,7 @@ describe("checkpoint", () => {
   });
 });
 
-describe("against a naive twin", () => {
+describe("against the reference model", () => {
   /** Keys that share long prefixes, contain 00 and ff, and are 1 to 300 bytes long. */
   function keyMaker(below: (bound: number) => number): () => string {
     const alphabet = ["\x00", "\xff", "a", "b", "/", "\x80"];
@@ -724,7 +724,7 @@ describe("against a naive twin", () => {
               assert.equal(kept.keeps(find(index, key), main, sub), !removed.has(name), name);
             }
           }
-          // Slices with writes in between, which both sides see.
+          // Interleave compaction slices with writes, which go to both the index and the model.
           let cursor = 0;
           const budget = 1 + below(30);
           while (cursor !== -1) {

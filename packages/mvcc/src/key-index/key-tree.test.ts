@@ -5,7 +5,7 @@ import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
 import { seededBelow } from "./testing/naive-index.ts";
 
-/** A tree with its slab, keys as latin1 texts. */
+/** A tree with its slab. Keys are latin1 strings. */
 class Fixture {
   readonly slab = new KeySlab();
   readonly tree = new KeyTree(this.slab);
@@ -39,7 +39,7 @@ class Fixture {
     return bytes.toString("latin1");
   }
 
-  /** The first keys >= start, at most `limit`. */
+  /** Returns the first `limit` keys >= start. */
   keysFrom(start: string, limit: number): string[] {
     const bytes = Buffer.from(start, "latin1");
     const keys: string[] = [];
@@ -53,7 +53,7 @@ class Fixture {
   }
 }
 
-/** Makers of keys that are hard on shared prefixes, heads and separators, each in another way. */
+/** Key generators, each of which stresses common prefixes, heads and separators in a different way. */
 const keyMakers: Record<string, (below: (bound: number) => number) => string> = {
   "numbers of one length": (below) => `/registry/pods/${String(below(1_000_000)).padStart(12, "0")}`,
   "numbers of any length": (below) => `n${below(10 ** (1 + below(7)))}`,
@@ -75,7 +75,7 @@ describe("the tree against a sorted array", () => {
       const below = seededBelow(name.length);
       const fixture = new Fixture();
       const twin = new Set<string>();
-      // Grow, shrink to nothing, grow again: pages split, merge, empty and are used anew.
+      // Grow, shrink to empty, and grow again, so that pages are split, merged, freed and reused.
       for (const [steps, removals] of [
         [30_000, 1],
         [40_000, 9],
@@ -114,7 +114,7 @@ describe("the tree against a sorted array", () => {
     });
   }
 
-  test("a tree of many levels loses whole ranges and stays in order", () => {
+  test("a deep tree stays ordered when whole ranges are removed", () => {
     const below = seededBelow(4);
     const fixture = new Fixture();
     const name = (i: number) => `key-${String(i).padStart(9, "0")}`;
@@ -140,7 +140,7 @@ describe("the tree against a sorted array", () => {
 describe("pages", () => {
   const name = (prefix: string, i: number) => `${prefix}/${String(i).padStart(9, "0")}`;
 
-  test("ascending keys leave full pages", () => {
+  test("ascending inserts produce full pages", () => {
     const fixture = new Fixture();
     for (let i = 0; i < 50_000; i++) fixture.insert(name("k", i));
     assert.ok(fixture.tree.leafFill > 0.98, `fill ${fixture.tree.leafFill}`);
@@ -151,7 +151,7 @@ describe("pages", () => {
     assert.equal(appended.tree.verify(), 50_000);
   });
 
-  test("ascending keys between others leave full pages", () => {
+  test("ascending inserts between existing keys produce full pages", () => {
     const fixture = new Fixture();
     for (let i = 0; i < 1000; i++) fixture.insert(name("a", i));
     for (let i = 0; i < 1000; i++) fixture.insert(name("z", i));
@@ -174,7 +174,7 @@ describe("pages", () => {
     assert.ok(fixture.tree.leafFill > 0.25, `fill ${fixture.tree.leafFill}`);
   });
 
-  test("removing all but a few scattered keys lowers the tree, level by level", () => {
+  test("removing all but a few scattered keys reduces the tree's height", () => {
     const fixture = new Fixture();
     const count = 120_000;
     for (let i = 0; i < count; i++) fixture.insert(name("k", (i * 7919) % count));

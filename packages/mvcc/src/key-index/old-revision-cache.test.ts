@@ -15,14 +15,14 @@ function find(index: KeyIndex, key: string): number {
   return index.find(buffer, 0, buffer.length);
 }
 
-/** Finds the answer to compare with by walking along the key's whole chain. */
+/** Computes the expected node by a linear search of the key's revision chain. */
 function plainWalk(index: KeyIndex, slot: number, revision: number): number {
   let node = index.newest(slot);
   while (node !== NONE && index.main(node) > revision) node = index.older(node);
   return node === NONE || index.isTombstone(node) ? NONE : node;
 }
 
-/** Searches with a budget of `left` at a time until there is an answer; returns it and the cost of all searches. */
+/** Searches with a budget of `left` per attempt until it finishes. Returns the node and the total cost. */
 function look(index: KeyIndex, slot: number, revision: number, left: number): { node: number; cost: number } {
   const walk: ChainWalk = { left, reached: NONE };
   for (let cost = 0; ; ) {
@@ -34,7 +34,7 @@ function look(index: KeyIndex, slot: number, revision: number, left: number): { 
   }
 }
 
-/** Reads one key after the other at a pinned revision, and may pause within a key's history. */
+/** Reads keys one by one at a pinned revision, and may pause within a key's revision chain. */
 class Reader implements ChainWalk {
   readonly revision: number;
   left = 0;
@@ -46,12 +46,12 @@ class Reader implements ChainWalk {
   }
 }
 
-describe("keys at a revision that is read while they change", () => {
-  // Lengths of several size classes: memory of keys that are gone is divided anew for others.
+describe("lookups at an old revision while keys change", () => {
+  // Use key lengths from several size classes, so that freed chunks are reused with a different block size.
   const names = Array.from({ length: 12 }, (_, i) => `${String.fromCharCode(97 + i)}${"-".repeat((i % 4) * 40)}`);
 
   for (let seed = 1; seed <= 8; seed++) {
-    test(`are what a plain walk finds, whoever pauses and whatever is compacted, seed ${seed}`, () => {
+    test(`match a linear search, across pauses and compactions, seed ${seed}`, () => {
       const below = seededBelow(seed * 104_729);
       const index = new KeyIndex();
       let readers: Reader[] = [];
@@ -65,7 +65,7 @@ describe("keys at a revision that is read while they change", () => {
         if (written !== NONE && index.isLive(written) && below(8) === 0) index.tombstone(written, ++main, 0, 0, 5);
         else put(index, name, ++main);
 
-        // More revisions than are remembered, now and then.
+        // Occasionally read more revisions concurrently than the cache holds.
         if (below(20) === 0 && readers.length < 20) readers.push(new Reader(main - below(main - compacted + 1)));
         if (below(400) === 0) readers = [];
         const oldest = readers.reduce((least, { revision }) => Math.min(least, revision), main);
@@ -94,7 +94,7 @@ describe("keys at a revision that is read while they change", () => {
     });
   }
 
-  test("cost the way back once, and after that nothing, however much is written meanwhile", () => {
+  test("traverse a chain once and are free afterwards, however much is written", () => {
     const index = new KeyIndex();
     for (let main = 1; main <= 1000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
@@ -102,11 +102,11 @@ describe("keys at a revision that is read while they change", () => {
     assert.equal(look(index, slot, 100, 10).cost, 900 * STEP_COST);
     for (let main = 1001; main <= 2000; main++) put(index, "counter", main);
     assert.deepEqual(look(index, slot, 100, 10), { node: plainWalk(index, slot, 100), cost: 0 });
-    // From what is known of the next newer revision.
+    // This lookup starts from the cached node of the next newer revision.
     assert.equal(look(index, slot, 90, 10).cost, 10 * STEP_COST);
   });
 
-  test("take memory for some revisions only, and none for those that are compacted", () => {
+  test("cache a limited number of revisions, and evict compacted ones", () => {
     const index = new KeyIndex();
     for (let main = 1; main <= 1000; main++) put(index, "counter", main);
     const slot = find(index, "counter");

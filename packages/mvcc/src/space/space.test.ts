@@ -10,7 +10,7 @@ import { LARGEST_COUNT, PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
 import { PrefixUsageScan } from "./prefix-usage-scan.ts";
 import type { RecordSizeScan } from "./record-size-scan.ts";
 
-/** Puts and deletes among few keys, some of which begin with others. */
+/** Runs random puts and deletes on a few keys, some of which are prefixes of others. */
 function churn(store: TestStore, below: (bound: number) => number, count: number): void {
   for (let i = 0; i < count; i++) {
     const key = `${["app/", "app/logs/", "auth/", "k"][below(4)]}${below(12)}`;
@@ -19,7 +19,7 @@ function churn(store: TestStore, below: (bound: number) => number, count: number
   }
 }
 
-/** What the keys with a prefix count at a revision, from the records that a range reads. */
+/** Returns the counted size of the keys under a prefix at a revision, computed from a range read. */
 function liveBytesAt(store: TestStore, prefix: string, revision: number): number {
   const { records } = store.store.range(range("\0", "\0", { revision }));
   const sizes = decodeAll(records).map(({ key }, i) =>
@@ -48,7 +48,7 @@ function loaded(index: KeyIndex): KeyIndex {
 
 const countsOf = ({ liveBytes, historyBytes }: KeyIndex): number[] => [liveBytes, historyBytes];
 
-test("live bytes and history are the same after writes and compactions, from the records, and from a checkpoint", () => {
+test("live and history bytes agree after writes and compactions, after a rebuild from records, and after loading a checkpoint", () => {
   const below = seededBelow(1);
   let store = new TestStore();
   for (let round = 0; round < 20; round++) {
@@ -64,7 +64,7 @@ test("live bytes and history are the same after writes and compactions, from the
   }
 });
 
-test("a delete turns live bytes into history, and a compaction at its revision leaves none although the tombstones stay", () => {
+test("a delete turns live bytes into history, and compacting at its revision leaves no history although the tombstones remain", () => {
   const store = new TestStore();
   for (let i = 0; i < 10; i++) store.put(`k${i}`, "value");
   const { index } = store.store;
@@ -77,7 +77,7 @@ test("a delete turns live bytes into history, and a compaction at its revision l
   assert.deepEqual([...countsOf(index), index.revisionCount], [0, 0, 10]);
 });
 
-test("a survey tells the store as it was at its beginning, whatever is written and compacted between its slices", () => {
+test("a usage scan reports the store as of its start, despite writes and compactions between its steps", () => {
   const below = seededBelow(2);
   for (const budget of [1, 3, 1000]) {
     const store = new TestStore();
@@ -102,7 +102,7 @@ test("a survey tells the store as it was at its beginning, whatever is written a
   }
 });
 
-test("a survey leaves out what a compaction under way is about to remove, and keys beyond its prefix", () => {
+test("a usage scan excludes revisions of a pending compaction, and keys outside its prefix", () => {
   const store = new TestStore();
   churn(store, seededBelow(3), 300);
   store.store.compact(200);
@@ -114,7 +114,7 @@ test("a survey leaves out what a compaction under way is about to remove, and ke
   assert.equal(meanwhile.liveBytes, liveBytesAt(store, "app/", 0));
 });
 
-test("a key of which only a compacted tombstone is left makes no prefix in a survey", () => {
+test("a key with only a compacted tombstone left does not appear in a usage scan", () => {
   const store = new TestStore();
   for (const key of ["app/gone", "app/kept"]) store.put(key, "value");
   store.delete("app/gone");
@@ -127,7 +127,7 @@ test("a key of which only a compacted tombstone is left makes no prefix in a sur
   );
 });
 
-test("the revision that frees so many bytes does, and the one before it would not", () => {
+test("the estimated compact revision frees the requested bytes, and the previous revision would not", () => {
   for (const share of [0.1, 0.5, 1]) {
     const [store, twin] = [new TestStore(), new TestStore()];
     for (const each of [store, twin]) churn(each, seededBelow(4), 500);
@@ -145,7 +145,7 @@ test("the revision that frees so many bytes does, and the one before it would no
   }
 });
 
-/** The prefixes that keys of these live bytes are summed up under. */
+/** Returns the prefixes under which keys with these live sizes are aggregated. */
 function prefixesOf(sizes: Readonly<Record<string, number>>): { names: string[]; partCount: number } {
   const weights = new PrefixUsageAggregator(0);
   for (const key of Object.keys(sizes).sort()) {
@@ -156,7 +156,7 @@ function prefixesOf(sizes: Readonly<Record<string, number>>): { names: string[];
   return { names, partCount: parts.length };
 }
 
-test("prefixes end where people would end them", () => {
+test("reported prefixes end at natural boundaries", () => {
   const namesOf = (...keys: string[]): string[] => prefixesOf(Object.fromEntries(keys.map((key) => [key, 1]))).names;
   assert.deepEqual(namesOf("/a/pods/web-1", "/a/pods/web-2", "/a/pods/x", "/b"), [
     "/ 4",
@@ -170,7 +170,7 @@ test("prefixes end where people would end them", () => {
   assert.deepEqual(namesOf(`${"x".repeat(2000)}1`, `${"x".repeat(2000)}2`), [`${"x".repeat(1024)} 2`]);
 });
 
-test("among any number of prefixes the heavy one is found, and the result stays small", () => {
+test("the largest prefix is found among any number of prefixes, and the result stays small", () => {
   const sizes: Record<string, number> = {};
   for (let i = 0; i < 5000; i++)
     for (const key of ["a", "b"]) sizes[`t/${i}/${key}`] = i === 2345 ? 9000 : 1 + (i % 50);

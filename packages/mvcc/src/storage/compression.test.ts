@@ -4,7 +4,7 @@ import { property } from "@quorate/platform/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { Compressor, Decompressor, DICTIONARY_BYTES_MAX } from "./compression.ts";
 
-/** Noise, runs, repetitions of itself and pieces of earlier records, at every length. */
+/** Generates a record of random length from random bytes, runs, self-repetitions and pieces of earlier records. */
 function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
   let record = Buffer.alloc(0);
   for (let left = 1 + rng.below(12); left > 0; left--) {
@@ -58,7 +58,7 @@ property("bytes that no compressor wrote are refused or expand to something, and
   assert.ok(refusedCount > 12_000);
 });
 
-test("a large record expands like any other", () => {
+test("a large record decompresses correctly", () => {
   const compressor = new Compressor(new Uint8Array(0));
   const record = Buffer.alloc(1_500_000, recordBytes(new Rng(1), 70_001));
   const length = compressor.compress(record, 0, record.length);
@@ -72,14 +72,14 @@ test("a large record expands like any other", () => {
   );
 });
 
-test("noise, and records that are very small or very large, are left as they are", () => {
+test("random data, and very small or very large records, are stored uncompressed", () => {
   const compressor = new Compressor(recordBytes(new Rng(1), DICTIONARY_BYTES_MAX));
   for (const record of [recordBytes(new Rng(2), 5000), Buffer.alloc(20), Buffer.alloc(3 * 1024 * 1024)]) {
     assert.equal(compressor.compress(record, 0, record.length), -1);
   }
 });
 
-test("a kind of record that comes late gets its share of the dictionary", () => {
+test("a record type that appears late in a file gets its share of the dictionary", () => {
   const rng = new Rng(1);
   const compressor = new Compressor(new Uint8Array(0));
   const sizeOfNext = (template: Uint8Array): number => {

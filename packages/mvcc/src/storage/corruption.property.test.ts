@@ -1,4 +1,7 @@
-/** Damage of any shape in the manifest, the revision files and the packed files. corruption.test.ts has what follows when it is found. */
+/**
+ * Fuzzes the manifest, the revision files and native snapshots with arbitrary corruption. corruption.test.ts tests the
+ * behavior after detection.
+ */
 import assert from "node:assert/strict";
 import { property } from "@quorate/platform/testing";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
@@ -10,16 +13,16 @@ import { Catalog } from "./file-catalog.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
 const MANIFEST = `${DIRECTORY}/manifest`;
-/** The confirmed end and its checksum, with which a manifest begins. */
+/** The size of the manifest's header: the confirmed end and its checksum. */
 const END_BYTES = 12;
-/** The magic and the length of the edit, with which packed files begin. */
+/** The size of a native snapshot's header: the magic and the length of the edit. */
 const PACKED_HEAD_BYTES = 12;
 
 function stateOf(storage: Storage): string[] {
   return [...collect(storage), `lease ${storage.get("lease", Buffer.from("last"))}`];
 }
 
-/** A closed database of several files with dropped records, and the same packed as /snapshot. */
+/** Creates a closed database with several files and dropped records, and a native snapshot of it at /snapshot. */
 async function filled(): Promise<{ storages: SimulatedStorages; state: string[] }> {
   const storages = new SimulatedStorages(1, 400);
   const storage = storages.open();
@@ -37,7 +40,7 @@ async function filled(): Promise<{ storages: SimulatedStorages; state: string[] 
   return { storages, state };
 }
 
-/** The state in /snapshot, or a function that throws why it is refused. */
+/** Restores /snapshot. Returns a function that returns its state, or throws the error that rejected it. */
 async function readSnapshot(storages: SimulatedStorages): Promise<() => string[]> {
   try {
     const storage = await storages.readSnapshot("/snapshot", "/copy").read;
@@ -57,7 +60,8 @@ property("a damaged manifest or revision file is refused, or all is read as it w
     const bytes = chance.oneIn(4) ? chance.mutated(good) : chance.overwritten(good);
     storages.disk.replace(path, bytes);
     const read = round.attempt(() => stateOf(storages.open()), StorageCorruptError);
-    // A manifest that has lost both its confirmed end and whole edits at its end cannot be told from an older one.
+    // A manifest that has lost both its confirmed end and whole trailing edits is indistinguishable from an older
+    // manifest.
     const isLikeOlder = bytes.length < good.length && !bytes.subarray(0, END_BYTES).equals(good.subarray(0, END_BYTES));
     if (read !== undefined && !(path === MANIFEST && isLikeOlder)) assert.deepEqual(read, state);
   }

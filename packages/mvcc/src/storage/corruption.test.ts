@@ -9,12 +9,15 @@ import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 import { Catalog } from "./file-catalog.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
-/** Large enough for the records of these tests to lie in one file, and small enough for most of them to be worth a rewrite. */
+/**
+ * Large enough for these tests' records to fit in one file, and small enough that dropping most of them triggers a
+ * rewrite.
+ */
 const FILE_BYTES = 160 * 1024;
 
 const MANIFEST = `${DIRECTORY}/manifest`;
 
-/** A closed database with the revisions 2 to 101 in one file, a block for each ten. Returns its records. */
+/** Creates a closed database with revisions 2 to 101 in one file, ten per block. Returns its records. */
 async function filled(storages: SimulatedStorages): Promise<string[]> {
   const storage = storages.open();
   const rng = new Rng(1);
@@ -28,7 +31,7 @@ async function filled(storages: SimulatedStorages): Promise<string[]> {
   return records;
 }
 
-/** The revisions that cannot be read, each of which has to name itself. */
+/** Returns the unreadable revisions, and asserts that each one's error names it. */
 function unreadable(storage: Storage): number[] {
   return Array.from({ length: 100 }, (_, i) => i + 2).filter((main) => {
     try {
@@ -43,7 +46,7 @@ function unreadable(storage: Storage): number[] {
   });
 }
 
-/** A database in which a bit is flipped in the block of the revisions 92 to 101. */
+/** Creates a database with a flipped bit in the block of revisions 92 to 101. */
 async function corruptDatabase(): Promise<SimulatedStorages> {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
@@ -56,7 +59,7 @@ function names(from: number, until: number): string[] {
   return Array.from({ length: until - from }, (_, i) => `${from + i}/0`);
 }
 
-test("a flipped bit anywhere in any file is found, or changes nothing", async () => {
+test("a flipped bit anywhere in any file is either detected or harmless", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   const records = await filled(storages);
   for (const name of storages.disk.readDirectory(DIRECTORY)) {
@@ -86,7 +89,7 @@ test("a flipped bit anywhere in any file is found, or changes nothing", async ()
   }
 });
 
-test("a rotten block names its revisions, and all others are read", async () => {
+test("a corrupt block's error names its revisions, and all other revisions stay readable", async () => {
   const storages = await corruptDatabase();
   const storage = storages.open();
   assert.deepEqual(unreadable(storage), [92, 93, 94, 95, 96, 97, 98, 99, 100, 101]);
@@ -99,7 +102,7 @@ test("a rotten block names its revisions, and all others are read", async () => 
 });
 
 for (const form of ["bbolt", "files"] as const) {
-  test(`a rotten block gets into no snapshot as ${form}`, async () => {
+  test(`a corrupt block is never copied into a ${form} snapshot`, async () => {
     const storages = await corruptDatabase();
     await assert.rejects(writeSnapshot(storages.open(), "/snapshot", { form }), /in revisions 92 to 101/);
     assert.deepEqual(
@@ -109,7 +112,7 @@ for (const form of ["bbolt", "files"] as const) {
   });
 }
 
-test("a rotten block is not rewritten under a new checksum, and commits go on", async () => {
+test("a corrupt block is not rewritten with a fresh checksum, and commits continue", async () => {
   const storages = await corruptDatabase();
   const storage = storages.open();
   await commit(storage, { ...batchOf([]), drops: dropsOf(...names(2, 80)) });
@@ -123,7 +126,7 @@ test("a rotten block is not rewritten under a new checksum, and commits go on", 
   assert.deepEqual([unreadable(storage).length, collect(storage, 200)], [10, ["200/0 later"]]);
 });
 
-test("rot where nothing lives does no harm", async () => {
+test("corruption in a block with no live records is harmless", async () => {
   const storages = new SimulatedStorages(1, 2 ** 20);
   await filled(storages);
   let storage = storages.open();
@@ -137,7 +140,7 @@ test("rot where nothing lives does no harm", async () => {
   assert.deepEqual([collect(storage).length, storages.corruptions], [90, []]);
 });
 
-test("a block in another block's place does not pass", async () => {
+test("a block at the wrong offset fails its checksum", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   const storage = storages.open();
   for (const name of names(2, 4)) await commit(storage, batchOf([[name, "short"]]));
@@ -146,7 +149,7 @@ test("a block in another block's place does not pass", async () => {
   assert.deepEqual(unreadable(storage), [2]);
 });
 
-test("a sector that the disk cannot read is damage, and a shortage of descriptors is not", async () => {
+test("an unreadable sector counts as corruption, but running out of file descriptors does not", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const storage = storages.open();
@@ -156,7 +159,7 @@ test("a sector that the disk cannot read is damage, and a shortage of descriptor
   assert.throws(() => collect(storage), { kind: "StorageDamaged", revisions: { first: 2, last: 11 } });
 });
 
-test("a file that is missing or cut short is found at the start, and nothing is removed", async () => {
+test("a missing or truncated file is detected at startup, and nothing is deleted", async () => {
   const info = (storages: SimulatedStorages, path: string): void =>
     storages.disk.open(path, "write").truncate(storages.disk.contents(path).length - 1);
   const harms: [RegExp, (storages: SimulatedStorages) => void][] = [
@@ -175,7 +178,7 @@ test("a file that is missing or cut short is found at the start, and nothing is 
   }
 });
 
-test("a manifest whose confirmed end has rotted is read, but not if a commit has rotted too, and no file is removed", async () => {
+test("a manifest with a corrupt confirmed end is readable unless a commit is corrupt too, and no file is deleted", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   const records = await filled(storages);
   storages.flip(MANIFEST, 3);
@@ -190,7 +193,7 @@ test("a manifest whose confirmed end has rotted is read, but not if a commit has
   assert.deepEqual(storages.disk.readDirectory(DIRECTORY), names);
 });
 
-test("a list of files is refused if it counts more records, or drops more, than its blocks can have", () => {
+test("a catalog is rejected if it lists or drops more records than its blocks can hold", () => {
   const edit = (recordCount: string, droppedStart: string): Buffer =>
     Buffer.from(`02000101${"00".repeat(6)}0102000c${recordCount}${droppedStart}010100`, "hex");
   assert.equal(Catalog.of([edit("01", "00")]).files[0]!.isDropped(0), true);
@@ -198,7 +201,7 @@ test("a list of files is refused if it counts more records, or drops more, than 
   assert.throws(() => Catalog.of([edit("01", "8080808001")]), /dropped records beyond the last/);
 });
 
-test("packed files that were changed on their way are refused, and nothing is left of them", async () => {
+test("a native snapshot corrupted in transit is rejected and leaves no files", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const { sizeBytes } = await writeSnapshot(storages.open(), "/snapshot", { form: "files" });
@@ -212,7 +215,7 @@ test("packed files that were changed on their way are refused, and nothing is le
   assert.deepEqual([storages.disk.exists("/copy"), storages.corruptions], [false, []]);
 });
 
-test("a manifest that rots under an open storage is written anew, for a commit and for a snapshot", async () => {
+test("a manifest corrupted while the storage is open is rewritten, on a commit and on a snapshot", async () => {
   const storages = new SimulatedStorages(1, FILE_BYTES);
   const records = await filled(storages);
   const storage = storages.open();

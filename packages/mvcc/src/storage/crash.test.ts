@@ -21,7 +21,7 @@ const CHANGING: readonly SimDiskCall[] = [
   "makeDirectory",
 ];
 
-/** What a database holds, as texts. */
+/** The contents of a database, as strings. */
 interface State {
   readonly records: readonly string[];
   readonly rows: Readonly<Record<string, string>>;
@@ -37,7 +37,9 @@ function stateOf(storage: Storage): State {
   return { records: collect(storage), rows };
 }
 
-/** A batch that adds records from `main` on, drops a run of old ones and changes a row, and the state after it. */
+/**
+ * Returns a batch that adds records from `main` on, drops some old records and changes a row, plus the resulting state.
+ */
 function nextOf(random: SeededRandom, { records, rows }: State, main: number): [StorageBatch, State] {
   const added = Array.from({ length: random.below(30) }, (_, i) => {
     const noise = Array.from({ length: random.below(40) }, () => random.below(2 ** 30).toString(36)).join("");
@@ -64,9 +66,10 @@ function nextOf(random: SeededRandom, { records, rows }: State, main: number): [
 }
 
 /**
- * Lets `count` changing calls pass and fails all after them, as if the process had ended there. Returns whether it came to that.
- * @param failsSync a sync that does not pass has failed, after which the system takes its pages for written. Otherwise it has not
- * begun, and any of them may still reach the disk.
+ * Lets `count` modifying disk calls succeed and fails all later ones, as if the process had crashed there. Returns a
+ * function that reports whether that point was reached.
+ * @param failsSync if true, a rejected fsync counts as failed, so the OS marks its pages clean. Otherwise the fsync
+ * never started, and any of its pages may still reach the disk.
  */
 function failAfter({ disk }: SimulatedStorages, count: number, failsSync = false): () => boolean {
   let left = count;
@@ -97,7 +100,7 @@ property(
             possible.find((each) => each.records.join() === state.records.join() && isSame(each.rows, state.rows)),
             `seed ${seed}`,
           );
-          // What a start has shown stays: the log may be cut behind it.
+          // A state recovered at startup must stay durable, because the WAL may be truncated up to it.
           possible = [state];
           for (; !hasEnded() && !random.oneIn(20); main += 20) {
             const [batch, next] = nextOf(random, state, main + 20);
@@ -125,7 +128,7 @@ function isSame(one: State["rows"], other: State["rows"]): boolean {
   return JSON.stringify(Object.entries(one).sort()) === JSON.stringify(Object.entries(other).sort());
 }
 
-test("a failed sync is never tried again", async () => {
+test("a failed fsync is never retried", async () => {
   // covers: WA-08
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
@@ -136,10 +139,10 @@ test("a failed sync is never tried again", async () => {
   await close(storage);
 });
 
-test("a commit whose sync has failed, and which the next start has shown, survives a power failure", async () => {
+test("a commit whose fsync failed but which the next startup recovered survives a power failure", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
-  // It takes several sectors: cutting the manifest at its end writes the last one anyway.
+  // The value spans several sectors, because truncating the manifest rewrites the last sector anyway.
   const value = "1".repeat(2000);
   storages.disk.onCall = (call, path) => (call === "sync" ? systemError("EIO", call, path) : null);
   await assert.rejects(commit(storage, batchOf([], [`lease a=${value}`])), StorageFailedError);
@@ -156,7 +159,7 @@ test("commits to a manifest that a killed process had just renamed survive a pow
     storages.disk.onCall = (call, path) => (call === "syncDirectory" ? systemError("EROFS", call, path) : null);
     await assert.rejects(defragment(storage), StorageFailedError);
     storages.end("kill");
-    // A row needs no new file, whose name would be synced together with the manifest's.
+    // Commit only a row: creating a file would fsync the directory, and with it the manifest's rename.
     await commit(storages.open(), batchOf([], ["lease a=1"]));
     storages.end("power");
     assert.deepEqual(stateOf(storages.open()).rows, { a: "1" }, `seed ${seed}`);
@@ -164,7 +167,7 @@ test("commits to a manifest that a killed process had just renamed survive a pow
 });
 
 for (const form of ["bbolt", "files"] as const) {
-  test(`a snapshot as ${form} that the disk fails to write, wherever, leaves no file and a storage that goes on`, async () => {
+  test(`a ${form} snapshot that hits a disk error at any point leaves no file, and the storage stays usable`, async () => {
     const storages = new SimulatedStorages(1);
     const storage = storages.open();
     for (let failAt = 0; !storages.disk.exists("/snapshot"); failAt++) {
@@ -184,7 +187,7 @@ for (const form of ["bbolt", "files"] as const) {
   });
 }
 
-/** A closed database of several files, and what it holds. */
+/** Creates a closed database with several files, and returns its contents. */
 async function filled(storages: SimulatedStorages, form: "bbolt" | "files"): Promise<State> {
   const storage = storages.open();
   const records = Array.from({ length: 200 }, (_, i) => [`${i + 2}/0`, record(i + 2, `${i}`.repeat(50))] as const);
@@ -197,7 +200,7 @@ async function filled(storages: SimulatedStorages, form: "bbolt" | "files"): Pro
 
 for (const by of ["kill", "power"] as const) {
   for (const form of ["bbolt", "files"] as const) {
-    test(`a database that was being built from ${form} at a ${by} is whole or empty`, async () => {
+    test(`a database being built from ${form} is complete or empty after a crash (${by})`, async () => {
       // covers: SN-04
       for (let count = 0, isComplete = false; !isComplete; count++) {
         const storages = new SimulatedStorages(count);
@@ -211,7 +214,7 @@ for (const by of ["kill", "power"] as const) {
     });
   }
 
-  test(`a database that was being removed at a ${by} is whole or empty`, async () => {
+  test(`a database being removed is complete or empty after a crash (${by})`, async () => {
     // covers: SN-04 (etcd#14246)
     for (let seed = 0; seed < 60; seed++) {
       const storages = new SimulatedStorages(seed);

@@ -41,7 +41,7 @@ function writeFile({ disk }: SimulatedStorages, path: string, bytes: Uint8Array)
   disk.open(path, "create").write(bytes, 0, bytes.length, 0);
 }
 
-/** Commits the revisions [from, until), each with 200 bytes that do not compress. */
+/** Commits the revisions [from, until), each with 200 incompressible bytes. */
 function fill(storage: RevisionStorage, from: number, until: number): Promise<void> {
   const rng = new Rng(from);
   const value = (): string => Buffer.from(recordBytes(rng, 200)).toString("latin1");
@@ -60,7 +60,7 @@ function mainsIn(storage: RevisionStorage): number[] {
   return collect(storage).map((text) => Number.parseInt(text, 10));
 }
 
-test("rows that are given for a snapshot stand among the stored ones in order, and replace those of the same key", async () => {
+test("extra snapshot rows are merged in key order and override stored rows with the same key", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await commit(storage, batchOf([["2/0", record(2)]], ["lease b=old", "lease d=old", "lease f=old"]));
@@ -74,7 +74,7 @@ test("rows that are given for a snapshot stand among the stored ones in order, a
   assert.deepEqual([lease, alarm], [{ a: "new", b: "old", c: "new", d: "new", f: "old", g: "new" }, {}]);
 });
 
-test("space comes back by itself, and what lives of many files is joined in few", async () => {
+test("space is reclaimed automatically, and the live records of many files are merged into few", async () => {
   // covers: ST-12
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
@@ -94,7 +94,7 @@ test("space comes back by itself, and what lives of many files is joined in few"
   );
 });
 
-test("files in which nothing lives go without being read, and little waste is left alone", async () => {
+test("files with no live records are deleted without being read, and small amounts of waste are tolerated", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await fill(storage, 2, 2002);
@@ -106,7 +106,7 @@ test("files in which nothing lives go without being read, and little waste is le
   assert.ok(storage.sizeInUseBytes() < storage.sizeBytes());
 });
 
-test("records that are alike take a fraction of their size, and count in full for the quota", async () => {
+test("similar records compress to a fraction of their size, but count in full against the quota", async () => {
   const storage = new SimulatedStorages(1, 2 ** 24).open();
   const template = Buffer.from(recordBytes(new Rng(1), 1500)).toString("hex");
   const alike = (main: number): string => template.replaceAll("a0", String(main % 97).padStart(2, "0"));
@@ -115,7 +115,7 @@ test("records that are alike take a fraction of their size, and count in full fo
   assert.ok(storage.diskBytes() < 150_000, `${storage.diskBytes()} bytes`);
 });
 
-test("starts and rests leave no small files, and the manifest does not grow with the number of commits", async () => {
+test("restarts and idle periods leave no small files, and the manifest does not grow with the number of commits", async () => {
   const storages = new SimulatedStorages(1, 2 ** 20);
   let storage = storages.open();
   for (let main = 2; main < 400; main++) {
@@ -134,7 +134,7 @@ test("starts and rests leave no small files, and the manifest does not grow with
   assert.deepEqual(mainsIn(storage), mains(2, 400));
 });
 
-test("tidying keeps up with commits that follow each other without a pause", async () => {
+test("space reclamation keeps up with back-to-back commits", async () => {
   const storage = new SimulatedStorages(1).open();
   for (let from = 2; from < 6000; from += 100) {
     await fill(storage, from, from + 100);
@@ -146,7 +146,7 @@ test("tidying keeps up with commits that follow each other without a pause", asy
   assert.ok(storage.sizeBytes() < 2 * storage.sizeInUseBytes(), `${storage.sizeBytes()}, ${storage.sizeInUseBytes()}`);
 });
 
-test("a directory of another format is refused and not touched", async () => {
+test("a directory in another format is rejected and left unmodified", async () => {
   // covers: ST-17
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
@@ -161,7 +161,7 @@ test("a directory of another format is refused and not touched", async () => {
   assert.throws(() => storages.open(), StorageVersionError);
 });
 
-test("a table of a later release is kept through everything", async () => {
+test("an unknown table from a later release is preserved", async () => {
   const storages = new SimulatedStorages(1);
   let storage = storages.open();
   const table = "times" as "meta";
@@ -172,7 +172,7 @@ test("a table of a later release is kept through everything", async () => {
   assert.equal(storage.get(table, Buffer.from("k"))?.toString(), "v");
 });
 
-test("a record that is not greater than the last one fails its commit as a whole, and all later ones", async () => {
+test("an out-of-order record fails its whole commit and all later commits", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await fill(storage, 5, 6);
@@ -184,7 +184,7 @@ test("a record that is not greater than the last one fails its commit as a whole
   assert.equal(storages.open().get("meta", Buffer.from("a")), undefined);
 });
 
-test("a full disk rejects the commit; reads go on, and with room again nothing is lost", async () => {
+test("a full disk rejects the commit; reads continue, and nothing is lost once space is available", async () => {
   // covers: WA-10 WA-08
   const storages = new SimulatedStorages(1);
   let storage = storages.open();
@@ -202,7 +202,7 @@ test("a full disk rejects the commit; reads go on, and with room again nothing i
   assert.deepEqual(mainsIn(storage), mains(2, 1000));
 });
 
-test("a large commit that does not fit is given up before it has filled the disk, which the log needs too", async () => {
+test("a large commit that does not fit is aborted before it fills the disk, which the WAL needs too", async () => {
   const fileBytes = 128 * 64 * 1024;
   const storages = new SimulatedStorages(1, fileBytes);
   const storage = storages.open();
@@ -218,7 +218,7 @@ test("a large commit that does not fit is given up before it has filled the disk
   assert.ok(leastFreeBytes > 16 * 1024, `${leastFreeBytes} bytes`);
 });
 
-test("a small commit may use the space that a large one has to leave", async () => {
+test("a small commit may use the reserve that a large commit must leave free", async () => {
   const storages = new SimulatedStorages(1, 128 * 64 * 1024);
   const storage = storages.open();
   const { disk } = storages;
@@ -229,7 +229,7 @@ test("a small commit may use the space that a large one has to leave", async () 
   assert.deepEqual(mainsIn(storage), mains(2, 12));
 });
 
-test("whichever write of a commit lacks space, the same storage commits it later, and a crash in between loses nothing", async () => {
+test("a commit that runs out of space at any write can be retried, and a crash in between loses nothing", async () => {
   for (let failAt = 0, isHit = true; isHit; failAt++) {
     for (const crashes of [false, true]) {
       const storages = new SimulatedStorages(failAt + 1);
@@ -240,7 +240,7 @@ test("whichever write of a commit lacks space, the same storage commits it later
       let isSynced = false;
       isHit = false;
       storages.disk.onCall = (call, path) => {
-        // Noting the confirmed end comes after the commit.
+        // The confirmed end is written after the commit is durable.
         isSynced ||= call === "sync" && path.endsWith("manifest");
         if (isSynced || !(call === "write" || (call === "open" && !storages.disk.exists(path)))) return null;
         if (calls++ !== failAt) return null;
@@ -263,7 +263,7 @@ test("whichever write of a commit lacks space, the same storage commits it later
   }
 });
 
-test("a commit stands if only its confirmed end lacks space, and a start does without that too", async () => {
+test("a commit and a startup succeed if only writing the confirmed end runs out of space", async () => {
   for (const end of ["kill", "power"] as const) {
     const storages = new SimulatedStorages(1);
     const storage = storages.open();
@@ -284,7 +284,7 @@ test("a commit stands if only its confirmed end lacks space, and a start does wi
   }
 });
 
-test("a new manifest whose name lacks space is given up, and the storage goes on with the old one", async () => {
+test("a new manifest whose rename runs out of space is abandoned, and the storage keeps using the old one", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await fill(storage, 2, 10);
@@ -295,7 +295,7 @@ test("a new manifest whose name lacks space is given up, and the storage goes on
   assert.deepEqual(mainsIn(storages.open()), mains(2, 20));
 });
 
-test("a caller of an earlier release is told that a commit without space has failed", async (t) => {
+test("for a caller of an earlier release, a commit that runs out of space fails permanently", async (t) => {
   const storages = new SimulatedStorages(1);
   const { disk } = storages;
   const answers = t.mock.method(StorageWriter.prototype, "handle");
@@ -310,7 +310,7 @@ test("a caller of an earlier release is told that a commit without space has fai
   assert.equal(response.kind === "failed" && response.problem.code, "ENOSPC");
 });
 
-test("a sync that lacks space is never tried again", async () => {
+test("an fsync that runs out of space is never retried", async () => {
   for (const name of [".rev", "manifest", DIRECTORY]) {
     const storages = new SimulatedStorages(1);
     const storage = storages.open();
@@ -322,7 +322,7 @@ test("a sync that lacks space is never tried again", async () => {
   }
 });
 
-test("rewriting and snapshots give up for want of room, leave nothing, and the storage goes on", async () => {
+test("rewrites and snapshots abort when space is short, leave no files, and the storage stays usable", async () => {
   // covers: ST-11 WA-10 (etcd#13701, etcd#18842)
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
@@ -347,7 +347,7 @@ test("rewriting and snapshots give up for want of room, leave nothing, and the s
   assert.equal(collect(storage).length, 250);
 });
 
-test("those who ask for a defragmentation share it, and closing gives it up", async () => {
+test("concurrent callers share one defragmentation, and closing cancels it", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await fill(storage, 2, 500);
@@ -361,7 +361,7 @@ test("those who ask for a defragmentation share it, and closing gives it up", as
 });
 
 for (const form of ["bbolt", "files"] as const) {
-  test(`a snapshot as ${form} is of one moment, while commits add and drop beside it`, async () => {
+  test(`a ${form} snapshot is consistent while concurrent commits add and drop records`, async () => {
     // covers: SN-03
     const storages = new SimulatedStorages(1);
     const storage = storages.open();
@@ -383,7 +383,7 @@ for (const form of ["bbolt", "files"] as const) {
   });
 }
 
-test("a record is read from the disk once while the cache has it, and again when newer ones have taken its place", async () => {
+test("a cached record is read from disk once, and again after it is evicted", async () => {
   const storages = new SimulatedStorages(1, 2 ** 24);
   const storage = storages.open();
   await fill(storage, 2, 2002);
@@ -410,7 +410,7 @@ test("a record is read from the disk once while the cache has it, and again when
   assert.ok(reads > 1000 && reads < 4000, `${reads} reads`);
 });
 
-test("after a read that waited for the disk, a record that the cache lacks is fetched", async () => {
+test("after a slow disk read, an uncached record is prefetched", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();
   await fill(storage, 2, 500);
@@ -442,7 +442,7 @@ test("a defragmentation leaves no byte of a dropped record on the disk, not even
   assert.equal(isOnDisk(), false);
 });
 
-test("a database whose disk has room for half as much again goes on for ever, and says when there is none", async () => {
+test("a database on a disk with 50 % headroom runs indefinitely, and logs a warning when space runs out", async () => {
   // covers: WA-10
   const storages = new SimulatedStorages(1, 2 ** 22);
   const storage = storages.open();

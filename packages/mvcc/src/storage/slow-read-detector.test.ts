@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SlowReadDetector } from "./slow-read-detector.ts";
 
-/** Counts how many of 100,000 reads hold the thread, and how many are fetched. `isSlow` says which would wait for the disk. */
+/**
+ * Simulates 100,000 reads and counts how many block the thread and how many are prefetched. `isSlow` selects the page
+ * cache misses.
+ */
 function outcomeOf(isSlow: (i: number) => boolean): { heldCount: number; fetchedCount: number } {
   const waits = new SlowReadDetector();
   const outcome = { heldCount: 0, fetchedCount: 0 };
@@ -15,16 +18,16 @@ function outcomeOf(isSlow: (i: number) => boolean): { heldCount: number; fetched
   return outcome;
 }
 
-test("where the system's cache lacks much, hardly any read holds the thread", () => {
+test("with frequent page cache misses, almost no read blocks the thread", () => {
   assert.ok(outcomeOf(() => true).heldCount < 120);
   assert.ok(outcomeOf((i) => i % 10 === 0).heldCount < 120);
 });
 
-test("where it has everything, nothing is fetched, even if a read is interrupted now and then", () => {
+test("with a warm page cache nothing is prefetched, even if a read is occasionally preempted", () => {
   assert.equal(outcomeOf(() => false).fetchedCount, 0);
   assert.equal(outcomeOf((i) => i % 500 === 499).fetchedCount, 0);
 });
 
-test("fetching ends when the cache has filled", () => {
+test("prefetching stops once the page cache is warm", () => {
   assert.ok(outcomeOf((i) => i < 10_000).fetchedCount < 11_100);
 });

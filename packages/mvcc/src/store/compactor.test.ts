@@ -5,7 +5,7 @@ import { TestStore } from "./testing/harness.ts";
 
 // covers: ST-01 (etcd#17865), ST-02, ST-03 (etcd#19249), ST-04, WT-10 (etcd#18274)
 
-/** Revisions of one key as `2,3t` …, as they are stored. */
+/** Returns the stored revisions of one key, in the form `2,3t`. */
 function stored(it: TestStore): string {
   it.flush();
   return it.storage.image.records.map((record) => `${record.main}${record.isTombstone ? "t" : ""}`).join(",");
@@ -39,7 +39,7 @@ for (const [revision, expected] of KEPT) {
   });
 }
 
-test("a key whose last revision is a tombstone before the compacted one is forgotten", () => {
+test("a key whose last change is a tombstone before the compact revision is removed from the index", () => {
   const it = generations();
   it.put("other");
   it.store.compact(7);
@@ -48,7 +48,7 @@ test("a key whose last revision is a tombstone before the compacted one is forgo
   assert.equal(it.store.index.keyCount, 1);
 });
 
-test("a delete at the compacted revision is still there for a watch from it, after a restart too", () => {
+test("a delete at the compact revision stays visible to a watch from that revision, even after a restart", () => {
   const it = generations();
   it.store.compact(6);
   it.compactAll();
@@ -63,7 +63,7 @@ test("a delete at the compacted revision is still there for a watch from it, aft
   }
 });
 
-test("the listener hears of a compaction before it takes effect, and of no refused one", () => {
+test("the listener is notified before a compaction takes effect, and not of a rejected compaction", () => {
   const it = generations();
   const heard: number[][] = [];
   it.store.listen({
@@ -75,7 +75,7 @@ test("the listener hears of a compaction before it takes effect, and of no refus
     try {
       it.store.compact(revision);
     } catch {
-      // Refused.
+      // The compaction is expected to be rejected.
     }
   }
   assert.deepEqual(heard, [
@@ -84,7 +84,7 @@ test("the listener hears of a compaction before it takes effect, and of no refus
   ]);
 });
 
-test("a compaction is refused below or at the last one and beyond now", () => {
+test("a compaction at or below the last compact revision, or at a future revision, is rejected", () => {
   const it = generations();
   assert.throws(() => it.store.compact(-1), CompactedError);
   assert.throws(() => it.store.compact(7), FutureRevisionError);
@@ -97,7 +97,7 @@ test("a compaction is refused below or at the last one and beyond now", () => {
   it.compactAll();
 });
 
-test("compactions run in order, and a waiter hears when those queued before it are done", () => {
+test("compactions run in order, and a waiter is notified when those queued before it have finished", () => {
   const it = generations();
   const heard: string[] = [];
   const waiter = (name: string) => ({ compacted: () => heard.push(`${name}: ${it.store.pendingCompactions} left`) });
@@ -111,7 +111,7 @@ test("compactions run in order, and a waiter hears when those queued before it a
   assert.deepEqual(heard, ["none: 0 left", "first: 1 left", "second: 0 left"]);
 });
 
-test("etcd's notes of compactions are in the table meta", () => {
+test("the scheduled and finished compact revisions are stored in the table meta, as in etcd", () => {
   const it = generations();
   it.store.compact(5);
   it.flush();
@@ -124,7 +124,7 @@ test("etcd's notes of compactions are in the table meta", () => {
   assert.deepEqual(note("finishedCompactRev"), five);
 });
 
-test("the revision does not go back when a compaction is interrupted at any point", () => {
+test("the revision does not decrease when a compaction is interrupted at any point", () => {
   for (let steps = 0; steps < 12; steps++) {
     const it = generations();
     it.put("other", "x");
@@ -144,7 +144,7 @@ test("the revision does not go back when a compaction is interrupted at any poin
   }
 });
 
-test("the revision is the compacted one where no record reaches it", () => {
+test("the store's revision is the compact revision if no record is that new", () => {
   const it = generations();
   it.store.compact(6);
   it.flush();
@@ -184,7 +184,7 @@ test("writes between the slices of a compaction are kept", () => {
   assert.deepEqual(answers(it.reopen()), expected);
 });
 
-test("pins are counted, and only older ones hold a compaction", () => {
+test("pins are reference-counted, and only older pins block a compaction", () => {
   const it = generations();
   it.store.pin(4);
   it.store.pin(4);
@@ -203,7 +203,7 @@ test("pins are counted, and only older ones hold a compaction", () => {
   assert.throws(() => it.store.pin(7), FutureRevisionError);
 });
 
-test("nothing kept at the hashed revision: HashKV counts what the compaction keeps, but no tombstone at the compacted one", () => {
+test("if no key exists at the hashed revision, HashKV covers what the compaction keeps, except a tombstone at the compact revision", () => {
   const it = new TestStore();
   it.put("k");
   it.delete("k");
@@ -215,7 +215,7 @@ test("nothing kept at the hashed revision: HashKV counts what the compaction kee
   assert.equal(after.hashKv(0).hash, 1084519789);
 });
 
-test("a slice is as long for large records and for keys with many newer changes as for others", () => {
+test("a compaction step's budget accounts for large records and for keys with many newer changes", () => {
   const steps = (it: TestStore, revision: number): number => {
     it.store.compact(revision);
     let count = 1;
@@ -235,6 +235,6 @@ test("a slice is as long for large records and for keys with many newer changes 
   const idle = new TestStore();
   for (let i = 0; i < 20; i++) idle.put(`k${i}`);
   assert.ok(steps(idle, 20) <= 3);
-  // The walk of the index comes on top, as long as ever.
+  // The index phase adds its usual number of steps.
   assert.ok(steps(busy, 20) >= 40 + 20);
 });

@@ -1,6 +1,6 @@
 /**
- * Requests for the oldest and the newest key under a prefix, as clients in a queue send them. Each answer is compared
- * with one that looks at all keys of the revision, and its cost is counted in keys looked at.
+ * Tests requests for the oldest and newest key under a prefix, as lock waiters send them. Each result is compared with
+ * a full scan at the same revision, and its cost is measured in key visits.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,46 +14,46 @@ const CREATE = 2;
 const ASCEND = 1;
 const DESCEND = 2;
 
-/** Far more than any scan here looks at. */
+/** A budget far larger than any scan in these tests needs. */
 const BUDGET = 1_000_000;
 
-/** The first key under `prefix`, which ends in a slash, by its creation. */
+/** Returns a request for the key with the lowest create revision under `prefix`, which ends in a slash. */
 function oldest(prefix: string, rest: Partial<RangeInput> = {}): RangeInput {
   const rangeEnd = `${prefix.slice(0, -1)}0`;
   return range(prefix, rangeEnd, { sortTarget: CREATE, sortOrder: ASCEND, limit: 1, ...rest });
 }
 
-/** The last key created up to a revision; 0: the last of all. */
+/** Returns a request for the last key created up to `maxCreateRevision`; 0 means no upper bound. */
 function newest(prefix: string, maxCreateRevision = 0): RangeInput {
   return oldest(prefix, { sortOrder: DESCEND, maxCreateRevision });
 }
 
-/** The answer's key, or "", and how many keys were looked at for it. */
+/** Runs the request. Returns the key found, or "", and the number of keys visited. */
 function ask({ store }: TestStore, request: RangeInput): { key: string; cost: number } {
   const scan = store.startRange(request);
   assert.equal(scan.step(BUDGET), false);
   return { key: decodeAll(scan.result.records)[0]?.key ?? "", cost: BUDGET - scan.left };
 }
 
-/** Asks often enough for the order to be learnt; returns what the first answer cost. */
+/** Repeats a request until the prefix's order is cached. Returns the cost of the first request. */
 function learn(it: TestStore, prefix: string): number {
   const costs = Array.from({ length: 4 }, () => ask(it, oldest(prefix)).cost);
   return costs[0]!;
 }
 
-/** Asserts that the answer is the one that a range over all keys of its revision gives. */
+/** Asserts that the result equals that of a full scan at the same revision. */
 function check({ store }: TestStore, request: RangeInput, budget = BUDGET): void {
   const all = store.range({ ...request, sortTarget: 0, sortOrder: 0, limit: 0, maxCreateRevision: 0, keysOnly: false });
   const scan = store.startRange(request);
   while (scan.step(budget)) {
-    // Nothing else happens meanwhile.
+    // Step until done, with no concurrent writes.
   }
   const { records, more, count, revision } = scan.result;
   const expected = { ...select(decodeAll(all.records), request), count: all.count, revision: all.revision };
   assert.deepEqual({ more, kvs: decodeAll(records), count, revision }, expected);
 }
 
-/** A store with `count` keys under "l/", created in another order than that of their bytes. */
+/** Returns a store with `count` keys under "l/", whose creation order differs from their key order. */
 function queueOf(count: number): { it: TestStore; keys: string[] } {
   const it = new TestStore();
   const keys = Array.from({ length: count }, (_, i) => `l/${((i * 7919) % 100_003).toString(16)}`);
@@ -61,7 +61,7 @@ function queueOf(count: number): { it: TestStore; keys: string[] } {
   return { it, keys };
 }
 
-test("in a queue of thousands everybody finds whom to wait for by looking at one key, once a few have looked at all", () => {
+test("in a queue of thousands, each waiter finds its predecessor with one key visit once the order is cached", () => {
   const { it, keys } = queueOf(5000);
   assert.ok(learn(it, "l/") >= 5000);
   for (const [i, key] of keys.entries()) {
@@ -76,18 +76,18 @@ test("in a queue of thousands everybody finds whom to wait for by looking at one
   assert.deepEqual(ask(it, oldest("l/")), { key: "l/new", cost: 1 });
 });
 
-test("who waits behind many that have left looks at one key too", () => {
+test("a waiter whose many predecessors have left also needs only one key visit", () => {
   const { it, keys } = queueOf(2000);
   learn(it, "l/");
   const last = keys.length + 1;
-  // From the end, so that each time more have left just before the last one.
+  // Delete from the end, so that the gap before the last key grows each time.
   for (let i = keys.length - 2; i > 0; i--) {
     it.delete(keys[i]!);
     assert.deepEqual(ask(it, newest("l/", last - 1)), { key: keys[i - 1], cost: 1 });
   }
 });
 
-test("keys that were deleted long ago are looked at no more", () => {
+test("keys that were deleted long ago are not visited", () => {
   const it = new TestStore();
   for (let i = 0; i < 3000; i++) {
     it.put(`l/${i}`);
@@ -99,7 +99,7 @@ test("keys that were deleted long ago are looked at no more", () => {
   assert.deepEqual(ask(it, oldest("l/")), { key: "", cost: 1 });
 });
 
-test("a queue within another's name is a queue of its own, and part of the other", () => {
+test("a prefix nested in another prefix has its own order, and its keys are also in the outer order", () => {
   const it = new TestStore();
   for (let i = 0; i < 1000; i++) it.put(i % 2 === 0 ? `a/${i}` : `a/b/${i}`);
   for (const prefix of ["a/", "a/b/"]) learn(it, prefix);
@@ -112,7 +112,7 @@ test("a queue within another's name is a queue of its own, and part of the other
   assert.deepEqual([ask(it, newest("a/")), ask(it, newest("a/b/"))], Array(2).fill({ key: "a/b/new", cost: 1 }));
 });
 
-test("what a scan in slices learns is true, though keys come and go between the slices", () => {
+test("an order built incrementally is correct despite creates and deletes between steps", () => {
   for (let seed = 1; seed <= 3; seed++) {
     const { it, keys } = queueOf(1000);
     const rng = new Rng(seed);
@@ -133,7 +133,7 @@ test("what a scan in slices learns is true, though keys come and go between the 
 });
 
 for (const isKnown of [true, false]) {
-  test(`while a queue is being deleted others see all of it, ${isKnown ? "known" : "not known"} before`, () => {
+  test(`readers see the whole queue while it is being deleted (order ${isKnown ? "known" : "not known"} before)`, () => {
     const { it, keys } = queueOf(2000);
     if (isKnown) learn(it, "l/");
     const budget = new WorkBudget(500);
@@ -147,7 +147,7 @@ for (const isKnown of [true, false]) {
   });
 }
 
-test("a transaction sees its own changes of the queue", () => {
+test("a transaction sees its own changes to the queue", () => {
   const { it, keys } = queueOf(1000);
   learn(it, "l/");
   const steps = [deleteRange(keys[0]!), oldest("l/"), put("l/new"), newest("l/")];
@@ -161,7 +161,7 @@ test("a transaction sees its own changes of the queue", () => {
   );
 });
 
-test("the answer is that of a look at all keys, whatever was written, deleted and compacted", () => {
+test("cached results equal a full scan after random writes, deletes and compactions", () => {
   for (let seed = 1; seed <= 3; seed++) {
     const it = new TestStore();
     const rng = new Rng(seed);
@@ -192,7 +192,7 @@ test("the answer is that of a look at all keys, whatever was written, deleted an
   }
 });
 
-test("a prefix with too many keys is looked through each time, and one that grows too large again", () => {
+test("a prefix with too many keys is scanned on every request, and so is one that outgrows the cache", () => {
   const it = new TestStore();
   for (let i = 0; i <= 25_000; i++) it.put(`large/${i}`);
   learn(it, "large/");

@@ -5,7 +5,7 @@ import { range, TestStore } from "./testing/harness.ts";
 
 // covers: ST-04, ST-05
 
-test("HashKV of a short history is etcd's", () => {
+test("HashKV of a short history matches etcd's", () => {
   const it = new TestStore();
   assert.deepEqual(it.hashKv(), { hash: 1084519789, compactRevision: -1, revision: 1 });
   it.put("foo", "bar");
@@ -51,7 +51,7 @@ const ROUNDS = [
 ] as const;
 
 for (const { offset, expected } of ROUNDS) {
-  test(`HashKV across compactions is etcd's: rounds of 71, compacted ${offset} revisions in`, () => {
+  test(`HashKV across compactions matches etcd's: rounds of 71, compacted ${offset} revisions in`, () => {
     const it = new TestStore();
     const results: number[][] = [];
     for (let round = 0; round < 5; round++) {
@@ -63,7 +63,7 @@ for (const { offset, expected } of ROUNDS) {
       it.store.compact(revision);
       it.compactAll(5);
       if (round % 2 === 0) it.flush();
-      // Now it is the cached hash of the compaction: the same triple, though more has been compacted.
+      // This now returns the cached compaction hash, which is unchanged although more has been compacted.
       assert.deepEqual(it.hashKv(revision), before);
     }
     assert.deepEqual(results, expected);
@@ -71,7 +71,7 @@ for (const { offset, expected } of ROUNDS) {
   });
 }
 
-test("HashKV is the same before, during and after the removal", () => {
+test("HashKV is the same before, during and after a compaction removes its records", () => {
   for (const flushes of [false, true]) {
     const it = new TestStore();
     for (let i = 0; i < 300; i++) {
@@ -94,7 +94,7 @@ test("HashKV is the same before, during and after the removal", () => {
   }
 });
 
-test("where no key is left, the same revision and compacted revision have one hash throughout", () => {
+test("with no live keys, the hash for a given revision and compact revision never changes", () => {
   const it = new TestStore();
   for (let i = 0; i < 9; i++) it.put("a", String(i));
   it.delete("a");
@@ -108,7 +108,7 @@ test("where no key is left, the same revision and compacted revision have one ha
   assert.notEqual(it.hashKv(revision).compactRevision, expected.compactRevision);
 });
 
-test("a hash taken in slices sees neither later writes nor later compactions", () => {
+test("an incremental hash is unaffected by later writes and compactions", () => {
   const it = new TestStore();
   for (let i = 0; i < 100; i++) it.put(keyOf(i), String(i));
   const expected = it.hashKv();
@@ -127,7 +127,7 @@ test("a hash taken in slices sees neither later writes nor later compactions", (
   assert.equal(it.store.pendingCompactions, 0);
 });
 
-test("deleted keys, however many, are looked at in slices until one is found that is kept", () => {
+test("the search for a kept key skips any number of deleted keys incrementally", () => {
   const it = new TestStore();
   for (let i = 0; i < 500; i++) it.put(`deleted${i}`);
   it.store.compact(3);
@@ -156,7 +156,7 @@ test("deleted keys, however many, are looked at in slices until one is found tha
   assert.notEqual(hashes[0], nothingKept);
 });
 
-test("a cancelled hash lets the compaction go on", () => {
+test("cancelling a hash unblocks the compaction", () => {
   const it = new TestStore();
   for (let i = 0; i < 20; i++) it.put("a", String(i));
   const task = it.store.startHash(0);
@@ -170,7 +170,7 @@ test("a cancelled hash lets the compaction go on", () => {
   assert.equal(it.store.pendingCompactions, 0);
 });
 
-test("HashKV refuses compacted and future revisions, but not the compacted one itself", () => {
+test("HashKV rejects compacted and future revisions, but accepts the compact revision itself", () => {
   const it = new TestStore();
   for (let i = 0; i < 9; i++) it.put("a", String(i));
   it.store.compact(3);
@@ -181,7 +181,7 @@ test("HashKV refuses compacted and future revisions, but not the compacted one i
   assert.throws(() => it.store.startHash(2), CompactedError);
   assert.throws(() => it.store.startHash(11), FutureRevisionError);
   assert.equal(it.hashKv(5).revision, 5);
-  // The hash a compaction left is answered even though its revision is compacted by now.
+  // A cached compaction hash is returned even though its revision has since been compacted.
   assert.deepEqual([it.hashKv(3).compactRevision, it.hashKv(3).revision], [-1, 3]);
 });
 
@@ -198,7 +198,7 @@ test("only the newest ten compaction hashes are kept", () => {
   );
 });
 
-test("a compaction accepted before the one before it finished leaves no hash", () => {
+test("a compaction accepted before the previous one finished stores no hash", () => {
   const it = new TestStore();
   for (let i = 0; i < 9; i++) it.put("a", String(i));
   it.store.compact(3);
@@ -210,7 +210,7 @@ test("a compaction accepted before the one before it finished leaves no hash", (
   );
 });
 
-test("a compaction taken up again after a crash leaves no hash, wherever it was", () => {
+test("a compaction resumed after a crash at any point stores no hash", () => {
   for (let steps = 1; ; steps++) {
     const before = new TestStore();
     for (let i = 0; i < 30; i++) before.put(keyOf(i), String(i));
@@ -232,13 +232,13 @@ test("a compaction taken up again after a crash leaves no hash, wherever it was"
   }
 });
 
-test("Hash covers every table but what may differ between equal members", () => {
+test("Hash covers every table, except the rows that may differ between consistent members", () => {
   const it = new TestStore();
   const hash = () => {
     it.flush();
     const task = it.store.startTablesHash();
     while (task.step(2)) {
-      // Until everything is taken in.
+      // Step until the hash is complete.
     }
     return task.hash;
   };
@@ -254,11 +254,11 @@ test("Hash covers every table but what may differ between equal members", () => 
   assert.equal(hash(), written);
 });
 
-test("a hash that pauses at a record which a compaction then removes goes on with the next key's own history", () => {
+test("a hash paused at a record that a compaction then removes resumes with the next key's own revision chain", () => {
   const hashes = new Set<number>();
   for (let steps = 0; steps < 40; steps++) {
     const it = new TestStore();
-    // The first key is all that is looked at before the records.
+    // The preliminary search for a kept key visits only the first key.
     for (const key of ["first", "gone", "kept", "gone"]) it.put(key);
     const { revision } = it.store;
     for (let i = 0; i < 100; i++) it.put(i % 2 === 0 ? "gone" : "kept");
@@ -267,7 +267,7 @@ test("a hash that pauses at a record which a compaction then removes goes on wit
     for (let step = 0; step < steps; step++) task.step(1);
     it.compactAll();
     while (task.step(1)) {
-      // Until everything is taken in.
+      // Step until the hash is complete.
     }
     hashes.add(task.hash);
     assert.equal(it.store.range(range("kept", "", { revision })).count, 1, `${steps} steps`);

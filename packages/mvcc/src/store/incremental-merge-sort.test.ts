@@ -12,7 +12,7 @@ const SHAPES: { name: string; orderOf: (i: number, rng: Rng) => number }[] = [
 ];
 
 for (const { name, orderOf } of SHAPES) {
-  test(`rows are sorted in slices, and those that sort alike stay as they were: ${name}`, () => {
+  test(`the incremental sort is correct and stable: ${name}`, () => {
     const rng = new Rng(5);
     for (const length of [0, 1, 2, 16, 17, 100, 1000, 5000]) {
       const rows = new Rows();
@@ -23,7 +23,7 @@ for (const { name, orderOf } of SHAPES) {
       const sort = new RowSort(rows);
       sort.begin(from, to);
       while (sort.step(1 + rng.below(length + 1))) {
-        // Until it is done.
+        // Step until the sort is complete.
       }
       assert.deepEqual([...rows.nodes.slice(0, rows.length)], expected);
       assert.deepEqual(
@@ -40,7 +40,7 @@ function sorted({ orders, nodes }: Rows, from: number, to: number): number[] {
   return places.map((place) => nodes[place]!);
 }
 
-test("a slice of the sort does as much as its budget says, and little more", () => {
+test("a sort step does about as much work as its budget allows", () => {
   const rng = new Rng(1);
   const rows = new Rows();
   for (let i = 0; i < 20_000; i++) rows.add(rng.below(1000), i, i);
@@ -48,6 +48,6 @@ test("a slice of the sort does as much as its budget says, and little more", () 
   sort.begin(0, rows.length);
   let steps = 1;
   while (sort.step(1000)) steps++;
-  // Blocks, then eleven merges of half the rows copied and all of them moved.
+  // One pass of block sorting, then eleven merge passes that each copy half the rows and move all of them.
   assert.ok(steps > 200 && steps < 500, `${steps} steps`);
 });

@@ -8,7 +8,7 @@ import { decodeAll, range, TestLeases, TestStore } from "./testing/harness.ts";
 
 // covers: AP-11, ST-13 (etcd#8127), WA-14
 
-/** Three hundred changes of twenty keys, a few on leases, compacted half-way; flushed. */
+/** Returns a flushed store with 300 changes to twenty keys, a few with leases, compacted halfway. */
 function history(): TestStore {
   const it = new TestStore({ leases: [1n, 2n] });
   for (let i = 0; i < 300; i++) {
@@ -43,7 +43,7 @@ function checkpointOf(store: Store, budget: number): Uint8Array {
   const task = store.startCheckpoint((chunk) => chunks.push(Uint8Array.from(chunk)));
   assert.ok(task !== null);
   while (task.step(budget)) {
-    // Until it is written.
+    // Step until the checkpoint is written.
   }
   assert.equal(task.step(budget), false);
   return Buffer.concat(chunks);
@@ -58,7 +58,7 @@ function reader(all: Uint8Array): (length: number) => Uint8Array {
   };
 }
 
-test("a restart in chunks of any size gives the same store", () => {
+test("restoring in chunks of any size gives the same store", () => {
   const it = history();
   const expected = everything(it);
   for (const restoreChunkRecords of [1, 2, 3, 7, 100, 10_000]) {
@@ -66,7 +66,7 @@ test("a restart in chunks of any size gives the same store", () => {
   }
 });
 
-test("opened in slices of any size, with a slice of another store between each two, it is the same store", () => {
+test("opening in slices of any size, interleaved with opening another store, gives the same store", () => {
   const it = history();
   const expected = everything(it);
   for (const budgets of [[1], [2, 5, 1], [50], [1_000_000]]) {
@@ -86,7 +86,7 @@ test("opened in slices of any size, with a slice of another store between each t
   }
 });
 
-test("a revision that a restore raised is the store's, belongs to no key, and counts in hashes until a later one", () => {
+test("a revision bump sets the store's revision, belongs to no key, and counts in hashes until a later bump replaces it", () => {
   // covers: SN-11
   const it = history();
   const { image } = it.storage;
@@ -124,12 +124,12 @@ test("a revision that a restore raised is the store's, belongs to no key, and co
   assert.deepEqual([again.store.revision, again.hashKv(2001).hash], [2001, compacted]);
 });
 
-/** What {@link everything} looks at. */
+/** Wraps a store in the subset of TestStore that {@link everything} needs. */
 function storeWith(store: Store, leases: TestLeases): Pick<TestStore, "store" | "leases" | "hashKv"> {
   const hashKv = (revision = 0): { hash: number; compactRevision: number; revision: number } => {
     const task = store.startHash(revision);
     while (task.step(1000)) {
-      // Until everything is taken in.
+      // Step until the hash is complete.
     }
     return { hash: task.hash, compactRevision: task.compactRevision, revision: task.revision };
   };
@@ -145,7 +145,7 @@ test("an empty storage opens as a fresh store", () => {
   );
 });
 
-test("a start from a checkpoint and the records behind it equals one from all records", () => {
+test("opening from a checkpoint plus the newer records equals opening from all records", () => {
   const it = history();
   const checkpoint = checkpointOf(it.store, 3);
   assert.deepEqual(everything(it.reopen({ checkpoint: reader(checkpoint) })), everything(it.reopen()));
@@ -187,7 +187,7 @@ test("keys_only reads no record for a lease, except once for an old revision tha
   assert.deepEqual(reads(before.reopen({ checkpoint: reader(checkpoint) })), [0, 2, 0]);
 });
 
-test("what is written while a checkpoint is taken does not get into it", () => {
+test("writes made while a checkpoint is being taken are not included in it", () => {
   const it = history();
   const chunks: Uint8Array[] = [];
   const task = it.store.startCheckpoint((chunk) => chunks.push(Uint8Array.from(chunk)));
@@ -201,11 +201,12 @@ test("what is written while a checkpoint is taken does not get into it", () => {
   assert.equal(it.store.pendingCompactions, 1);
   it.flush();
   const expected = everything(it);
-  // The compaction went past the checkpoint's end, so it is not used; the result is right all the same.
+  // The compaction passed the checkpoint's last revision, so the checkpoint is ignored, but the result is still
+  // correct.
   assert.deepEqual(everything(it.reopen({ checkpoint: reader(Buffer.concat(chunks)) })), expected);
 });
 
-test("a checkpoint older than a compaction that stays below its end is used and caught up", () => {
+test("a checkpoint is used and brought up to date if a later compaction stays below its last revision", () => {
   const it = history();
   const checkpoint = checkpointOf(it.store, 50);
   it.put("k1", "new");
@@ -218,7 +219,7 @@ test("a checkpoint older than a compaction that stays below its end is used and 
   assert.equal(after.index.revisionCount, it.reopen().store.index.revisionCount);
 });
 
-test("a checkpoint that does not fit is said to be unused, and the store opens without it", () => {
+test("a checkpoint that does not match storage is logged and ignored", () => {
   const it = history();
   const good = checkpointOf(it.store, 50);
   const expected = decodeAll(it.store.range(range("\0", "\0")).records);
@@ -261,7 +262,7 @@ test("a checkpoint that does not fit is said to be unused, and the store opens w
   assert.equal(store.index.find(Buffer.from("k1"), 0, 2), 0xffff_ffff);
 });
 
-test("a checkpoint that the disk fails to read, wherever, is said to be unused, and the store opens without it", () => {
+test("a checkpoint with a read error at any offset is logged and ignored", () => {
   const it = history();
   const good = checkpointOf(it.store, 50);
   const expected = decodeAll(it.store.range(range("\0", "\0")).records);
@@ -294,7 +295,7 @@ test("a checkpoint waits for a pending compaction", () => {
   assert.ok(checkpointOf(it.store, 10).length > 0);
 });
 
-test("an abandoned checkpoint lets compactions go on", () => {
+test("cancelling a checkpoint unblocks compactions", () => {
   const it = history();
   const task = it.store.startCheckpoint(() => {});
   it.store.compact(200);
@@ -305,7 +306,7 @@ test("an abandoned checkpoint lets compactions go on", () => {
   assert.equal(it.store.pendingCompactions, 0);
 });
 
-test("keys are attached to the leases that their newest records name, and to none that is gone", () => {
+test("keys are reattached to the leases in their newest records, unless the lease is gone", () => {
   const it = new TestStore({ leases: [1n, 2n] });
   it.put("a", "", 1n);
   it.put("b", "", 1n);
@@ -329,7 +330,7 @@ function open(it: TestStore, checkpoint: (length: number) => Uint8Array, warning
   return Store.open({ backend, leases: new TestLeases([1n, 2n]), log, checkpoint });
 }
 
-test("records that a compaction should have removed and did not stay without harm", () => {
+test("leftover records that a compaction should have removed are harmless", () => {
   const before = new TestStore();
   before.put("a", "1");
   before.delete("a");
@@ -343,7 +344,7 @@ test("records that a compaction should have removed and did not stay without har
   const withAll = before.reopen();
   const checkpoint = checkpointOf(withAll.store, 100);
 
-  // The checkpoint is cut to what the compaction leaves, so that the index does not know the key of these records.
+  // The checkpoint has only what the compaction keeps, so the index does not contain the leftover records' key.
   const it = before.reopen({ checkpoint: reader(checkpoint) });
   assert.equal(it.store.index.keyCount, 1);
   it.put("b", "2");

@@ -26,22 +26,22 @@ function encode(key: string, create: number, mod: number, version: number, value
   return out;
 }
 
-test("a record is etcd's KeyValue byte for byte", () => {
+test("a record is byte-identical to etcd's KeyValue", () => {
   assert.equal(Buffer.from(encode("foo", 2, 2, 1, "bar", 0n)).toString("hex"), "0a03666f6f1002180220012a03626172");
   const tombstone = new Uint8Array(tombstoneSize(3));
   assert.equal(writeTombstone(tombstone, 0, bytes("foo"), 0, 3), 5);
   assert.equal(Buffer.from(tombstone).toString("hex"), "0a03666f6f");
 });
 
-test("a broken invariant is not taken for a damaged record", () => {
+test("a failed assertion is not reported as a corrupt record", () => {
   assert.throws(() => new RecordView().parse(new Uint8Array(1), 0, 2, 1, 0), { name: "BrokenInvariant" });
 });
 
-test("an empty value and no lease leave no trace in the record", () => {
+test("an empty value and a zero lease are omitted from the record", () => {
   assert.equal(Buffer.from(encode("a", 2, 3, 2, "", 0n)).toString("hex"), "0a0161100218032002");
 });
 
-test("what is written is read back, up to the ends of the number ranges", () => {
+test("records round-trip, including at the limits of their number ranges", () => {
   const large = Number.MAX_SAFE_INTEGER;
   const leases = [0n, 1n, 127n, 128n, 2n ** 53n + 1n, 2n ** 63n - 1n, -1n, -(2n ** 63n)];
   for (const lease of leases) {
@@ -64,7 +64,7 @@ test("a copied value does not alias the record it came from", () => {
   assert.deepEqual(value, Uint8Array.from(bytes("value")));
 });
 
-test("bytes that are no KeyValue are refused with the record's revision", () => {
+test("bytes that are not a KeyValue are rejected with the record's revision", () => {
   const view = new RecordView();
   const good = encode("key", 2, 2, 1, "value", 0n);
   for (const bad of [

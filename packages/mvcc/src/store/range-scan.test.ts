@@ -1,6 +1,6 @@
 /**
- * Ranges and read-only transactions are read in slices of any size, with writes, flushes and compactions between them,
- * and compared with the naive store's answer at the moment when they began.
+ * Runs ranges and read-only transactions in slices of any size, interleaved with writes, flushes and compactions, and
+ * compares each result with the reference store's result at the time the read began.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,7 +14,7 @@ import { NaiveStore, outcome, select } from "./testing/naive-store.ts";
 const LEASE = 7n;
 const KEYS = 60;
 
-/** Values that are told apart early, late, by their length alone, or not at all. */
+/** Values that differ in an early byte, in a late byte, only in length, or not at all. */
 const VALUES = ["", "a", "a\0", "a\0\0\0\0\0\0", "a\0\0\0\0\0\0\0", "b", "\xff", "same", `${"x".repeat(40)}1`];
 
 class Reading {
@@ -100,7 +100,7 @@ class Life {
     this.#readings.push(new Reading(scan, expected));
   }
 
-  /** Takes a step of some reads, so that several are under way at once. */
+  /** Advances some of the reads by one step, so that several are in progress concurrently. */
   #advance(budget: number): void {
     const at = this.#rng.below(Math.max(1, this.#readings.length));
     const reading = this.#readings[at];
@@ -179,14 +179,14 @@ function rangeAnswer({ revision, count, more, records }: RangeResult): unknown {
 }
 
 for (let seed = 1; seed <= 30; seed++) {
-  test(`a read in slices is of the state at which it began, whatever happens between them (seed ${seed})`, () => {
+  test(`an incremental read sees the state at its start, whatever happens between its steps (seed ${seed})`, () => {
     const life = new Life(seed);
     life.live(1500);
     assert.ok(life.finished > 20 && life.pauses > 100, `${life.finished} readings, ${life.pauses} pauses`);
   });
 }
 
-test("a limited range over more rows than are sorted at once keeps the right ones, in every order", () => {
+test("a limited range over more rows than the sort buffer holds returns the right rows, in every sort order", () => {
   const it = new TestStore();
   const rng = new Rng(3);
   for (let i = 0; i < 12_000; i++) {
@@ -198,7 +198,7 @@ test("a limited range over more rows than are sorted at once keeps the right one
       for (const limit of [1, 100, 5000]) {
         const scan = it.store.startRange(range("\0", "\0", { sortTarget, sortOrder, limit }));
         while (scan.step(1000)) {
-          // Until it is done.
+          // Step until the range is complete.
         }
         const expected = select(all, range("\0", "\0", { sortTarget, sortOrder, limit }));
         assert.deepEqual(decodeAll(scan.result.records), expected.kvs);
@@ -208,7 +208,7 @@ test("a limited range over more rows than are sorted at once keeps the right one
   }
 });
 
-test("a list in pages looks back in slices for the first of them, and for the next ones no more", () => {
+test("a paginated list traverses old revisions incrementally for the first page, and not at all for later pages", () => {
   const it = new TestStore();
   for (let i = 0; i < 100; i++) it.put(`k${100 + i}`);
   const { revision } = it.store;
@@ -220,7 +220,7 @@ test("a list in pages looks back in slices for the first of them, and for the ne
     assert.equal(scan.result.count, 100);
     return steps;
   };
-  // 3,000 revisions lie in between.
+  // The first page has to traverse 3,000 revisions.
   assert.ok(stepsOf({ limit: 10 }) >= 15);
   for (let i = 0; i < 100; i++) it.put(`k${100 + i}`);
   assert.deepEqual([stepsOf({ limit: 10 }), stepsOf({ countOnly: true }), stepsOf({ minModRevision: 50 })], [1, 1, 1]);

@@ -81,7 +81,7 @@ const TABLE: { name: string; rest: Partial<RangeInput>; keys: string; more: bool
 ];
 
 for (const { name, rest, keys, more, count } of TABLE) {
-  test(`a range with ${name} answers as etcd does`, () => {
+  test(`a range with ${name} returns the same result as etcd`, () => {
     const result = fourKeys().store.range(range("a", "z", rest));
     assert.deepEqual(
       { keys: keysOf(result.records), more: result.more, count: result.count, revision: result.revision },
@@ -90,7 +90,7 @@ for (const { name, rest, keys, more, count } of TABLE) {
   });
 }
 
-test("what sorts alike stays in the order of its keys, also descending", () => {
+test("ties stay in key order, even in a descending sort", () => {
   const it = new TestStore();
   for (const key of ["c", "a", "b"]) it.put(key, "same");
   for (const sortTarget of [SortTarget.VERSION, SortTarget.VALUE]) {
@@ -116,7 +116,7 @@ test("keys_only drops the value and keeps the lease, in every order and with fil
   }
 });
 
-test("the sizes a result announces are those it writes", () => {
+test("a result's measured sizes equal the sizes that it writes", () => {
   const it = fourKeys();
   it.put("long", "x".repeat(200));
   for (const rest of [{}, { keysOnly: true }, { keysOnly: true, sortTarget: SortTarget.VALUE }]) {
@@ -147,7 +147,7 @@ test("range_end has three meanings", () => {
   assert.deepEqual(of("\xff", "\0"), ["\xff", "\xff\xff"]);
 });
 
-test("a revision below zero means now, one beyond now and one below the compacted are refused", () => {
+test("a negative revision means the current one, and future and compacted revisions are rejected", () => {
   const it = fourKeys();
   assert.equal(it.store.range(range("a", "", { revision: -1 })).count, 1);
   assert.throws(() => it.store.range(range("a", "", { revision: 7 })), FutureRevisionError);
@@ -160,7 +160,7 @@ test("a revision below zero means now, one beyond now and one below the compacte
   assert.equal(it.get("a", 4)?.value, "9");
 });
 
-test("a get finds what was there at a revision", () => {
+test("a get returns the value at the requested revision", () => {
   const it = fourKeys();
   it.delete("a");
   assert.equal(it.get("a"), null);
@@ -170,7 +170,7 @@ test("a get finds what was there at a revision", () => {
   assert.equal(it.get("b", 2), null);
 });
 
-test("the value before a change is that of the revision before, as long as it can be read", () => {
+test("a change's previous value is that of the preceding revision, unless it is compacted", () => {
   const it = fourKeys();
   const span = new RecordSpan();
   const previous = (key: string, revision: number) => it.store.previous(bytes(key), 0, key.length, revision, span);
@@ -185,7 +185,7 @@ test("the value before a change is that of the revision before, as long as it ca
   assert.equal(previous("b", 7), true);
 });
 
-test("a pinned range can be written long after its records were replaced and compacted", () => {
+test("a pinned range can be encoded long after its records were overwritten and compacted", () => {
   const it = fourKeys();
   const result = it.store.range(range("a", "z"));
   it.store.pin(result.readRevision);
@@ -203,7 +203,7 @@ test("a pinned range can be written long after its records were replaced and com
   assert.equal(it.store.index.keyCount, 1);
 });
 
-/** Such as "5:2 4:1 3:-": revision and version, "-" for a deletion, and "…" if there are more. */
+/** Formats a key's versions like "5:2 4:1 3:-": revision and version, "-" for a deletion, and "…" if there are more. */
 function seen({ store }: TestStore, { revision = 0, limit = 100 } = {}): string {
   const { versions, more } = store.versions({ key: bytes("a"), revision, limit });
   const words = versions.map(({ modRevision, version }) => `${modRevision}:${version === 0 ? "-" : version}`);
@@ -222,7 +222,7 @@ function deletedTwice(): TestStore {
   return it;
 }
 
-test("a key's versions are found from the newest on, across deletions", () => {
+test("a key's versions are listed newest first, across deletions", () => {
   const it = deletedTwice();
   assert.equal(seen(it), "7:- 6:2 5:1 4:- 2:1");
   assert.equal(seen(it, { limit: 2 }), "7:- 6:2 …");
@@ -231,7 +231,7 @@ test("a key's versions are found from the newest on, across deletions", () => {
   assert.throws(() => seen(it, { revision: 8 }), FutureRevisionError);
 });
 
-test("of what was compacted only the version is left that was alive then", () => {
+test("of the compacted versions, only the one that was current at the compact revision remains", () => {
   const alive = deletedTwice();
   alive.store.compact(6);
   assert.equal(seen(alive), "7:- 6:2", "before anything was removed");

@@ -1,7 +1,7 @@
 /**
- * A member's life as the store sees it: entries are applied, flushes complete whenever they do, compactions and
- * checkpoints go on between entries, readers and hashes hold revisions across turns, and the process is gone at any
- * moment. What was applied and not flushed is applied again, as the log would, and must come out the same.
+ * Simulates a member's use of the store: entries are applied, flushes complete at random times, compactions and
+ * checkpoints run between entries, readers and hashes pin revisions across turns, and the process crashes at any
+ * moment. Unflushed entries are reapplied, as from the WAL, and must produce the same results.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -25,7 +25,7 @@ type Entry =
   | { readonly kind: "txn"; readonly input: TxnInput }
   | { readonly kind: "compact"; readonly revision: number };
 
-/** What the entry did, in one comparable piece: the revision after it, or why it was refused. */
+/** Applies an entry and returns a comparable outcome: the resulting revision, or the reason for its rejection. */
 function applyTo(store: Store, entry: Entry): unknown {
   return outcome(() => {
     if (entry.kind === "put") store.put(entry.input);
@@ -60,7 +60,7 @@ function randomEntry(rng: Rng, naive: NaiveStore): Entry {
     const first = txn([op(txn(nested.slice(0, 1 + rng.below(3)))), op(put("z", value(), { lease: lease() }))]);
     return { kind: "txn", input: first };
   }
-  // Sometimes refused, because it is before the last one or in the future.
+  // Some compactions are rejected, because their revision is already compacted or in the future.
   const isFarBehind = rng.below(2) === 0;
   const revision = isFarBehind ? naive.compactRevision + rng.below(4) : naive.revision + 1 - rng.below(12);
   return { kind: "compact", revision };
@@ -87,12 +87,12 @@ class Life {
   #hashings: Hashing[] = [];
   #saving: CheckpointTask | null = null;
   #chunks: Uint8Array[] = [];
-  /** Whole ones, whether or not storage has caught up with them: every one must be refused or right. */
+  /** All completed checkpoints, even those ahead of storage. Each must be either rejected or correct. */
   #checkpoints: Uint8Array[] = [];
 
   readonly #firstRevision: number;
 
-  /** `firstRevision` is that of a store that was written to before; 1: a new one. */
+  /** `firstRevision` is the store's initial revision; 1 for a new store. */
   constructor(seed: number, firstRevision: number) {
     this.#rng = new Rng(seed);
     this.#firstRevision = firstRevision;
@@ -103,7 +103,7 @@ class Life {
   #newStore(): TestStore {
     const image = new MemoryImage();
     if (this.#firstRevision > 1) {
-      // All that tells a store of its revision here is the note of a compaction.
+      // The stored compact revision is the only source of this store's initial revision.
       const note = Buffer.alloc(REVISION_KEY_BYTES);
       writeRevisionKey(note, 0, this.#firstRevision, 0, false);
       image.table("meta").set(Buffer.from("scheduledCompactRev").toString("hex"), note);
@@ -146,7 +146,7 @@ class Life {
     if (!backend.isFlushing) backend.flush((error) => assert.equal(error, null));
   }
 
-  /** An answer that takes longer than a turn to send; or the end of one. */
+  /** Starts or finishes a response that takes several event-loop turns to send. */
   #read(): void {
     const { store } = this.#it;
     const reading = this.#rng.below(3) > 0 ? this.#readings.shift() : undefined;
@@ -192,7 +192,7 @@ class Life {
     this.#checkpoints.push(Buffer.concat(this.#chunks));
   }
 
-  /** Nothing in memory is left; the log has everything from the entry after the flushed one. */
+  /** Simulates a crash: all in-memory state is lost, and entries after the flushed index are replayed. */
   #crash(): void {
     const rng = this.#rng;
     const recent = this.#checkpoints.slice(-4);
@@ -214,7 +214,7 @@ class Life {
     }
   }
 
-  /** What is stored is what a member stores that applied the same entries and never crashed. */
+  /** Asserts that storage equals that of a member that applied the same entries without crashing. */
   #compareWithUninterruptedRun(): void {
     const { compactRevision } = this.#naive;
     const other = this.#newStore();
@@ -266,9 +266,9 @@ function readerOf(all: Uint8Array): (length: number) => Uint8Array {
 }
 
 for (let seed = 1; seed <= 16; seed++) {
-  // Every fifth crosses the revision that no longer fits 32 bits.
+  // Every fifth seed crosses revision 2^32.
   const firstRevision = seed % 5 === 0 ? 2 ** 32 - 40 : 1;
-  test(`crashes at any moment, with what was not flushed applied again, change nothing (seed ${seed})`, () => {
+  test(`crashing at any moment and reapplying unflushed entries gives the same state (seed ${seed})`, () => {
     new Life(seed, firstRevision).live(500);
   });
 }

@@ -15,8 +15,8 @@ import { RevisionStorage } from "../storage/revision-storage.ts";
 import { Store } from "./store.ts";
 import { deleteRange, op, put, TestLeases, txn } from "./testing/harness.ts";
 
-// Whole databases written as snapshots and read again, compared by HashKV: within our own storage, from a real etcd,
-// and to a real etcd.
+// Writes databases as snapshots, restores them, and compares them by HashKV: within Quorate's storage, from a real
+// etcd, and to a real etcd.
 
 const environment = { ...process.env, ETCDCTL_API: "3" };
 
@@ -42,7 +42,7 @@ function leaseIds(storage: Storage): bigint[] {
 function hashOf(store: Store, revision = 0): { hash: number; compactRevision: number; revision: number } {
   const task = store.startHash(revision);
   while (task.step(1000)) {
-    // Until everything is taken in.
+    // Step until the hash is complete.
   }
   return { hash: task.hash, compactRevision: task.compactRevision, revision: task.revision };
 }
@@ -80,7 +80,7 @@ async function inDirectory(run: (directory: string) => Promise<void>): Promise<v
   }
 }
 
-/** Puts, deletes, transactions and leases, a compaction carried out and another one pending. */
+/** Writes puts, deletes, transactions and leases, with one finished and one pending compaction. */
 async function history(storage: Storage): Promise<Opened> {
   const lease = Buffer.alloc(8);
   lease.writeBigInt64BE(7n);
@@ -96,7 +96,7 @@ async function history(storage: Storage): Promise<Opened> {
     if (i === 150) it.store.compact(100);
     if (i === 200) {
       while (it.store.compactionStep(100)) {
-        // Until it is carried out.
+        // Step until the compaction has finished.
       }
     }
     if (i % 100 === 99) await flush(it);
@@ -106,7 +106,7 @@ async function history(storage: Storage): Promise<Opened> {
   return it;
 }
 
-test("a store over a snapshot of another is that store", async () => {
+test("a store restored from a snapshot equals the original store", async () => {
   await inDirectory(async (directory) => {
     const it = await history(
       new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") }),
@@ -123,7 +123,7 @@ test("a store over a snapshot of another is that store", async () => {
     for (const at of [300, 350, 0]) assert.deepEqual(hashOf(copy.store, at), hashOf(it.store, at));
     for (const { store } of [it, copy]) {
       while (store.compactionStep(50)) {
-        // Until it is carried out.
+        // Step until the compaction has finished.
       }
     }
     assert.deepEqual(hashOf(copy.store), hashOf(it.store));
@@ -132,7 +132,7 @@ test("a store over a snapshot of another is that store", async () => {
   });
 });
 
-test("what a real etcd left is a store with the hash that etcd said", {
+test("a database written by a real etcd opens with the hash that etcd reported", {
   skip: without("etcd", "etcdctl"),
 }, async () => {
   const etcd = await ServerProcess.etcd();
@@ -160,7 +160,7 @@ test("what a real etcd left is a store with the hash that etcd said", {
   }
 });
 
-test("a real etcd restored from our snapshot has our hash, and goes on", {
+test("a real etcd restored from our snapshot has the same hash and accepts writes", {
   skip: without("etcd", "etcdctl", SNAPSHOT_TOOL),
 }, async () => {
   await inDirectory(async (directory) => {
@@ -168,7 +168,7 @@ test("a real etcd restored from our snapshot has our hash, and goes on", {
       new RevisionStorage({ platform: storageMachine(), directory: join(directory, "storage") }),
     );
     while (it.store.compactionStep(100)) {
-      // etcd finishes a pending compaction in its own time.
+      // Poll, because etcd finishes a pending compaction asynchronously.
     }
     await flush(it);
     const ours = hashOf(it.store);
@@ -195,7 +195,7 @@ test("a real etcd restored from our snapshot has our hash, and goes on", {
   });
 });
 
-test("a revision raised by etcd's restore gives the hash that etcd gives", {
+test("a revision bumped by etcd's restore gives the same hash as in etcd", {
   skip: without("etcd", "etcdutl"),
 }, async () => {
   // covers: SN-11 (etcd#16029)
@@ -215,12 +215,13 @@ test("a revision raised by etcd's restore gives the hash that etcd gives", {
       ctl(etcd, ["put", "after", "it"]);
       const said = etcdHash(etcd);
       assert.deepEqual([said.revision, said.compactRevision], [revision + 5001, revision + 5000]);
-      // Its own restored file, in which the compaction is still to be done, and the put that it did since.
+      // Open etcd's restored file, in which the compaction is still pending, and repeat the put that etcd has applied
+      // since.
       const copy = openOver(await readSnapshot(join(directory, "copies/restored"), join(directory, "copies/storage")));
       copy.store.put(put("after", "it"));
       assert.deepEqual(hashOf(copy.store), said);
       while (copy.store.compactionStep(100)) {
-        // Until it is carried out.
+        // Step until the compaction has finished.
       }
       assert.deepEqual(hashOf(copy.store), said);
       await settled((done) => copy.storage.close(done));
@@ -237,7 +238,7 @@ function ctl(etcd: ServerProcess, args: readonly string[]): string {
   }).toString();
 }
 
-/** Hash, compacted and current revision, of the same moment because nobody writes. */
+/** Returns etcd's hash, compact revision and current revision, which are consistent because nothing is writing. */
 function etcdHash(etcd: ServerProcess): { hash: number; compactRevision: number; revision: number } {
   const [said] = JSON.parse(ctl(etcd, ["endpoint", "hashkv", "--write-out=json"]));
   const { hash, compact_revision, header } = said.HashKV ?? said.Hash;

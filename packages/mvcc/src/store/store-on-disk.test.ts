@@ -6,7 +6,8 @@ import { SimulatedStorages } from "../storage/testing/simulated-storages.ts";
 import { Store } from "./store.ts";
 import { decodeAll, deleteRange, put, range, TestLeases } from "./testing/harness.ts";
 
-// The store over revision files: records borrowed from storage must be used before they are given back.
+// Tests the store on revision files, where a record borrowed from storage must be used before the next read overwrites
+// it.
 
 interface Opened {
   store: Store;
@@ -17,7 +18,7 @@ interface Opened {
 
 function open(storages: SimulatedStorages): Opened {
   const storage = storages.open();
-  // No cache: what is flushed is read from the disk.
+  // No cache, so that flushed records are read from disk.
   const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0 });
   const leases = new TestLeases([1n, 2n]);
   const store = Store.open({ backend, leases, log: silentLog, restoreChunkRecords: 7 });
@@ -37,12 +38,12 @@ function open(storages: SimulatedStorages): Opened {
 function hashOf(store: Store): number {
   const task = store.startHash(0);
   while (task.step(10)) {
-    // Until everything is taken in.
+    // Step until the hash is complete.
   }
   return task.hash;
 }
 
-test("a store on disk answers from it what it answered from memory, and again after a restart", async () => {
+test("a store returns the same results from disk as from memory, and again after a restart", async () => {
   const storages = new SimulatedStorages(1);
   let it = open(storages);
   for (let i = 0; i < 200; i++) {
@@ -68,7 +69,7 @@ test("a store on disk answers from it what it answered from memory, and again af
   it = open(storages);
   assert.deepEqual([answers(), it.leases.attachments()], expected);
   assert.equal(hashOf(it.store), hash);
-  // Keeping the old value and lease reads them from the disk.
+  // ignore_value and prev_kv read the old record from disk.
   const kept = it.store.put(put("k03", "", { ignoreValue: true, prevKv: true }));
   const previous = decodeAll(kept.prevKv!)[0]?.value;
   assert.ok(previous?.endsWith("vvv"));

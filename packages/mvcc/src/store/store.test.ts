@@ -18,7 +18,7 @@ const KEYS = ["a", "aa", "a\0", "b", "c", "d", "\0", "\xff", "\xff\xff", "\xd8\x
 const ENDS = ["", "", "", "\0", "b", "c", "z", "\xff", "aa", "a\0"] as const;
 const LEASES = [7n, -3n, 2n ** 62n + 1n] as const;
 
-/** Every choice of a run comes from its seed. */
+/** Generates all random choices of a test run from its seed. */
 class TestRandom {
   #state: number;
   constructor(seed: number) {
@@ -100,7 +100,7 @@ class Requests {
   op(depth: number): OpInput {
     const kind = this.#chance.below(depth > 0 ? 5 : 4);
     if (kind === 4) return op(this.txn(depth - 1));
-    // In key order, so that there is only one right answer; ranges in any order have their own step.
+    // Use key order, so that there is only one correct result. Other sort orders are tested in a separate step.
     return op(kind === 0 ? { ...this.range(), sortTarget: SortTarget.KEY } : kind === 1 ? this.delete() : this.put());
   }
 
@@ -148,8 +148,8 @@ function plainNested(result: TxnResult): object {
 }
 
 /**
- * Compares two answers. Keys that tie in the sort order may come in any order, so the answers need only hold the same
- * records then.
+ * Compares two range results. Keys that tie in the sort order may be in any order, so in that case only the sets of
+ * records must match.
  */
 function assertSameRange(ours: object | string, naive: object | string, input: RangeInput): void {
   if (typeof ours === "string" || typeof naive === "string" || input.sortTarget === 0) {
@@ -187,7 +187,7 @@ function checkReads(store: Store, naive: NaiveStore): void {
   checkHistory(store, naive);
 }
 
-/** A watch from any readable revision sees exactly what happened, each event with what was there before. */
+/** Checks that a watch from any readable revision sees exactly the changes made, each with its previous value. */
 function checkHistory(store: Store, naive: NaiveStore): void {
   const from = Math.max(1, naive.compactRevision);
   const seen: object[] = [];
@@ -201,7 +201,7 @@ function checkHistory(store: Store, naive: NaiveStore): void {
   const atCompacted = naive.compactRevision;
   const expected = naive.changesFrom(from).filter((change) => {
     if (change.main !== atCompacted) return true;
-    // At the compacted revision itself, what the same transaction overwrote is gone.
+    // At the compact revision itself, changes overwritten within the same transaction are gone.
     return naive.changes.filter((c) => c.key === change.key && c.main === atCompacted).at(-1) === change;
   });
   const stillThere = seen.filter(
@@ -221,7 +221,7 @@ function same(a: { main: number; sub: number }, b: object): boolean {
   return a.main === (b as typeof a).main && a.sub === (b as typeof a).sub;
 }
 
-/** Listens to commits and compares each with what the naive store did. */
+/** Listens to commits and compares each with the reference store's changes. */
 function listenTo(it: TestStore, naive: NaiveStore): { check(): void } {
   const heard: { main: number; sub: number; key: string; isTombstone: boolean }[] = [];
   const span = new RecordSpan();
@@ -260,7 +260,10 @@ function run(seed: number, steps: number): void {
     it = it.reopen(checkpoint === null ? {} : { checkpoint: readerOf(checkpoint) });
     listener = listenTo(it, naive);
   };
-  /** A write in slices. Half of it must not be seen by reads in between, a hash, a checkpoint, or after a crash. */
+  /**
+   * Runs a time-sliced write. Its partial effects must be invisible to reads, hashes and checkpoints, and after a
+   * crash.
+   */
   const slowly = <T>(begin: (store: Store, budget: WorkBudget) => SlicedWork<T>): T => {
     for (;;) {
       it.flush();
@@ -379,7 +382,7 @@ function takeCheckpoint(store: Store, chance: TestRandom): Uint8Array[] | null {
   const task = store.startCheckpoint((chunk) => chunks.push(Uint8Array.from(chunk)));
   if (task === null) return null;
   while (task.step(1 + chance.below(5))) {
-    // Until it is written.
+    // Step until the checkpoint is written.
   }
   return chunks;
 }

@@ -53,7 +53,7 @@ test("the two branches of a txn may write the same keys", () => {
   checkTxn(txn([p("q")], [p("q"), t([d("r")])]), 128);
 });
 
-test("the longest list of a level counts against the limit, and what is left is for the levels below", () => {
+test("each level's longest list counts against the operation limit, and nested txns get the remainder", () => {
   const three = [p("a"), p("b"), p("c")];
   checkTxn(txn(three, [], []), 3);
   assert.throws(() => checkTxn(txn(three), 2), { kind: "TooManyOperations" });
@@ -65,7 +65,7 @@ test("the longest list of a level counts against the limit, and what is left is 
   assert.throws(() => checkTxn(txn([t([t([t([p("a")])])])]), 3), { kind: "TooManyOperations" });
 });
 
-test("every nested operation is checked as its own request", () => {
+test("every nested operation is validated like a standalone request", () => {
   const bad: [OpInput, { kind: string }][] = [
     [op(range("")), { kind: "EmptyKey" }],
     [op(put("")), { kind: "EmptyKey" }],
@@ -83,7 +83,7 @@ test("every nested operation is checked as its own request", () => {
   }
 });
 
-test("checks come in order: count, compares, success, failure, then duplicates", () => {
+test("checks run in order: count, compares, success, failure, then duplicates", () => {
   const empty = txn([op(null)], [op(put(""))], [compare("", {})]);
   assert.throws(() => checkTxn(empty, 0), { kind: "TooManyOperations" });
   assert.throws(() => checkTxn(empty, 1), { kind: "EmptyKey" });
@@ -94,7 +94,7 @@ test("checks come in order: count, compares, success, failure, then duplicates",
 /** Checks a txn of this one operation. */
 const check = (input: Parameters<typeof op>[0]): void => checkTxn(txn([op(input)]), 9);
 
-test("a put is refused for its key, then its value, then its lease", () => {
+test("a put's key is validated first, then its value, then its lease", () => {
   const all = { ignoreValue: true, ignoreLease: true, lease: 1n };
   assert.throws(() => check(put("", "v", all)), { kind: "EmptyKey" });
   assert.throws(() => check(put("a", "v", all)), { kind: "ValueProvided" });
@@ -102,7 +102,7 @@ test("a put is refused for its key, then its value, then its lease", () => {
   check(put("a", "", { ...all, lease: 0n }));
 });
 
-test("a range's sort options are known ones", () => {
+test("a range with an unknown sort option is rejected", () => {
   for (const [sortOrder, sortTarget] of [
     [-1, 0],
     [3, 0],
@@ -115,7 +115,7 @@ test("a range's sort options are known ones", () => {
   assert.throws(() => check(deleteRange("", "b")), { kind: "EmptyKey" });
 });
 
-test("only a txn all of whose operations are ranges is a read", () => {
+test("a txn is read-only only if all its operations are ranges", () => {
   const r = op(range("a"));
   const s = op(range("a", "", { serializable: true }));
   const table: [TxnInput, boolean, boolean][] = [
@@ -134,7 +134,7 @@ test("only a txn all of whose operations are ranges is a read", () => {
   }
 });
 
-test("a txn costs what its dearer branch may add, nested puts included", () => {
+test("a txn's quota cost is that of its more expensive branch, including nested puts", () => {
   assert.equal(txnCost(txn([op(range("a")), d("a")])), 0);
   assert.equal(txnCost(txn([op(put("ab", "123"))])), 261);
   assert.equal(txnCost(txn([p("a")], [t([p("a"), p("b")], [p("c")]), p("d")])), 3 * 257);

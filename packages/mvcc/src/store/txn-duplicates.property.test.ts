@@ -1,6 +1,6 @@
 /**
- * Compares the duplicate check with a slow one that goes through a txn as etcd does, from the inside out, with the keys
- * written out.
+ * Compares the duplicate-key check with a slow reference implementation that follows etcd's algorithm, from the
+ * innermost txn outwards, with explicit key sets.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +16,7 @@ interface Written {
   readonly deletes: Set<string>;
 }
 
-/** What a branch writes; null if it does so twice. */
+/** Returns the keys that a branch writes, or null if it writes a key twice. */
 function writtenBy(branch: readonly OpInput[]): Written | null {
   const puts = new Set<string>();
   const deletes = new Set<string>();
@@ -64,7 +64,7 @@ const { branch } = fc.letrec<{ branch: OpInput[]; operation: OpInput }>((tie) =>
   ),
 }));
 
-test("a txn writes a key twice exactly if etcd's way of looking finds it", () => {
+test("the duplicate-key check agrees with etcd's algorithm", () => {
   const seen = new Map<boolean, number>();
   const property = fc.property(branch, (operations) => {
     const isTwice = writtenBy(operations) === null;

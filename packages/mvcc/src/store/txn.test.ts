@@ -27,7 +27,7 @@ function historyFrom(it: TestStore, revision: number): string[] {
   return seen;
 }
 
-test("nested put, then a sibling's delete: one revision, answers as the reference gives them", () => {
+test("a nested put followed by a sibling's delete uses one revision and returns the reference responses", () => {
   const it = fiveKeys();
   const input = txn([op(txn([op(put("q"))])), op(txn([op(deleteRange("q"))])), op(range("q"))]);
   checkTxn(input, 128);
@@ -41,7 +41,7 @@ test("nested put, then a sibling's delete: one revision, answers as the referenc
   assert.deepEqual(historyFrom(it, 7), ["7,0 put q", "7,1 delete q"]);
 });
 
-test("a put inside a delete to the end of the keys is deleted with the rest", () => {
+test("a put followed by an unbounded delete that covers its key is deleted too", () => {
   const it = fiveKeys();
   it.store.txn(txn([op(put("b")), op(deleteRange("a", "\0"))]));
   assert.equal(it.get("b"), null);
@@ -55,7 +55,7 @@ test("a put inside a delete to the end of the keys is deleted with the rest", ()
   ]);
 });
 
-test("a key deleted and put again by one txn begins anew", () => {
+test("a key deleted and put again in one txn starts a new generation", () => {
   const it = fiveKeys();
   it.store.txn(txn([op(deleteRange("a", "\0")), op(put("b", "again"))]));
   assert.deepEqual(it.get("b"), { key: "b", create: 7, mod: 7, version: 1, value: "again", lease: 0n });
@@ -67,7 +67,7 @@ test("a key deleted and put again by one txn begins anew", () => {
   assert.deepEqual(keysOf(after.store.range(range("\0", "\0")).records), "b");
 });
 
-test("a txn that changes nothing takes no revision", () => {
+test("a txn that changes nothing does not increase the revision", () => {
   const it = fiveKeys();
   const result = it.store.txn(txn([op(deleteRange("x", "z")), op(range("a")), op(txn([]))]));
   assert.equal(result.revision, 6);
@@ -76,7 +76,7 @@ test("a txn that changes nothing takes no revision", () => {
   assert.equal(it.store.begin().commit(), 6);
 });
 
-test("headers say the revision as of each operation", () => {
+test("each operation's header has the revision as of that operation", () => {
   const it = fiveKeys();
   const { responses } = it.store.txn(
     txn([op(range("a")), op(deleteRange("x")), op(put("a")), op(range("a")), op(deleteRange("x"))]),
@@ -85,7 +85,7 @@ test("headers say the revision as of each operation", () => {
   assert.deepEqual(revisions, [6, 6, 7, 7, 7]);
 });
 
-test("the whole chosen tree is checked before the first write", () => {
+test("all chosen branches are checked before the first write", () => {
   const bad = [
     { name: "a lease nobody granted", failing: op(put("z", "", { lease: 9n })), error: LeaseNotFoundError },
     {
@@ -117,18 +117,18 @@ test("the whole chosen tree is checked before the first write", () => {
         assert.throws(() => it.store.txn(input, respond), error);
       }
       assert.deepEqual(it.hashKv(), before);
-      // In the branch not taken it does no harm.
+      // A failing operation in the branch that is not taken has no effect.
       assert.equal(it.store.txn(txn([op(put("n"))], [failing]), respond).revision, 7);
     }
   }
 });
 
-test("a revision below zero means now in a txn as long as nothing was compacted", () => {
+test("a negative revision in a txn means the current one, as long as nothing was compacted", () => {
   const it = fiveKeys();
   assert.equal(it.store.txn(txn([op(range("a", "", { revision: -1 }))])).responses[0]?.responseRange?.count, 1);
 });
 
-test("a put that keeps the value of a key deleted before it is refused before anything is written", () => {
+test("a put with ignore_value on a key deleted earlier in the txn is rejected before anything is written", () => {
   const it = fiveKeys();
   const input = txn([op(deleteRange("a", "\0")), op(put("b", "", { ignoreValue: true }))]);
   checkTxn(input, 128);
@@ -138,7 +138,7 @@ test("a put that keeps the value of a key deleted before it is refused before an
   assert.equal(it.get("b")?.version, 2);
 });
 
-test("what is written does not depend on whether someone waits for the answer", () => {
+test("the writes do not depend on whether a client waits for the response", () => {
   const input = txn([
     op(range("a", "z")),
     op(put("a", "new", { prevKv: true })),
@@ -153,7 +153,7 @@ test("what is written does not depend on whether someone waits for the answer", 
   assert.deepEqual(unheard.hashKv(), heard.hashKv());
 });
 
-test("previous records are those before the operation, within the txn too", () => {
+test("prev_kv is the record before the operation, including earlier writes in the same txn", () => {
   const it = fiveKeys();
   const { responses } = it.store.txn(
     txn([op(put("a", "2", { prevKv: true })), op(deleteRange("b", "d", true)), op(put("new", "", { prevKv: true }))]),
@@ -212,7 +212,7 @@ for (const [name, condition, holds] of COMPARES) {
   });
 }
 
-test("compares of nested txns see the state before the outermost", () => {
+test("compares of nested txns see the state before the outermost txn", () => {
   const it = fiveKeys();
   const isAbsent = [compare("q", { target: Create })];
   const inner = txn([op(put("r"))], [op(put("s"))], isAbsent);
@@ -221,7 +221,7 @@ test("compares of nested txns see the state before the outermost", () => {
   assert.ok(it.get("r") !== null && it.get("s") === null);
 });
 
-test("leases follow the last put of a key", () => {
+test("a key is attached to the lease of its last put", () => {
   const it = fiveKeys();
   it.put("a", "", 1n);
   it.put("b", "", 1n);
@@ -245,7 +245,7 @@ test("ignore_value keeps the value and may change the lease", () => {
   assert.deepEqual(it.get("a"), { key: "a", create: 2, mod: 8, version: 3, value: "A", lease: 2n });
 });
 
-test("a transaction of single puts and deletes numbers its changes", () => {
+test("a transaction of single puts and deletes assigns consecutive sub revisions", () => {
   const it = fiveKeys();
   const write = it.store.begin();
   const buffer = bytes("..k..value..");

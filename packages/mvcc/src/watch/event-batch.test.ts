@@ -6,7 +6,7 @@ import { ChangeEvent, isWanted, VARIANT_COUNT, variantOf, wantsPrevious } from "
 import { NaiveStore, type Write } from "./testing/naive-store.ts";
 import { decodeEvent, type SeenEvent } from "./testing/recording-sink.ts";
 
-/** A history of puts, overwrites and deletes over four revisions, and all its events. */
+/** Returns a store with puts, overwrites and deletes over four revisions, and all its events. */
 function history(keyCount: number): { store: NaiveStore; events: ChangeEvent[] } {
   const store = new NaiveStore();
   const commit = (write: (key: string, i: number) => Write): void => {
@@ -29,7 +29,7 @@ for (const [what, keyCount, turnWork] of [
   ["few events, put together at once,", 20, Number.POSITIVE_INFINITY],
   ["very many, put together in slices,", PACK_EVENT_COUNT, 100],
 ] as const) {
-  test(`${what} are those of the variant from the revision on, in order`, () => {
+  test(`${what} are encoded in order, for the requested variant and start revision`, () => {
     const { store, events } = history(keyCount);
     const batch = new EventBatch(events[0]!);
     for (const event of events.slice(1)) batch.add(event);
@@ -57,7 +57,7 @@ for (const [what, keyCount, turnWork] of [
   });
 }
 
-test("few events with very large values before them are put together in slices, and stay in blocks that nobody joins", () => {
+test("a few events with very large previous values are encoded incrementally, and stay in separate blocks", () => {
   const store = new NaiveStore();
   const keys = Array.from({ length: 20 }, (_, i) => `key${String(i).padStart(2, "0")}`);
   for (const key of keys) store.put(key, key.repeat(BLOCK_BYTES / 10), null);

@@ -14,7 +14,7 @@ const step = fc.oneof(
 const text = (start: Uint8Array, end: Uint8Array | null): string =>
   `${Buffer.from(start).toString("hex")}-${end === null ? "~" : Buffer.from(end).toString("hex")}`;
 
-test("a stab finds exactly the ranges a look at all of them finds, after any changes", () => {
+test("a stabbing query finds the same ranges as a linear search, after any changes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const tree = new IntervalTree<string>();
@@ -55,7 +55,7 @@ test("a stab finds exactly the ranges a look at all of them finds, after any cha
   );
 });
 
-test("the tree stays shallow when ranges come in order, and when half of them go", () => {
+test("the tree stays balanced after ordered inserts, and after half the ranges are removed", () => {
   const tree = new IntervalTree<number>();
   const start = (i: number): Buffer => Buffer.from(`key${String(i).padStart(6, "0")}`);
   for (let i = 0; i < 4096; i++) tree.set(start(i), start(i + 2), i);

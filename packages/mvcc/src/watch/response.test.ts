@@ -11,23 +11,24 @@ function eventsOf(...sizes: number[]): SharedEvents {
   return new SharedEvents([new Uint8Array(sizeBytes)], ends, 2, 2);
 }
 
-test("a response below the limit goes out whole, one at the limit is cut", () => {
+test("a response below the size limit is sent whole, and one at the limit is fragmented", () => {
   assert.deepEqual(fragmentEnds(10, eventsOf(40, 49), 100), [2]);
   assert.deepEqual(fragmentEnds(10, eventsOf(40, 50), 100), [1, 2]);
 });
 
-test("a single event goes out whole whatever its size, alone or among others", () => {
+test("a single event is never split, whatever its size", () => {
   assert.deepEqual(fragmentEnds(10, eventsOf(1000), 100), [1]);
   assert.deepEqual(fragmentEnds(10, eventsOf(1000, 1000, 1), 100), [1, 2, 3]);
 });
 
-test("fragments are packed greedily and their mark counts, on the last one too", () => {
+test("fragments are packed greedily, and the fragment flag counts towards the size of the last one too", () => {
   assert.deepEqual(fragmentEnds(10, eventsOf(20, 20, 20, 20, 20, 20), 73), [3, 6]);
   assert.deepEqual(fragmentEnds(10, eventsOf(20, 20, 20, 20, 20, 20), 72), [2, 4, 6]);
 });
 
-test("fragments are those of etcd's loop", () => {
-  // etcd's: append the next event; if that makes two or more and reaches the limit, take it back and send.
+test("fragment boundaries match etcd's algorithm", () => {
+  // etcd's algorithm: append the next event; if the response then has two or more and reaches the limit, remove it and
+  // send.
   const etcd = (head: number, sizes: number[], limit: number): number[] => {
     const total = sizes.reduce((sum, size) => sum + size, head);
     if (total < limit || sizes.length < 2) return [sizes.length];
@@ -59,7 +60,7 @@ test("fragments are those of etcd's loop", () => {
   );
 });
 
-test("heads of responses are what etcd sends, zero fields left out", () => {
+test("response fields are encoded as in etcd, omitting zero values", () => {
   // covers: WT-13
   const control = (fields: Partial<Parameters<typeof writeControl>[1]>): string => {
     const writer = new Writer();

@@ -1,6 +1,6 @@
 /**
- * Random histories, watchers, compactions, snapshots and slow streams. What each watcher got is compared with what it
- * should get, according to a list of all changes ever made.
+ * Runs random histories, watchers, compactions, snapshots and slow streams. Each watcher's received events are compared
+ * with the events expected from a list of all changes ever made.
  */
 
 import assert from "node:assert/strict";
@@ -18,8 +18,8 @@ const write = fc.oneof(
   { weight: 1, arbitrary: fc.record({ key }) },
 );
 /**
- * The writes of one transaction, each key once. Compaction at a revision keeps only the last change that it made to a
- * key, so a watch from exactly there would not see earlier ones.
+ * The writes of one transaction, with each key at most once. A compaction keeps only a key's last change at the compact
+ * revision, so a watch from exactly that revision would miss earlier ones.
  */
 const writes = fc.uniqueArray(write, { minLength: 1, maxLength: 4, selector: (each) => each.key });
 const index = fc.nat({ max: 30 });
@@ -38,7 +38,7 @@ const command = fc.oneof(
       stream: index,
       key,
       end: fc.option(fc.oneof(key, fc.constant("open")), { nil: null }),
-      /** Relative to the current revision; null: 0. */
+      /** The start revision relative to the current revision; null means start revision 0. */
       start: fc.option(fc.integer({ min: -25, max: 6 }), { nil: null }),
       filters: fc.constantFrom(0, 0, WatchFilter.NoPut, WatchFilter.NoDelete),
       prevKv: fc.boolean(),
@@ -79,7 +79,7 @@ interface Watched {
   readonly end: string | null;
   readonly filters: number;
   readonly prevKv: boolean;
-  /** First revision it should get. */
+  /** The first revision that the watcher should receive. */
   readonly from: number;
 }
 
@@ -91,7 +91,7 @@ const limits = fc.record({
   turnWork: fc.constantFrom(1, 7, 20, 1000),
 });
 
-test("every watcher gets exactly its events, in order, each revision whole, whatever else happens", () => {
+test("every watcher receives exactly its events, in order and without splitting a revision, under any interleaving", () => {
   // covers: WT-01, WT-02, WT-03, WT-05, WT-07, WT-08, WT-09 (etcd#9281), WT-19
   fc.assert(
     fc.property(limits, fc.array(command, { minLength: 20, maxLength: 200, size: "max" }), (options, commands) => {
@@ -201,8 +201,8 @@ test("every watcher gets exactly its events, in order, each revision whole, what
 });
 
 /**
- * Asserts that a watcher got the beginning of what it should get, cut between revisions, and nothing after it was told
- * of a compaction.
+ * Asserts that a watcher received a prefix of its expected events, ending on a revision boundary, and nothing after a
+ * compaction notification.
  */
 function assertSound(one: Watched, store: NaiveStore): void {
   const deliveries = one.sink.of(one.watcher);
@@ -233,7 +233,7 @@ function assertSound(one: Watched, store: NaiveStore): void {
   }
 }
 
-/** Asserts that a watcher got all its events up to `revision`. */
+/** Asserts that a watcher received all its events up to `revision`. */
 function assertComplete(one: Watched, store: NaiveStore, revision: number): void {
   const got = one.sink.of(one.watcher).reduce((count, delivery) => count + delivery.events.length, 0);
   const expected = expectedOf(one, store).filter((change) => change.revision <= revision);
@@ -252,8 +252,8 @@ function expectedOf(one: Watched, store: NaiveStore): NaiveChange[] {
 }
 
 /**
- * Asserts that prev_kv is right or absent; it may be absent only if it was not asked for, if there was no value, or if
- * that may have been compacted.
+ * Asserts that prev_kv is correct or absent. It may be absent only if it was not requested, there was no previous
+ * value, or that value may have been compacted.
  */
 function assertPrevious(
   one: Watched,

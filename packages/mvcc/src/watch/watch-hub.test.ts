@@ -48,7 +48,7 @@ class Fixture {
   }
 }
 
-test("a watcher of a key hears of that key only, one of a range of [start, end) only", () => {
+test("a key watcher receives only that key's events, and a range watcher only those in [start, end)", () => {
   const fixture = new Fixture();
   const single = fixture.watch("b");
   const range = fixture.watch("b", { end: "d" });
@@ -87,7 +87,7 @@ test("a delete has the key and its revision; a put has the whole KeyValue", () =
   ]);
 });
 
-test("prev_kv is the value before the revision: none for a creation, none that the same revision made", () => {
+test("prev_kv is the value before the revision: absent for a creation, and never a value from the same revision", () => {
   // covers: WT-19
   const fixture = new Fixture();
   const watcher = fixture.watch("a", { end: "z", prevKv: true });
@@ -99,7 +99,7 @@ test("prev_kv is the value before the revision: none for a creation, none that t
   assert.deepEqual(seen, [null, { value: "1", revision: 2 }, { value: "2", revision: 3 }, null, null]);
 });
 
-test("where previous values are far back, few are looked for in one turn", () => {
+test("lookups of distant previous values are limited per event-loop turn", () => {
   const fixture = new Fixture({ puts: 101 });
   fixture.store.stepsBack = 100_000;
   const watcher = fixture.watch("k", { startRevision: 3, prevKv: true });
@@ -114,7 +114,7 @@ test("where previous values are far back, few are looked for in one turn", () =>
   );
 });
 
-test("prev_kv is left out once it is compacted, and right at the edge of it", () => {
+test("prev_kv is omitted once it is compacted, and correct at the compaction boundary", () => {
   // covers: WT-19
   const fixture = new Fixture({ puts: 6 }); // k at 2..7
   fixture.store.compact(4);
@@ -124,7 +124,7 @@ test("prev_kv is left out once it is compacted, and right at the edge of it", ()
   assert.deepEqual(seen, [undefined, 4, 5, 6]);
 });
 
-test("filters drop puts or deletes, and a delivery left empty is not made", () => {
+test("filters drop puts or deletes, and an empty delivery is not sent", () => {
   const fixture = new Fixture();
   const noPut = fixture.watch("a", { end: "z", filters: WatchFilter.NoPut });
   const noDelete = fixture.watch("a", { end: "z", filters: WatchFilter.NoDelete });
@@ -149,7 +149,7 @@ test("events are encoded once: watchers of one range and of different ranges get
   const shared = watchers.map((watcher) => fixture.sink.of(watcher)[0]!.shared!);
   assert.equal(shared[0], shared[1]);
   assert.equal(shared[0], shared[2]);
-  assert.equal(shared[0]!.pieces()[0]!, shared[3]!.pieces()[0]!); // a creation has no prev_kv, so even this
+  assert.equal(shared[0]!.pieces()[0]!, shared[3]!.pieces()[0]!); // a creation has no prev_kv, so even the prev_kv watcher shares these bytes
   fixture.put("a", "2");
   const second = watchers.map((watcher) => fixture.sink.of(watcher)[1]!.shared!);
   assert.notEqual(second[0]!.pieces()[0]!, second[3]!.pieces()[0]!);
@@ -172,7 +172,7 @@ test("a commit serves each stream's watchers together, in the order of creation"
   assert.deepEqual(order, ["x0", "x1", "x2", "y0", "y1", "y2"]);
 });
 
-test("ids count from 0 per stream, skip those taken, and are free again after a cancel", () => {
+test("watch IDs count from 0 per stream, skip used IDs, and are reusable after a cancel", () => {
   // covers: WT-11
   const fixture = new Fixture();
   const other = fixture.hub.openStream(new RecordingSink());
@@ -188,7 +188,7 @@ test("ids count from 0 per stream, skip those taken, and are free again after a 
   assert.equal(fixture.watch("a").id, 4n);
 });
 
-test("watch_id is sent whatever its size and sign, and left out for 0", () => {
+test("watch_id is encoded for any size and sign, and omitted for 0", () => {
   const fixture = new Fixture();
   const ids = [0n, 1n, 300n, 2n ** 30n, -1n];
   assert.deepEqual(
@@ -201,16 +201,16 @@ test("watch_id is sent whatever its size and sign, and left out for 0", () => {
   );
 });
 
-test("an empty range is refused before its id is looked at", () => {
+test("an empty range is rejected before its watch ID is checked", () => {
   const fixture = new Fixture();
   fixture.watch("a", { id: 5n });
   assert.throws(() => fixture.watch("b", { end: "b", id: 5n }), { kind: "EmptyWatcherRange" });
   assert.throws(() => fixture.watch("b", { end: "a" }), { kind: "EmptyWatcherRange" });
   assert.equal(fixture.hub.watcherCount, 1);
-  assert.equal(fixture.watch("b", { end: "b\0" }).id, 0n); // the refused ones took no number
+  assert.equal(fixture.watch("b", { end: "b\0" }).id, 0n); // the rejected watchers did not consume an ID
 });
 
-test("start revision 0 is from now on, not from the start", () => {
+test("start revision 0 means the next revision, not the beginning of history", () => {
   // covers: WT-14
   const fixture = new Fixture({ puts: 3 });
   const watcher = fixture.watch("k");
@@ -219,7 +219,7 @@ test("start revision 0 is from now on, not from the start", () => {
   assert.deepEqual(fixture.sink.summary(watcher), ["5 k=new"]);
 });
 
-test("compacted at 10, now at 20: 9 is cancelled with 10, 10 gets 10 to 20, 21 the next, 30 from 30 on", () => {
+test("with compact revision 10 and current revision 20, a watch from 9 is compacted, and watches from 10, 21 and 30 start there", () => {
   // covers: WT-01 (etcd#17612)
   const fixture = new Fixture({ puts: 19 });
   fixture.store.compact(10);
@@ -252,7 +252,7 @@ test("a deletion at the compacted revision is still replayed, and one after it",
   assert.deepEqual(fixture.sink.summary(watcher), ["3 -a, 4 b=2, 5 -b"]);
 });
 
-test("a compacted watcher hears exactly once, keeps its id until cancelled and blocks its stream's progress", () => {
+test("a compacted watcher is notified exactly once, keeps its ID until cancelled, and blocks its stream's progress", () => {
   // covers: WT-01
   const fixture = new Fixture({ puts: 9 });
   fixture.store.compact(5);
@@ -269,7 +269,7 @@ test("a compacted watcher hears exactly once, keeps its id until cancelled and b
   assert.equal(fixture.hub.streamProgress(fixture.stream), 10);
 });
 
-test("a slow watcher that falls behind a compaction is told as soon as its stream has room, once", () => {
+test("a slow watcher overtaken by a compaction is notified once, as soon as its stream drains", () => {
   // covers: WT-01
   const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
@@ -287,7 +287,7 @@ test("a slow watcher that falls behind a compaction is told as soon as its strea
   assert.equal(fixture.sink.of(watcher).length, 2);
 });
 
-test("what watchers have yet to be told is counted for each that is behind", () => {
+test("undelivered revisions are counted for each unsynced watcher", () => {
   const fixture = new Fixture({ capacity: 1 });
   fixture.watch("k");
   fixture.put("k", "v2");
@@ -313,12 +313,12 @@ test("a slow watcher whose next revision is the compacted one loses nothing", ()
   assert.deepEqual(fixture.sink.summary(watcher), ["2 k=v2", "3 k=v3, 4 k=v4, 5 k=v5, 6 k=v6"]);
 });
 
-test("what a stream refuses waits in history, and comes in order and at once when it drains", () => {
+test("events that a full stream rejects are replayed from history, in order, when it drains", () => {
   const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
   for (let i = 2; i <= 5; i++) fixture.put("k", `v${i}`);
   assert.equal(watcher.state, "unsynced");
-  assert.equal(fixture.sink.rejectedCount, 1); // a stream known to be full is not asked again
+  assert.equal(fixture.sink.rejectedCount, 1); // a stream known to be full is not offered events again
   assert.equal(fixture.hub.step(), false);
   fixture.sink.drain(fixture.hub, fixture.stream);
   assert.equal(fixture.hub.needsStep, true);
@@ -331,7 +331,7 @@ test("what a stream refuses waits in history, and comes in order and at once whe
   assert.equal(watcher.state, "synced");
 });
 
-test("a slow reader is given a bounded piece of what it missed at a time", () => {
+test("a slow watcher receives its backlog in bounded pieces", () => {
   // covers: WT-16
   const fixture = new Fixture({ capacity: 1, replayEventsSizeBytes: 300 });
   const watcher = fixture.watch("k");
@@ -357,7 +357,7 @@ test("a full stream does not hold up another stream's watchers of the same key",
   assert.equal(stuck.state, "unsynced");
 });
 
-test("events that connections refer to hold no memory but their own", () => {
+test("event buffers retained by connections do not keep pooled memory alive", () => {
   // covers: WT-16
   const fixture = new Fixture();
   const watchers = [fixture.watch("k"), fixture.watch("a", { end: "z" })];
@@ -377,7 +377,7 @@ test("events that connections refer to hold no memory but their own", () => {
   assert.equal(several.pieces()[0]!.buffer.byteLength, several.sizeBytes);
 });
 
-test("a replay reads at most so many revisions a step, never splits one, and syncs at the end", () => {
+test("a replay reads a limited number of revisions per step, never splits one, and syncs the watcher at the end", () => {
   // covers: WT-08
   const fixture = new Fixture({ replayRevisionCount: 10 });
   for (let i = 0; i < 25; i++) {
@@ -414,7 +414,7 @@ test("a replay reads at most so many revisions a step, never splits one, and syn
   assert.equal(watcher.state, "synced");
 });
 
-test("a replay reads at most so many bytes a step, but always one whole revision", () => {
+test("a replay reads a limited number of bytes per step, but always at least one whole revision", () => {
   const store = new NaiveStore();
   for (let i = 0; i < 4; i++) {
     store.commit(
@@ -461,7 +461,7 @@ test("a replay reads at most so many bytes a step, but always one whole revision
   );
 });
 
-test("watchers behind by different distances share one reading of history", () => {
+test("watchers that lag by different amounts share one history read", () => {
   const fixture = new Fixture({ puts: 500 });
   const watchers = Array.from({ length: 100 }, (_, i) => fixture.watch("k", { startRevision: 2 + i }));
   fixture.settle();
@@ -475,7 +475,7 @@ test("watchers behind by different distances share one reading of history", () =
   }
 });
 
-test("watchers far behind do not starve those that are nearly there", () => {
+test("watchers that lag far behind do not starve those that have nearly caught up", () => {
   const fixture = new Fixture({ puts: 1000, replayRevisionCount: 10 });
   const far = Array.from({ length: 5 }, (_, i) => fixture.watch("k", { startRevision: 2 + i * 100 }));
   const near = fixture.watch("k", { startRevision: 1000 });
@@ -486,7 +486,7 @@ test("watchers far behind do not starve those that are nearly there", () => {
   for (const watcher of far) assert.equal(watcher.state, "synced");
 });
 
-test("history is read only for streams that take it", () => {
+test("history is read only for streams that can accept events", () => {
   const fixture = new Fixture({ puts: 50, capacity: 0 });
   fixture.watch("k", { startRevision: 2 });
   fixture.hub.step();
@@ -495,7 +495,7 @@ test("history is read only for streams that take it", () => {
   assert.equal(fixture.store.visitedCount, visitedCount);
 });
 
-test("commits during a replay come after it, in order and once", () => {
+test("commits made during a replay are delivered after it, in order and once", () => {
   const fixture = new Fixture({ puts: 25, replayRevisionCount: 10 });
   const watcher = fixture.watch("k", { startRevision: 2 });
   for (let i = 0; i < 10; i++) {
@@ -510,7 +510,7 @@ test("commits during a replay come after it, in order and once", () => {
   );
 });
 
-test("after a snapshot every watcher goes on where it was: nothing again, nothing missing, the future stays the future", () => {
+test("after a snapshot every watcher resumes at its position, without duplicates or gaps, and future start revisions are kept", () => {
   // covers: WT-02 (etcd#15515), WT-03 (etcd#20281), WT-04 (etcd#9775)
   const fixture = new Fixture({ puts: 3 }); // revision 4
   const synced = fixture.watch("k");
@@ -539,7 +539,7 @@ test("after a snapshot every watcher goes on where it was: nothing again, nothin
   assert.deepEqual(fixture.sink.summary(behind)[0], "3 k=v3, 4 k=v4, 5 k=v5, 6 k=v6, 7 k=v7, 8 k=v8");
 });
 
-test("a quiet watcher that had everything is not behind a compaction, neither after a snapshot nor once refused", () => {
+test("an up-to-date watcher with no events is not reported as compacted, after a snapshot or after a rejected delivery", () => {
   // covers: WT-01, WT-02
   const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
@@ -559,7 +559,7 @@ test("a quiet watcher that had everything is not behind a compaction, neither af
   assert.deepEqual(fixture.sink.summary(watcher), ["12 k=12"]);
 });
 
-test("after a snapshot that was compacted past a watcher, the watcher is told", () => {
+test("a watcher is notified if an installed snapshot is compacted past its position", () => {
   // covers: WT-01, WT-02
   const fixture = new Fixture({ puts: 3 });
   const watcher = fixture.watch("k");
@@ -571,7 +571,7 @@ test("after a snapshot that was compacted past a watcher, the watcher is told", 
   assert.deepEqual(fixture.sink.summary(watcher), ["compacted 8"]);
 });
 
-test("a watcher whose stream is full keeps its place over a snapshot", () => {
+test("a watcher whose stream is full keeps its position across a snapshot", () => {
   const fixture = new Fixture({ capacity: 0 });
   const watcher = fixture.watch("k");
   fixture.put("k", "v2");
@@ -584,7 +584,7 @@ test("a watcher whose stream is full keeps its place over a snapshot", () => {
   assert.deepEqual(fixture.sink.summary(watcher), ["2 k=v2, 3 k=v3"]);
 });
 
-test("progress of a stream is told only when every watcher has everything, whether or not anything matched", () => {
+test("stream progress is reported only when every watcher is up to date, whether or not any event matched", () => {
   // covers: WT-05, WT-06 (etcd#17566)
   const fixture = new Fixture({ puts: 5, capacity: 1 });
   const { hub, stream } = fixture;
@@ -605,7 +605,7 @@ test("progress of a stream is told only when every watcher has everything, wheth
   assert.equal(hub.streamProgress(stream), 8);
 });
 
-test("progress waits for a watcher of the future to begin", () => {
+test("progress is not reported until a watcher's future start revision is reached", () => {
   // covers: WT-03
   const fixture = new Fixture();
   const future = fixture.watch("k", { startRevision: 3 });
@@ -615,7 +615,7 @@ test("progress waits for a watcher of the future to begin", () => {
   assert.deepEqual([fixture.hub.watcherProgress(future), fixture.hub.streamProgress(fixture.stream)], [3, 3]);
 });
 
-test("a watcher from beyond every revision is silent for ever and harms nothing", () => {
+test("a watcher with an unreachable start revision receives nothing and does not affect others", () => {
   // covers: WT-04
   const fixture = new Fixture();
   const watcher = fixture.watch("k", { startRevision: Number.MAX_SAFE_INTEGER });
@@ -626,7 +626,7 @@ test("a watcher from beyond every revision is silent for ever and harms nothing"
   assert.deepEqual([watcher.state, fixture.sink.summary(watcher)], ["synced", []]);
 });
 
-test("a cancelled watcher gets nothing more in whatever state it was", () => {
+test("a cancelled watcher receives no more events, whatever its state was", () => {
   const fixture = new Fixture({ puts: 3, capacity: 1 });
   const synced = fixture.watch("k");
   const refused = fixture.watch("k");
@@ -642,9 +642,9 @@ test("a cancelled watcher gets nothing more in whatever state it was", () => {
   assert.deepEqual([fixture.hub.watcherCount, fixture.hub.slowWatcherCount, fixture.hub.needsStep], [0, 0, false]);
 });
 
-// --- more than one turn has time for
+// The following tests cover work that exceeds the budget of one event-loop turn.
 
-test("a commit that many watch is told in slices, to each once, and meanwhile nobody is said to be up to date", () => {
+test("a commit with many watchers is delivered over several turns, once to each, with no progress reported meanwhile", () => {
   const fixture = new Fixture({ turnWork: 100 });
   const watchers = Array.from({ length: 1000 }, () => fixture.watch("k"));
   fixture.put("k", "1");
@@ -662,7 +662,7 @@ test("a commit that many watch is told in slices, to each once, and meanwhile no
   assert.equal(fixture.hub.streamProgress(fixture.stream), 2);
 });
 
-test("what is committed while others are being told comes together, in order, also for who comes and goes", () => {
+test("commits made during a delivery are batched in order, even as watchers are created and cancelled", () => {
   const fixture = new Fixture({ turnWork: 15 });
   const watchers = Array.from({ length: 30 }, () => fixture.watch("k"));
   for (let i = 2; i <= 5; i++) fixture.put("k", `v${i}`);
@@ -696,7 +696,7 @@ test("a turn reads fewer changes when their values are large", () => {
   assert.equal(fixture.sink.of(watcher)[0]!.events.length, 100);
 });
 
-test("a revision of many changes is read in slices, for synced watchers and for those behind, and comes whole", () => {
+test("a revision with many changes is read incrementally and delivered whole, to synced and unsynced watchers", () => {
   const fixture = new Fixture({ turnWork: 50 });
   const synced = fixture.watch("a", { end: "z" });
   const one = fixture.watch("key0777");
@@ -720,7 +720,7 @@ test("a revision of many changes is read in slices, for synced watchers and for 
   assert.deepEqual(fixture.sink.summary(one), ["2 key0777=1"]);
 });
 
-test("the events of one revision are put together in slices, for synced watchers and for those behind, and come whole", () => {
+test("the events of one revision are encoded incrementally and delivered whole, to synced and unsynced watchers", () => {
   const fixture = new Fixture({ turnWork: 400 });
   const keys = Array.from({ length: 2500 }, (_, i) => `key${`${i}`.padStart(4, "0")}`);
   fixture.store.commit(
@@ -752,7 +752,7 @@ test("the events of one revision are put together in slices, for synced watchers
   }
 });
 
-test("a compaction while events are put together for who is behind tells it, instead of losing prev_kv halfway", () => {
+test("a compaction while an unsynced watcher's events are being encoded is reported to it, instead of dropping prev_kv", () => {
   const fixture = new Fixture({ turnWork: 400 });
   const keys = Array.from({ length: 1500 }, (_, i) => `key${i}`);
   fixture.store.commit(
@@ -774,7 +774,7 @@ test("a compaction while events are put together for who is behind tells it, ins
   assert.deepEqual(fixture.sink.summary(watcher), ["compacted 4"]);
 });
 
-test("a compaction takes nothing from a watcher that only others keep waiting", () => {
+test("a compaction loses no events of a synced watcher that is only waiting for others to be served", () => {
   // covers: WT-01
   const fixture = new Fixture({ turnWork: 5 });
   const watchers = Array.from({ length: 30 }, () => fixture.watch("k"));
@@ -788,7 +788,7 @@ test("a compaction takes nothing from a watcher that only others keep waiting", 
   }
 });
 
-test("a compaction in the midst of a reading for who is behind tells them, and nobody gets half a revision", () => {
+test("a compaction during a replay is reported to the unsynced watchers, and none receives a partial revision", () => {
   const fixture = new Fixture({ turnWork: 20 });
   const writes = Array.from({ length: 100 }, (_, i) => ({ key: `key${i}`, value: "1" }));
   fixture.store.commit(writes, null);
@@ -806,7 +806,7 @@ test("a compaction in the midst of a reading for who is behind tells them, and n
   assert.deepEqual(sink.summary(watcher), ["compacted 4"]);
 });
 
-test("one change for very many watched ranges is looked up and told in slices, and each range hears once", () => {
+test("a change that matches very many ranges is matched and delivered incrementally, once per range", () => {
   const fixture = new Fixture({ turnWork: GROUPS_AT_ONCE });
   const ends = Array.from({ length: 5 * GROUPS_AT_ONCE }, (_, i) => `l${String(i).padStart(5, "0")}`);
   const watchers = ends.map((end) => fixture.watch("k", { end }));
@@ -816,7 +816,7 @@ test("one change for very many watched ranges is looked up and told in slices, a
   let steps = 0;
   for (let told = 0; fixture.hub.needsStep; steps++) {
     if (steps === 1) {
-      // Watchers that are created or cancelled meanwhile change nothing for the others.
+      // Creating or cancelling watchers meanwhile does not affect the other watchers.
       fixture.hub.cancel(watchers.shift()!);
       fixture.watch("k", { end: "l00000x" });
     }
@@ -824,7 +824,7 @@ test("one change for very many watched ranges is looked up and told in slices, a
     most = Math.max(most, fixture.sink.deliveries.length - told);
     told = fixture.sink.deliveries.length;
   }
-  // A turn has work for a thousand deliveries at most, and finding the ranges takes some of it.
+  // A turn's budget covers at most a thousand deliveries, and matching the ranges uses part of it.
   assert.ok(most <= GROUPS_AT_ONCE && steps >= 7, `${most} told in one of ${steps} steps`);
   const notFor = watchers.pop()!;
   assert.deepEqual(fixture.sink.summary(notFor), []);
@@ -832,7 +832,7 @@ test("one change for very many watched ranges is looked up and told in slices, a
   assert.equal(new Set(fixture.sink.deliveries.map(({ watcher }) => watcher)).size, watchers.length);
 });
 
-test("the watchers of a closed stream are forgotten in slices, and hear nothing meanwhile", () => {
+test("the watchers of a closed stream are removed incrementally, and receive nothing meanwhile", () => {
   const fixture = new Fixture({ turnWork: 100 });
   for (let i = 0; i < 1000; i++) fixture.watch(`k${i % 7}`, { startRevision: i % 2 });
   fixture.hub.closeStream(fixture.stream);
@@ -845,7 +845,7 @@ test("the watchers of a closed stream are forgotten in slices, and hear nothing 
   assert.deepEqual([fixture.hub.watcherCount, fixture.hub.groupCount, fixture.hub.slowWatcherCount], [0, 0, 0]);
 });
 
-test("forgetting ranges takes more of a turn than forgetting watchers of one key", () => {
+test("removing range watchers costs more budget than removing watchers of one key", () => {
   const steps = ["", "z"].map((end) => {
     const fixture = new Fixture({ turnWork: 100 });
     for (let i = 0; i < 500; i++) fixture.watch(`k${end === "" ? 0 : 1000 + i}`, end === "" ? {} : { end });
@@ -857,7 +857,7 @@ test("forgetting ranges takes more of a turn than forgetting watchers of one key
   assert.ok(steps[1]! >= 4 * steps[0]!, `${steps[0]} and ${steps[1]} steps`);
 });
 
-test("telling the watchers of many ranges takes more of a turn than telling as many of one", () => {
+test("delivering to watchers of many ranges costs more budget than delivering to as many watchers of one range", () => {
   const steps = [1, 500].map((rangeCount) => {
     const fixture = new Fixture({ turnWork: 100 });
     for (let i = 0; i < 500; i++) fixture.watch(`k${1000 + (i % rangeCount)}`, { end: "z" });
@@ -870,7 +870,7 @@ test("telling the watchers of many ranges takes more of a turn than telling as m
   assert.ok(steps[1]! >= 1.5 * steps[0]!, `${steps[0]} and ${steps[1]} steps`);
 });
 
-test("one watcher too many is refused, and there is room again when one has gone", () => {
+test("a watcher beyond the limit is rejected, and accepted again once another is removed", () => {
   const fixture = new Fixture({ maxWatchers: 2 });
   const first = fixture.watch("a");
   fixture.watch("b", { startRevision: 1 });
@@ -879,7 +879,7 @@ test("one watcher too many is refused, and there is room again when one has gone
   assert.equal(fixture.watch("c").id, 2n);
 });
 
-test("ten thousand streams opened and closed leave nothing behind", () => {
+test("opening and closing ten thousand streams leaks nothing", () => {
   // covers: WT-17 (etcd#18784, etcd#20067)
   const fixture = new Fixture({ puts: 3 });
   fixture.hub.closeStream(fixture.stream);
@@ -900,7 +900,7 @@ test("ten thousand streams opened and closed leave nothing behind", () => {
   assert.deepEqual([watcherCount, streamCount, slowWatcherCount, needsStep, groupCount], [0, 0, 0, false, 0]);
 });
 
-test("a sink that calls the hub back breaks an invariant, whatever it calls", () => {
+test("a sink that calls any hub method fails an assertion", () => {
   const calls: ((hub: WatchHub, watcher: Watcher, full: WatchStream) => unknown)[] = [
     (hub, watcher) => hub.openStream(watcher.stream.sink),
     (hub, watcher) => hub.closeStream(watcher.stream),

@@ -1,4 +1,7 @@
-/** The hub over the real store: commits, history from memory and from storage, compactions under way, restarts. */
+/**
+ * Tests the watch hub with the real store: commits, history from memory and from storage, pending compactions, and
+ * restarts.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -28,7 +31,7 @@ function joined(it: TestStore): WatchHub {
 const eventsOf = (sink: RecordingSink, watcher: Watcher): SeenEvent[] =>
   sink.of(watcher).flatMap((delivery) => [...delivery.events]);
 
-test("a txn is one delivery: a put and a delete of one key, both of its revision", () => {
+test("a txn is one delivery: a put and a delete of the same key, both with the txn's revision", () => {
   const it = new TestStore();
   const hub = joined(it);
   const sink = new RecordingSink();
@@ -43,7 +46,7 @@ test("a txn is one delivery: a put and a delete of one key, both of its revision
   );
 });
 
-test("history reads as the commits did: from memory, from storage, across compaction steps and a restart", () => {
+test("replayed history equals the live events: from memory, from storage, across compaction steps and after a restart", () => {
   let it = new TestStore({ cacheBytes: 0 });
   let hub = joined(it);
   const witnessed: SeenEvent[] = [];
@@ -82,7 +85,7 @@ test("history reads as the commits did: from memory, from storage, across compac
     const sink = new RecordingSink();
     const watcher = watchAll(hub, sink, start);
     while (hub.step()) {
-      // Until caught up.
+      // Step until the watcher has caught up.
     }
     const all = [...witnessed, ...eventsOf(witness, witnessing)].filter((event) => event.revision >= start);
     // Previous values for the compacted revision itself are gone.
@@ -96,7 +99,7 @@ test("history reads as the commits did: from memory, from storage, across compac
   assert.ok(it.store.compactRevision > 100, "the history was compacted many times");
 });
 
-test("a revision of more changes than are listed comes whole, once, with its previous values", () => {
+test("a revision with too many changes to list is delivered whole, once, with its previous values", () => {
   const it = new TestStore();
   const hub = joined(it);
   const sink = new RecordingSink();
@@ -117,7 +120,7 @@ test("a revision of more changes than are listed comes whole, once, with its pre
   assert.equal(events.at(-1)!.key, "after");
 });
 
-test("a compaction is accepted at once and carried out once everybody has been told of what it takes, in slices", () => {
+test("a compaction is accepted immediately, but runs only after the affected events have been delivered", () => {
   const it = new TestStore();
   const hub = new WatchHub({ source: it.store, turnWork: 20 });
   it.store.listen(hub);

@@ -10,7 +10,7 @@ const watched = fc.record({
   stays: fc.boolean(),
 });
 
-test("no key that is watched is denied, whichever others have come and gone, and however long it is", () => {
+test("the filter has no false negatives, for any key length and any sequence of additions and removals", () => {
   fc.assert(
     fc.property(fc.array(watched), fc.array(bytes), fc.constantFrom(0, 126, 300), (all, changed, frontBytes) => {
       const long = (rest: number[]): Buffer => Buffer.from([...Buffer.alloc(frontBytes, "/"), ...rest]);
@@ -33,7 +33,7 @@ test("no key that is watched is denied, whichever others have come and gone, and
   );
 });
 
-test("keys beside a watched key or prefix are denied, and so are these when their watchers have gone", () => {
+test("the filter rules out keys near a watched key or prefix, and the watched keys once their watchers are removed", () => {
   const filter = new WatchedKeyBloomFilter();
   const answers = (text: string): boolean[] => {
     const place = [Buffer.from(text), 0, text.length] as const;
@@ -51,7 +51,7 @@ test("keys beside a watched key or prefix are denied, and so are these when thei
   for (const gone of ["pods/a", "pods/b1"]) assert.deepEqual(answers(gone), [false, false]);
 });
 
-test("more ranges with one stem than a counter can count do not hide the last of them", () => {
+test("a saturated counter does not hide the last range with that stem", () => {
   const filter = new WatchedKeyBloomFilter();
   const count = (n: number, change: 1 | -1): void => filter.count(Buffer.from(`a/0${n}`), Buffer.from("a/z"), change);
   for (let n = 0; n < 600; n++) count(n, 1);

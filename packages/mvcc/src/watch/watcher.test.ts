@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Linked, LinkedList } from "./watcher.ts";
 
-/** Counts how often anybody follows or changes a link. */
+/** Counts the reads and writes of list links. */
 let steps = 0;
 
 class Item implements Linked<Item> {
@@ -42,7 +42,7 @@ function namesOf(chain: LinkedList<Item>): number[] {
   return names;
 }
 
-test("items keep their order when others come between them or leave", () => {
+test("items keep their order when other items are inserted or removed", () => {
   const chain = new LinkedList<Item>();
   const items = Array.from({ length: 6 }, (_, i) => new Item(i));
   for (const item of items.slice(0, 4)) chain.add(item);
@@ -57,7 +57,7 @@ test("items keep their order when others come between them or leave", () => {
   assert.deepEqual(namesOf(chain), [2]);
 });
 
-test("coming and going takes as many steps in a chain of 10,000 as in one of 10", () => {
+test("insertion and removal take as many steps in a list of 10,000 as in a list of 10", () => {
   const taken = [10, 10_000].map((length) => {
     const chain = new LinkedList<Item>();
     const items = Array.from({ length }, (_, i) => new Item(i));
