@@ -22,7 +22,7 @@ const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without";
 
 /** The command failed, fully or in part. The message is printed, and the process exits with 1. */
 export class CommandFailure extends Error {
-  readonly kind = "Refusal";
+  readonly kind = "CommandFailure";
 }
 
 /**

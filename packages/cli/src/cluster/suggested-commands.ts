@@ -16,7 +16,17 @@ export interface Invocation {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** Returns what the user types to run this program: */
+/**
+ * Returns what the user types to run this program:
+ *
+ * | started by | result |
+ * | --- | --- |
+ * | the npm script `quorate` of a checkout | `npm run quorate --` |
+ * | `quorate`, found on PATH | `quorate` |
+ * | `npx`, or a script of a project that depends on the package | `npx quorate` |
+ * | the launcher of a standalone bundle with its own Node | `./bin/quorate`, relative to the working directory |
+ * | anything else | `node dist/quorate.js`, likewise |
+ */
 export function ownCommand(
   { script, directory, environment }: Invocation = {
     script: process.argv[1]!,

@@ -149,7 +149,7 @@ function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allow
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-/** Caches the parsed client file, because the path may be a pipe, which can be read only once. */
+/** Caches the parsed client file. The cache belongs to the process, because the path may be a pipe, which can be read only once. */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
 /** Returns the client file that a flag or environment variable names, or null. Throws {@link UsageError}. */

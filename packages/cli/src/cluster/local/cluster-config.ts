@@ -43,7 +43,7 @@ export interface ClusterConfig {
 
 /** The cluster in the directory cannot be started as requested. The message says what to do. */
 export class ClusterConfigError extends Error {
-  readonly kind = "PlanRefused";
+  readonly kind = "ClusterConfigError";
 }
 
 export const MEMBERS_MAX = 7;

@@ -228,7 +228,7 @@ export class ClusterSupervisor implements ControlHandler {
   async #reconcileInBackground(): Promise<void> {
     await this.settle().catch((error: Error) => {
       throwIfBroken(error);
-      this.#print(`cannot write the cached member list: ${error.message}`);
+      this.#print(`cannot save the member list in cluster.json: ${error.message}`);
     });
   }
 

@@ -52,7 +52,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   await rejectSecondRecovery(site, old);
   if (site.isSuperseded) {
     throw new CommandFailure(
-      `the cluster was already recovered without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
+      `the cluster was already recovered without ${ownPath}; if the recovered cluster is lost as well, "cluster restore" takes this data`,
     );
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
