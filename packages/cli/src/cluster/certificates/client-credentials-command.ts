@@ -132,10 +132,10 @@ function split(path: string): void {
     if (!isSameCa(before, ca)) throw new Error(`${caPath} already exists, with other contents: remove it first`);
     replaceFile(caPath, ca);
   }
-  const [own, authority] = [path, caPath].map(shellQuote);
+  const [own, caFile] = [path, caPath].map(shellQuote);
   printLine(`# ${caPath} is the CA certificate. ${path} is both the certificate and the key.
 export ETCDCTL_ENDPOINTS=${shellQuote(source.file.endpoints.join())}
-export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
+export ETCDCTL_CACERT=${caFile} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }
 
 /**

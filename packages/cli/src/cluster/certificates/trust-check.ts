@@ -83,15 +83,15 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
  * members trust for clients, if known.
  */
 function clientFileProblem(
-  { name, chain: [own, ...authorities] }: CertificateFile,
+  { name, chain: [own, ...caCertificates] }: CertificateFile,
   { presentations }: Pick<CertificateInventory, "presentations">,
   cas: readonly X509Certificate[] | null,
 ): string | null {
-  const refusal = cas === null ? null : rejectionApartFromDates([own!], cas, "client");
-  if (refusal !== null) return `The members reject the certificate in ${name}: ${refusal}.`;
+  const rejection = cas === null ? null : rejectionApartFromDates([own!], cas, "client");
+  if (rejection !== null) return `The members reject the certificate in ${name}: ${rejection}.`;
   for (const { presentedTo, chain, url } of presentations) {
     const distrust =
-      presentedTo === "clients" && chain.length > 0 && rejectionApartFromDates(chain, authorities, "server");
+      presentedTo === "clients" && chain.length > 0 && rejectionApartFromDates(chain, caCertificates, "server");
     if (distrust)
       return `A client with ${name} rejects ${url}, because of the CA certificate in that file: ${distrust}.`;
   }

@@ -208,8 +208,8 @@ export class ClusterSupervisor implements ControlHandler {
   settle(): Promise<readonly Outcome[] | null> {
     return this.#serialize(async () => {
       if ((await this.#reconcile()) === null) return null;
-      return this.#members.map(({ config: { name }, process: { hasExited: hasEnded, exitReason: lastWords } }) => {
-        return { name, isDone: !hasEnded, text: hasEnded ? `has exited: ${lastWords}` : "runs" };
+      return this.#members.map(({ config: { name }, process: { hasExited, exitReason } }) => {
+        return { name, isDone: !hasExited, text: hasExited ? `has exited: ${exitReason}` : "runs" };
       });
     });
   }

@@ -166,7 +166,7 @@ export class ChangeExecutor {
     const started = new Set<string>();
     let change = wanted;
     let haveClientsFollowed = false;
-    let doing = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
+    let currentStep = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
     for (let problem = ""; ; ) {
       const report = await this.fetchStatus().catch((error: CommandFailure) => error);
       const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
@@ -182,9 +182,9 @@ export class ChangeExecutor {
       } else {
         const isAwaited = step.kind === "wait" || (joinStrategy.usesJoinTokens && isDoneByJoiningMember(step, change));
         const text = isAwaited && step.kind !== "wait" ? "wait for a new machine to join" : stepText(step);
-        if (text !== doing.text) {
+        if (text !== currentStep.text) {
           printLine(`... ${text}`);
-          doing = { text, sinceMs: performance.now(), limitMs: isAwaited ? waitMs : STEP_TIMEOUT_MS };
+          currentStep = { text, sinceMs: performance.now(), limitMs: isAwaited ? waitMs : STEP_TIMEOUT_MS };
         }
         const [peerUrl] = step.kind === "wait" && step.member.name === "" ? step.member.peerUrls : [];
         if (peerUrl !== undefined && !started.has(peerUrl)) {
@@ -199,7 +199,7 @@ export class ChangeExecutor {
           await sleep(POLL_INTERVAL_MS / 5);
           continue;
         }
-        const isStuck = step.kind === "add" && performance.now() - doing.sinceMs > RECONFIG_CHECK_DELAY_MS;
+        const isStuck = step.kind === "add" && performance.now() - currentStep.sinceMs > RECONFIG_CHECK_DELAY_MS;
         if (isStuck && problem.includes("unhealthy cluster") && change.removesFirst !== true) {
           printLine(
             "This cluster accepts no learner while a voter is down, so the unreachable voter that is leaving is removed first.",
@@ -207,10 +207,10 @@ export class ChangeExecutor {
           change = { ...change, removesFirst: true };
         }
       }
-      if (performance.now() - doing.sinceMs > doing.limitMs) {
+      if (performance.now() - currentStep.sinceMs > currentStep.limitMs) {
         await this.#rollBack(
           change,
-          `"${doing.text}" did not finish in ${Math.round(doing.limitMs / 1000)} s: ${problem}`,
+          `"${currentStep.text}" did not finish in ${Math.round(currentStep.limitMs / 1000)} s: ${problem}`,
         );
       }
       await sleep(POLL_INTERVAL_MS);

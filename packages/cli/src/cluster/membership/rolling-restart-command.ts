@@ -104,7 +104,7 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const { report } = seen;
   const problems = problemsOf(seen, report?.members ?? []);
   if (report === null || problems.length > 0)
-    throw refusal("nothing was restarted, because the cluster is not healthy", problems);
+    throw failureWith("nothing was restarted, because the cluster is not healthy", problems);
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
   printLine(planText(report, template, snapshot));
   if (!(await confirmPlan(values))) return 0;
@@ -166,7 +166,8 @@ async function roll(
         ? touched === null && left === members
         : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
     const before = isDown ? [] : problemsOf(seen, observers);
-    if (before.length > 0) return refusal(`the cluster is not healthy before the restart of ${nameOf(member)}`, before);
+    if (before.length > 0)
+      return failureWith(`the cluster is not healthy before the restart of ${nameOf(member)}`, before);
     left = rest;
     touched?.push(member);
     const command = commandFor(template, member);
@@ -178,7 +179,7 @@ async function roll(
       address === undefined ? null : new Endpoint(address, connection.credentials, STATUS_TIMEOUTS.timeoutMs);
     const problem = await restart(command, probe, waitMs).finally(() => probe?.close());
     if (problem !== null) {
-      return refusal(
+      return failureWith(
         `${problem} ${nameOf(member)}; no further member was touched`,
         adviceOn(member, await fetchStatus(connection)),
       );
@@ -187,7 +188,7 @@ async function roll(
     const after = problemsOf(seen, [...left, ...observers]);
     if (after.length > 0) {
       const reason = `the cluster is not healthy after the restart of ${nameOf(member)}; no further member was touched`;
-      return refusal(reason, [...after, ...adviceOn(member, seen)]);
+      return failureWith(reason, [...after, ...adviceOn(member, seen)]);
     }
     printLine(`${nameOf(member)} is back`);
   }
@@ -334,6 +335,6 @@ function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): 
   });
 }
 
-function refusal(reason: string, problems: readonly string[]): CommandFailure {
+function failureWith(reason: string, problems: readonly string[]): CommandFailure {
   return new CommandFailure([reason, ...problems].join("\n  "));
 }

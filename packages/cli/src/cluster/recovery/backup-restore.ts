@@ -13,17 +13,18 @@ import { copyText } from "./source-selection.ts";
 
 /** Rejects with {@link CommandFailure}. */
 export async function restore(context: RecoveryContext, [given]: readonly string[]): Promise<void> {
-  const { site } = context;
+  const { recoveryTarget } = context;
   const copy = await readBackup(context, given!);
-  const own = site.hasMember && !context.isRunning ? await readCopyOrWarn(site) : null;
+  const own = recoveryTarget.hasMember && !context.isRunning ? await readCopyOrWarn(recoveryTarget) : null;
   const known = own ?? (context.isRunning ? null : await otherLocalCopy(context));
-  const old = own?.roster ?? context.roster;
-  await rejectSecondRecovery(site, old);
-  const running = old === null ? [] : await site.findRunningMembers(old);
+  const old = own?.roster ?? context.cachedMembers;
+  await rejectSecondRecovery(recoveryTarget, old);
+  const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
   // Without a cached member list this machine cannot fence the old members, so check whether any of them still connects
   // to it.
-  const caller = old === null && context.local === null ? await site.callerAt(recreation.own.peerUrls[0]!) : null;
+  const caller =
+    old === null && context.local === null ? await recoveryTarget.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
     throw new CommandFailure(
       `a member at ${caller} calls this machine as one of its cluster, which would keep running next to the new one (split brain): run this command ` +
@@ -35,20 +36,22 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   if (latest > copy.revision)
     printLine(`The cluster has reached revision ${latest}. All writes after the backup are discarded.`);
   // Another restore may have finished while the operator was reading the plan.
-  await recreateCluster(context, recreation, () => rejectSecondRecovery(site, old));
+  await recreateCluster(context, recreation, () => rejectSecondRecovery(recoveryTarget, old));
 }
 
-async function readBackup({ site, values, local }: RecoveryContext, given: string): Promise<Copy> {
+async function readBackup({ recoveryTarget, values, local }: RecoveryContext, given: string): Promise<Copy> {
   // Imported lazily, because shell completion imports this file.
   const { provenanceWarnings, findBackup } = await import("./backup-lookup.ts");
   const search = {
     from: textOf(values, "from"),
-    dataDirectories: [site.config, ...(local?.members.values() ?? [])].map(({ dataDirectory }) => dataDirectory),
+    dataDirectories: [recoveryTarget.config, ...(local?.members.values() ?? [])].map(
+      ({ dataDirectory }) => dataDirectory,
+    ),
     environment: process.env,
-    downloadPath: () => site.freePath(),
+    downloadPath: () => recoveryTarget.freePath(),
   };
   const { path, origin, timeMs } = await findBackup(given, search);
-  const copy = await site.read(path).catch((error: Error) => {
+  const copy = await recoveryTarget.read(path).catch((error: Error) => {
     throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
@@ -63,10 +66,10 @@ async function readBackup({ site, values, local }: RecoveryContext, given: strin
  * Returns the data of any other readable member of a local cluster. That data shows which revisions clients may have
  * seen.
  */
-async function otherLocalCopy({ site, local }: RecoveryContext): Promise<Copy | null> {
+async function otherLocalCopy({ recoveryTarget, local }: RecoveryContext): Promise<Copy | null> {
   for (const { dataDirectory } of local?.members.values() ?? []) {
-    if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
-    const copy = await readCopyOrWarn(site, dataDirectory);
+    if (dataDirectory === recoveryTarget.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
+    const copy = await readCopyOrWarn(recoveryTarget, dataDirectory);
     if (copy !== null) return copy;
   }
   return null;

@@ -23,8 +23,8 @@ const POLL_INTERVAL_MS = 200;
  * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere. A second
  * recovery would cause a split brain.
  */
-export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | null): Promise<void> {
-  const url = old === null ? null : await site.replacementClusterOf(old);
+export async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: Roster | null): Promise<void> {
+  const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
   if (url === null) return;
   throw new CommandFailure(
     `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
@@ -37,7 +37,7 @@ export async function rejectSecondRecovery(site: RecoveryTarget, old: Roster | n
  * {@link CommandFailure}.
  */
 export function planRecreation(
-  { site, local, isRunning, roster: cachedMembers }: RecoveryContext,
+  { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
   given: Pick<NewClusterPlan, "by" | "copy" | "old">,
   running: readonly Sighting[],
   read: readonly Copy[],
@@ -48,10 +48,10 @@ export function planRecreation(
   const isObserver = ({ id }: Member): boolean =>
     running.some(({ member, report }) => member.id === id && report?.isObserver === true);
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
-  const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
+  const { name, advertisePeerUrls: peerUrls, dataDirectory } = recoveryTarget.config;
   // The member list of a newer copy may lack this machine's member, if that member was removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
-  if (known === undefined && site.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
+  if (known === undefined && recoveryTarget.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
@@ -75,7 +75,8 @@ export function planRecreation(
   const reported = running.flatMap(({ report }) => report?.revision ?? []);
   const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
   const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
-  const backups = backupSettingsOf(running.map(({ report }) => report)) ?? site.backupSettingsOf([copy, ...read]);
+  const backups =
+    backupSettingsOf(running.map(({ report }) => report)) ?? recoveryTarget.backupSettingsOf([copy, ...read]);
   return { ...given, backups, old, own, others: read, along, revision };
 }
 
@@ -88,7 +89,7 @@ export async function recreateCluster(
   recreation: NewClusterPlan,
   finalCheck: () => Promise<void>,
 ): Promise<void> {
-  const { site, values, isRunning, local } = context;
+  const { recoveryTarget, values, isRunning, local } = context;
   const { by, copy, old, own, along, revision } = recreation;
   const taken = [own, ...along];
   const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
@@ -97,7 +98,9 @@ export async function recreateCluster(
   const steps = [
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches resync`,
-    ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
+    ...(recoveryTarget.hasMember || along.length > 0
+      ? ["keep each member's old files in aside/ of its data directory"]
+      : []),
     ...(left.length > 0
       ? [`turn ${names(left)} away, which exit as soon as they reach a member of the new cluster`]
       : []),
@@ -106,7 +109,7 @@ export async function recreateCluster(
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
-  if (site.createsCa(recreation))
+  if (recoveryTarget.createsCa(recreation))
     steps.push(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
@@ -124,12 +127,12 @@ export async function recreateCluster(
   const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
-  const putInPlace = await site.build({ ...recreation, revision: raised });
-  const obstacle = await site.lockMembers(recreation, isRunning);
+  const install = await recoveryTarget.build({ ...recreation, revision: raised });
+  const obstacle = await recoveryTarget.lockMembers(recreation, isRunning);
   if (obstacle !== null)
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
-  const founded = await putInPlace(isRunning);
+  const created = await install(isRunning);
   if (!isRunning && left.length > 0) {
     printLine(
       `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
@@ -144,7 +147,7 @@ export async function recreateCluster(
     );
   }
   for (const deadlineMs = performance.now() + SERVING_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
-    const members = await site.membersOf(founded);
+    const members = await recoveryTarget.membersOf(created);
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
       printLine(
@@ -171,7 +174,7 @@ async function startAll(control: ControlClient): Promise<void> {
 }
 
 /** Prints who owns the new files. Under sudo that may not be the user who will start the member. */
-function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext): void {
+function printOwner({ recoveryTarget: { owner }, cachedMembers }: RecoveryContext): void {
   if (owner === null || cachedMembers !== null) return;
   const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;
   printLine(
@@ -180,11 +183,12 @@ function printOwner({ site: { owner }, roster: cachedMembers }: RecoveryContext)
 }
 
 function startCommand(
-  { site, values, local, roster: cachedMembers }: RecoveryContext,
+  { recoveryTarget, values, local, cachedMembers }: RecoveryContext,
   { backups }: NewClusterPlan,
 ): string {
   if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
-  if (site.hasMember || cachedMembers !== null) return "the command by which the member here is always started";
+  if (recoveryTarget.hasMember || cachedMembers !== null)
+    return "the command by which the member here is always started";
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),

@@ -30,8 +30,11 @@ const ERROR_KINDS_REPORTED_ON_OPEN: readonly unknown[] = ["StorageVersion", "Wal
  * if no corruption is found, or if only opening it can reveal more. Rejects with {@link CommandFailure} if the check
  * fails for a reason unrelated to the data, such as permissions.
  */
-export async function corruptDirectoryAt({ site }: RecoveryContext, path?: string): Promise<CorruptDirectory | null> {
-  const directory = path ?? site.config.dataDirectory;
+export async function corruptDirectoryAt(
+  { recoveryTarget }: RecoveryContext,
+  path?: string,
+): Promise<CorruptDirectory | null> {
+  const directory = path ?? recoveryTarget.config.dataDirectory;
   // A copy on a read-only or full volume cannot be locked.
   const isRunning = await isRunningIn(directory).catch((error: Error) => {
     if (!lacksSpace(error)) throwUnlessAboutCopy(error);
@@ -39,7 +42,7 @@ export async function corruptDirectoryAt({ site }: RecoveryContext, path?: strin
     return false;
   });
   if (isRunning) return null;
-  return site.findCorruption(path).catch((error: Error & { kind?: string }) => {
+  return recoveryTarget.findCorruption(path).catch((error: Error & { kind?: string }) => {
     throwUnlessAboutCopy(error);
     if (ERROR_KINDS_REPORTED_ON_OPEN.includes(error.kind)) return null;
     const text = `${directory} cannot be verified: ${error.message}`;
@@ -99,13 +102,13 @@ export async function salvageAndReport(
 
 /** Returns the donor files from which a salvage may take records, keyed by data directory. */
 async function donorsAmong(
-  { site }: RecoveryContext,
+  { recoveryTarget }: RecoveryContext,
   corrupt: readonly CorruptDirectory[],
   unreadPaths: readonly string[],
 ): Promise<Map<string, CorruptDirectory["files"]>> {
   const donors = new Map(corrupt.map(({ path, files }) => [path, files]));
   for (const path of corrupt.length === 0 ? [] : unreadPaths) {
-    const files = await site.filesWithoutWal(path).catch((error: Error) => {
+    const files = await recoveryTarget.filesWithoutWal(path).catch((error: Error) => {
       throwUnlessAboutCopy(error);
       printLine(`The database in ${path} cannot be read either: ${error.message}`);
       return null;
@@ -153,7 +156,7 @@ function salvageOrWarn(
  * `names`. Resolves with null if there is none.
  */
 async function salvageWithBackup(
-  { site }: RecoveryContext,
+  { recoveryTarget }: RecoveryContext,
   { path: directory, salvage }: Attempt,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
@@ -170,10 +173,15 @@ async function salvageWithBackup(
     .catch(warn);
   const own = (all ?? []).filter((backup) => clusterId === undefined || backup.clusterId === clusterId);
   for (const { name } of own.sort(byTime).slice(-BACKUPS_TRIED_MAX).reverse()) {
-    const search = { from, dataDirectories: [], environment: process.env, downloadPath: () => site.freePath() };
+    const search = {
+      from,
+      dataDirectories: [],
+      environment: process.env,
+      downloadPath: () => recoveryTarget.freePath(),
+    };
     const copy = await findBackup(name, search)
       .then(async (found) => {
-        const { snapshotPath } = await site.read(found.path);
+        const { snapshotPath } = await recoveryTarget.read(found.path);
         const salvaged = salvage([...names.keys(), snapshotPath]);
         if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
         names.set(snapshotPath, found.origin);

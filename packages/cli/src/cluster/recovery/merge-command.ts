@@ -160,26 +160,31 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
   // In this command the TLS flags are for the client port, so they must not be used as peer credentials.
   const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined });
   try {
-    const { site, roster: cachedMembers, isRunning } = context;
-    const source = path ?? site.config.dataDirectory;
+    const { recoveryTarget, cachedMembers, isRunning } = context;
+    const source = path ?? recoveryTarget.config.dataDirectory;
     if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
       throw new CommandFailure(`${source} does not exist`);
     if (path === undefined) {
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
       const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
-      if (isOwn && isRunning && !site.isDiverged && !site.isSuperseded)
+      if (isOwn && isRunning && !recoveryTarget.isDiverged && !recoveryTarget.isSuperseded)
         return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
-    const copy = await site.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
+    const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
       throw new CommandFailure(`cannot read ${source}: ${error.message}`, { cause: error });
     });
     await mergeFrom(copy, context, target, values);
   } finally {
-    context.site.close();
+    context.recoveryTarget.close();
   }
 }
 
-async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, values: OptionValues): Promise<void> {
+async function mergeFrom(
+  copy: Copy,
+  { recoveryTarget }: RecoveryContext,
+  target: Target,
+  values: OptionValues,
+): Promise<void> {
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
   const candidates = target.records.filter((each) => mayBeOfCopy(each, { ...copy, path: realpathSync(copy.path) }));
@@ -202,7 +207,7 @@ async function mergeFrom(copy: Copy, { site }: RecoveryContext, target: Target, 
   const result = await mergeCopy({
     copy,
     cluster,
-    scratchPath: site.freePath(),
+    scratchPath: recoveryTarget.freePath(),
     rescue: record?.cause === undefined ? point?.rescue : undefined,
     isSameCluster,
     afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),

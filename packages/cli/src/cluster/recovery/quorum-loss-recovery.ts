@@ -29,9 +29,9 @@ const POLL_INTERVAL_MS = 200;
 
 /** `paths` are further copies of the data, in addition to this machine's. Rejects with {@link CommandFailure}. */
 export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
-  const { site } = context;
-  if (context.roster !== null && (await hasLeaderStill(context, context.roster))) return;
-  const ownPath = resolve(site.config.dataDirectory);
+  const { recoveryTarget } = context;
+  if (context.cachedMembers !== null && (await hasLeaderStill(context, context.cachedMembers))) return;
+  const ownPath = resolve(recoveryTarget.config.dataDirectory);
   const localPaths = [...(context.local?.members.values() ?? [])]
     .map(({ dataDirectory }) => dataDirectory)
     .filter(existsSync);
@@ -40,17 +40,17 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const reference = copies.find(({ roster: cachedMembers }) => cachedMembers !== null) ?? copies[0];
   if (reference === undefined) {
     throw new CommandFailure(
-      `there is no data to recover from: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
+      `there is no data to recover from: name copies of members' data directories or snapshots${recoveryTarget.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
   // Excluded copies are ranked too, so that a copy from another cluster is still detected and cannot be chosen instead.
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest member list, combined with the ID of this machine's member.
-  const listed = order.find(({ roster: cachedMembers }) => cachedMembers !== null)?.roster ?? context.roster;
-  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? context.roster)?.memberId ?? 0n };
-  await rejectSecondRecovery(site, old);
-  if (site.isSuperseded) {
+  const listed = order.find(({ roster: cachedMembers }) => cachedMembers !== null)?.roster ?? context.cachedMembers;
+  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? context.cachedMembers)?.memberId ?? 0n };
+  await rejectSecondRecovery(recoveryTarget, old);
+  if (recoveryTarget.isSuperseded) {
     throw new CommandFailure(
       `the cluster was already recovered without ${ownPath}; if the recovered cluster is lost as well, "cluster restore" takes this data`,
     );
@@ -60,13 +60,13 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const canStart = (running: readonly Sighting[]): boolean =>
     own !== null &&
     context.local === null &&
-    !site.isRolledBack &&
-    !site.isDiverged &&
+    !recoveryTarget.isRolledBack &&
+    !recoveryTarget.isDiverged &&
     (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasIntactDatabase)));
   if (old !== null && (await hasLeaderStill(context, old, canStart))) return;
   const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));
   if (old !== null && context.local !== null) rejectIfStartable(context.local, old, intact);
-  const running = old === null ? [] : await site.findRunningMembers(old);
+  const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   rejectIfNewerMemberRuns(running, best);
   const chosen = salvaged.find((copy) => copy === best);
   const intactMember = chosen?.loss ? running.find(hasIntactDatabase) : undefined;
@@ -79,7 +79,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   }
   const recreation = planRecreation(context, { by: "rescue", copy: best, old }, running, copies);
   if (!context.isRunning && running.length === 0) {
-    const caller = await site.callerAt(recreation.own.peerUrls[0]!);
+    const caller = await recoveryTarget.callerAt(recreation.own.peerUrls[0]!);
     if (caller !== null) {
       throw new CommandFailure(
         `a member at ${caller} runs, which the copies do not know, so it has newer data: start the member here instead`,
@@ -107,7 +107,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   if (newer !== null) printLine(newer);
   await recreateCluster(context, recreation, async () => {
     // Check again, because the operator may have taken a long time to confirm.
-    const now = old === null ? [] : await site.findRunningMembers(old);
+    const now = old === null ? [] : await recoveryTarget.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     rejectIfNewerMemberRuns(now, best);
@@ -137,16 +137,16 @@ interface Copies {
 
 /** Reads all copies, and salvages the corrupt ones. Rejects with {@link CommandFailure}. */
 async function readCopies(context: RecoveryContext, otherPaths: readonly string[]): Promise<Copies> {
-  const { site } = context;
+  const { recoveryTarget } = context;
   // Imported lazily, because shell completion imports this file.
   const { corruptDirectoryAt, salvageAndReport } = await import("./corruption-salvage.ts");
   const intact: Copy[] = [];
   const corrupt: CorruptDirectory[] = [];
   const unreadPaths: string[] = [];
-  for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
+  for (const path of [...(recoveryTarget.hasMember ? [undefined] : []), ...otherPaths]) {
     if (path !== undefined && !existsSync(path)) throw new CommandFailure(`there is no ${path}`);
     const directory = await corruptDirectoryAt(context, path);
-    const copy = directory === null ? await readCopyOrWarn(site, path) : null;
+    const copy = directory === null ? await readCopyOrWarn(recoveryTarget, path) : null;
     if (directory !== null) corrupt.push(directory);
     else if (copy !== null) intact.push(copy);
     else if (path !== undefined) unreadPaths.push(path);
@@ -154,7 +154,7 @@ async function readCopies(context: RecoveryContext, otherPaths: readonly string[
   }
   const { salvaged, leftOut } = await salvageAndReport(context, corrupt, intact, unreadPaths);
   const copies = [...intact, ...salvaged];
-  const own = copies.find(({ path }) => path === site.config.dataDirectory) ?? null;
+  const own = copies.find(({ path }) => path === recoveryTarget.config.dataDirectory) ?? null;
   return { own, copies, salvaged, leftOut };
 }
 
@@ -168,12 +168,12 @@ function hasIntactDatabase({ report }: Sighting): boolean {
  * returns true.
  */
 async function hasLeaderStill(
-  { site }: RecoveryContext,
+  { recoveryTarget }: RecoveryContext,
   cachedMembers: Roster,
   canStart: (running: readonly Sighting[]) => boolean = () => false,
 ): Promise<boolean> {
   for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
-    const running = await site.findRunningMembers(cachedMembers);
+    const running = await recoveryTarget.findRunningMembers(cachedMembers);
     const memberStates = seatsOf(cachedMembers, running);
     const isLed = running.some(({ report }) => report !== null && report.leader !== null);
     if (

@@ -97,7 +97,7 @@ async function run(
   // later.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
-      context.site.close();
+      context.recoveryTarget.close();
       process.exit(1);
     });
   }
@@ -105,7 +105,7 @@ async function run(
     await work(context, names).catch(throwRecoveryFailure);
     return 0;
   } finally {
-    context.site.close();
+    context.recoveryTarget.close();
   }
 }
 

@@ -13,11 +13,11 @@ import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 
 /** The member on this machine that a recovery command operates on. */
 export interface RecoveryContext {
-  readonly site: RecoveryTarget;
+  readonly recoveryTarget: RecoveryTarget;
   readonly values: OptionValues;
   readonly isRunning: boolean;
   /** The cached member list of this machine's member; null if there is none. */
-  readonly roster: Roster | null;
+  readonly cachedMembers: Roster | null;
   /** For a cluster of `cluster up`: its directory, and the data directories of all its members by peer URL. */
   readonly local: {
     readonly directory: string;
@@ -71,9 +71,15 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
     "initial-advertise-peer-urls": peerUrl,
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
-  const site = await RecoveryTarget.open({ settings: new Map(defined), tls });
-  const isRunning = await isRunningIn(site.config.dataDirectory);
-  return { site, values, isRunning, roster: readCachedMemberList(site.config.dataDirectory), local };
+  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls });
+  const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
+  return {
+    recoveryTarget,
+    values,
+    isRunning,
+    cachedMembers: readCachedMemberList(recoveryTarget.config.dataDirectory),
+    local,
+  };
 }
 
 /** Returns the local cluster in the directory `given`, or null if there is none. Throws ClusterConfigError. */
@@ -90,10 +96,10 @@ async function localCluster(given: string | undefined): Promise<RecoveryContext[
  * Reads a copy of the data. If it is unreadable, prints the reason and resolves with null. Rejects with
  * {@link CommandFailure} if only its WAL is missing, and as {@link throwUnlessAboutCopy} does.
  */
-export function readCopyOrWarn(site: RecoveryTarget, path?: string): Promise<Copy | null> {
-  return site.read(path).catch((error: Error) => {
+export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): Promise<Copy | null> {
+  return recoveryTarget.read(path).catch((error: Error) => {
     throwUnlessAboutCopy(error);
-    const { dataDirectory, walDirectory } = site.config;
+    const { dataDirectory, walDirectory } = recoveryTarget.config;
     if (path === undefined && !existsSync(walDirectory)) {
       throw new CommandFailure(
         `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
