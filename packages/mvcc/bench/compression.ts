@@ -25,7 +25,7 @@ for (const [name, resource, count] of [
     const length = compressor.compress(record, 0, record.length);
     return length < 0 ? null : Buffer.from(compressor.output.subarray(0, length));
   });
-  const expander = new Decompressor(compressor.dictionary);
+  const decompressor = new Decompressor(compressor.dictionary);
   report(
     `${name}, each by itself`,
     percentOf([compressor.dictionary, ...compressed.map((each, i) => each ?? records[i]!)]),
@@ -35,7 +35,7 @@ for (const [name, resource, count] of [
   measure(
     "  expand one",
     count,
-    (i) => compressed[i] && expander.decompress(compressed[i], 0, compressed[i].length, records[i]!.length),
+    (i) => compressed[i] && decompressor.decompress(compressed[i], 0, compressed[i].length, records[i]!.length),
   );
 
   for (const blockBytes of [4096, 16_384, 65_536]) {

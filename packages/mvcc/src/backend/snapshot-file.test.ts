@@ -80,7 +80,7 @@ test("a file with one altered byte is either rejected or yields ascending record
     Array.from({ length: 40 }, (_, i) => [revisionKey(i + 3), Buffer.from(record(i + 3)).toString("latin1")]),
   );
   const whole = fileOf({ ...others, key: { ...key, ...records } });
-  let refusals = 0;
+  let rejections = 0;
   for (let at = 0; at < whole.length; at++) {
     const bytes = Buffer.from(whole);
     bytes[at]! ^= [0x01, 0x80, 0xff, 0x10][at % 4]!;
@@ -89,23 +89,23 @@ test("a file with one altered byte is either rejected or yields ascending record
       readDatabase("/the/file", sourceOf(bytes), image);
     } catch (error) {
       if (!(error instanceof SnapshotCorruptError)) throw new Error(`byte ${at}`, { cause: error });
-      refusals++;
+      rejections++;
     }
     for (let i = 1; i < image.records.length; i++) assert.ok(image.records[i - 1]!.main < image.records[i]!.main);
   }
-  assert.ok(refusals > 1000, `${refusals} refusals`);
+  assert.ok(rejections > 1000, `${rejections} refusals`);
 });
 
 test("errors thrown by the target or the source propagate unchanged", () => {
   const cause = new Error("mine");
-  const refusing = {
+  const rejecting = {
     addRecord: () => {
       throw cause;
     },
     addRow: () => {},
   };
   const isCause = (error: unknown): boolean => error === cause;
-  assert.throws(() => readDatabase("/the/file", sourceOf(fileOf(minimal())), refusing), isCause);
+  assert.throws(() => readDatabase("/the/file", sourceOf(fileOf(minimal())), rejecting), isCause);
 });
 
 property("a database with any damage is refused, or has records that ascend", (round) => {

@@ -626,13 +626,13 @@ describe("against the reference model", () => {
     };
   }
 
-  function compareAll(index: KeyIndex, twin: NaiveIndex, current: number, compacted: number, seed: number): void {
+  function compareAll(index: KeyIndex, reference: NaiveIndex, current: number, compacted: number, seed: number): void {
     const below = seededBelow(seed);
-    assert.deepEqual(keysOf(index), twin.sortedKeys("", null));
-    assert.equal(index.keyCount, twin.keys.size);
-    assert.equal(index.liveKeyCount, [...twin.keys.keys()].filter((key) => twin.isLive(key)).length);
-    for (const key of twin.keys.keys()) {
-      const expected = twin.revisions(key);
+    assert.deepEqual(keysOf(index), reference.sortedKeys("", null));
+    assert.equal(index.keyCount, reference.keys.size);
+    assert.equal(index.liveKeyCount, [...reference.keys.keys()].filter((key) => reference.isLive(key)).length);
+    for (const key of reference.keys.keys()) {
+      const expected = reference.revisions(key);
       const slot = find(index, key);
       assert.notEqual(slot, NONE);
       assert.equal(index.keyLength(slot), key.length);
@@ -654,7 +654,7 @@ describe("against the reference model", () => {
       }
       assert.equal(node, NONE);
       const revision = compacted + below(current - compacted + 2);
-      const newest = twin.newestAtOrBefore(key, revision);
+      const newest = reference.newestAtOrBefore(key, revision);
       const at = index.newestAtOrBefore(slot, revision);
       assert.equal(at === NONE ? undefined : index.main(at), newest?.main);
       const visible = index.nodeAt(slot, revision);
@@ -662,8 +662,14 @@ describe("against the reference model", () => {
     }
   }
 
-  function compareRange(index: KeyIndex, twin: NaiveIndex, start: string, end: string | null, revision: number): void {
-    const expected = twin.visible(start, end, revision);
+  function compareRange(
+    index: KeyIndex,
+    reference: NaiveIndex,
+    start: string,
+    end: string | null,
+    revision: number,
+  ): void {
+    const expected = reference.visible(start, end, revision);
     const endBytes = end === null ? null : bytes(end);
     const { nodes, length } = visibleNodes(index, bytes(start), endBytes, revision);
     const found = Array.from({ length }, (_, i) => [
@@ -683,7 +689,7 @@ describe("against the reference model", () => {
       const below = seededBelow(seed * 7919);
       const makeKey = keyMaker(below);
       let index = new KeyIndex();
-      let twin = new NaiveIndex();
+      let reference = new NaiveIndex();
       let main = 1;
       let compacted = 0;
       for (let step = 0; step < 4000; step++) {
@@ -695,28 +701,28 @@ describe("against the reference model", () => {
           main++;
           const k = bytes(`..${key}..`);
           index.put(k, 2, k.length - 2, main, 0, main, size, hasLease);
-          twin.put(key, main, 0, size, hasLease);
+          reference.put(key, main, 0, size, hasLease);
         } else if (choice < 930) {
           // A range deletion: several tombstones in one transaction.
           const start = makeKey();
           main++;
           let sub = 0;
-          for (const key of twin.sortedKeys(start, null).slice(0, below(6))) {
-            if (!twin.isLive(key)) continue;
+          for (const key of reference.sortedKeys(start, null).slice(0, below(6))) {
+            if (!reference.isLive(key)) continue;
             index.tombstone(find(index, key), main, sub, main, 7);
-            twin.tombstone(key, main, sub, 7);
+            reference.tombstone(key, main, sub, 7);
             sub++;
           }
         } else if (choice < 980) {
           const [start, end] = [makeKey(), below(4) === 0 ? null : makeKey()];
-          compareRange(index, twin, start, end, compacted + below(main - compacted + 2));
+          compareRange(index, reference, start, end, compacted + below(main - compacted + 2));
         } else if (choice < 990) {
           compacted = compacted + below(main - compacted + 1);
           const expected = new NaiveIndex();
-          for (const [key, generations] of twin.keys) expected.keys.set(key, generations);
-          const revisionsBefore = new Map([...twin.keys.keys()].map((key) => [key, twin.revisions(key)]));
+          for (const [key, generations] of reference.keys) expected.keys.set(key, generations);
+          const revisionsBefore = new Map([...reference.keys.keys()].map((key) => [key, reference.revisions(key)]));
           const removed = new Set(expected.compact(compacted));
-          twin = expected;
+          reference = expected;
           const kept = index.compactionFilter(compacted);
           for (const [key, all] of revisionsBefore) {
             for (const { main, sub, isTombstone } of all.filter((r) => r.main <= compacted)) {
@@ -732,23 +738,23 @@ describe("against the reference model", () => {
             if (below(3) !== 0) continue;
             const key = makeKey();
             main++;
-            if (twin.isLive(key) && below(2) === 0) {
+            if (reference.isLive(key) && below(2) === 0) {
               index.tombstone(find(index, key), main, 0, main, 7);
-              twin.tombstone(key, main, 0, 7);
+              reference.tombstone(key, main, 0, 7);
             } else {
               put(index, key, main);
-              twin.put(key, main, 0, 10, false);
+              reference.put(key, main, 0, 10, false);
             }
           }
-          compareAll(index, twin, main, compacted, step);
+          compareAll(index, reference, main, compacted, step);
         } else if (choice < 992) {
           index = load(saved(index));
-          compareAll(index, twin, main, compacted, step);
+          compareAll(index, reference, main, compacted, step);
         } else {
-          compareAll(index, twin, main, compacted, step);
+          compareAll(index, reference, main, compacted, step);
         }
       }
-      compareAll(index, twin, main, compacted, 0);
+      compareAll(index, reference, main, compacted, 0);
     });
   }
 });

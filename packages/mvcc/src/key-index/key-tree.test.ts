@@ -74,7 +74,7 @@ describe("the tree against a sorted array", () => {
     test(name, () => {
       const below = seededBelow(name.length);
       const fixture = new Fixture();
-      const twin = new Set<string>();
+      const reference = new Set<string>();
       // Grow, shrink to empty, and grow again, so that pages are split, merged, freed and reused.
       for (const [steps, removals] of [
         [30_000, 1],
@@ -85,18 +85,18 @@ describe("the tree against a sorted array", () => {
         for (let step = 0; step < steps; step++) {
           if (below(10) >= removals) {
             const key = makeKey(below);
-            assert.equal(fixture.insert(key), !twin.has(key));
-            twin.add(key);
+            assert.equal(fixture.insert(key), !reference.has(key));
+            reference.add(key);
           } else {
-            if (victims.length === 0) victims = [...twin].sort(() => below(3) - 1);
+            if (victims.length === 0) victims = [...reference].sort(() => below(3) - 1);
             const key = victims.pop();
-            if (key === undefined || !twin.has(key)) continue;
+            if (key === undefined || !reference.has(key)) continue;
             fixture.remove(key);
-            twin.delete(key);
+            reference.delete(key);
             assert.equal(fixture.find(key), NONE);
           }
           if (step % 8000 !== 0) continue;
-          const sorted = [...twin].sort();
+          const sorted = [...reference].sort();
           assert.equal(fixture.tree.verify(), sorted.length);
           assert.deepEqual(fixture.keysFrom("", sorted.length + 1), sorted);
           for (let i = 0; i < 20; i++) {
@@ -104,11 +104,11 @@ describe("the tree against a sorted array", () => {
             const expected = sorted.find((other) => other >= key);
             assert.equal(fixture.keysFrom(key, 1)[0], expected);
             const slot = fixture.find(key);
-            assert.equal(slot === NONE ? undefined : fixture.keyOf(slot), twin.has(key) ? key : undefined);
+            assert.equal(slot === NONE ? undefined : fixture.keyOf(slot), reference.has(key) ? key : undefined);
           }
         }
       }
-      for (const key of twin) fixture.remove(key);
+      for (const key of reference) fixture.remove(key);
       assert.equal(fixture.tree.verify(), 0);
       assert.equal(fixture.slab.memoryBytes, 0, "no separator is left behind");
     });

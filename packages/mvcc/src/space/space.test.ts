@@ -129,8 +129,8 @@ test("a key with only a compacted tombstone left does not appear in a usage scan
 
 test("the estimated compact revision frees the requested bytes, and the previous revision would not", () => {
   for (const share of [0.1, 0.5, 1]) {
-    const [store, twin] = [new TestStore(), new TestStore()];
-    for (const each of [store, twin]) churn(each, seededBelow(4), 500);
+    const [store, reference] = [new TestStore(), new TestStore()];
+    for (const each of [store, reference]) churn(each, seededBelow(4), 500);
     const { historyBytes } = store.store.index;
     const revision = walked(store.store, new CompactionEstimator(store.store), 7).revisionThatFrees(
       share * historyBytes,
@@ -141,7 +141,7 @@ test("the estimated compact revision frees the requested bytes, and the previous
       return historyBytes - each.store.index.historyBytes;
     };
     assert.ok(freedAt(store, revision) >= share * historyBytes);
-    assert.ok(freedAt(twin, revision - 1) < share * historyBytes);
+    assert.ok(freedAt(reference, revision - 1) < share * historyBytes);
   }
 });
 

@@ -40,9 +40,9 @@ property("every record expands to what it was, with the dictionary of any later 
     const start = decompressor.recordStart;
     for (const [i, bytes] of compressed.entries()) {
       const { length } = records[i]!;
-      const expanded =
+      const decompressed =
         bytes && decompressor.decompress(bytes, 0, bytes.length, length)!.subarray(start, start + length);
-      assert.ok(expanded === null || expanded.equals(records[i]!), `seed ${seed}, record ${i}`);
+      assert.ok(decompressed === null || decompressed.equals(records[i]!), `seed ${seed}, record ${i}`);
     }
   }
 });
@@ -50,12 +50,12 @@ property("every record expands to what it was, with the dictionary of any later 
 property("bytes that no compressor wrote are refused or expand to something, and never throw", (round) => {
   const rng = new Rng(round.seed);
   const decompressor = new Decompressor(recordBytes(rng, 500));
-  let refusedCount = 0;
+  let rejectedCount = 0;
   for (const chance of round.cases(24_000)) {
     const bytes = recordBytes(rng, chance.below(30));
-    if (decompressor.decompress(bytes, 0, bytes.length, chance.below(100)) === null) refusedCount++;
+    if (decompressor.decompress(bytes, 0, bytes.length, chance.below(100)) === null) rejectedCount++;
   }
-  assert.ok(refusedCount > 12_000);
+  assert.ok(rejectedCount > 12_000);
 });
 
 test("a large record decompresses correctly", () => {

@@ -298,11 +298,11 @@ test("a new manifest whose rename runs out of space is abandoned, and the storag
 test("for a caller of an earlier release, a commit that runs out of space fails permanently", async (t) => {
   const storages = new SimulatedStorages(1);
   const { disk } = storages;
-  const answers = t.mock.method(StorageWriter.prototype, "handle");
+  const handleMock = t.mock.method(StorageWriter.prototype, "handle");
   const storage = storages.open();
   disk.capacityBytes = 400_000;
   await assert.rejects(fill(storage, 2, 1000), { kind: "StorageFull" });
-  const { arguments: request, result } = answers.mock.calls.find((call) => call.arguments[0].kind === "commit")!;
+  const { arguments: request, result } = handleMock.mock.calls.find((call) => call.arguments[0].kind === "commit")!;
   await close(storage);
   assert.ok(result !== undefined && result.kind !== "failed");
   const setup = { directory: DIRECTORY, manifestBytes: result.manifestBytes, fileBytes: 16 * 1024 };

@@ -176,12 +176,12 @@ test("writes between the slices of a compaction are kept", () => {
   } while (it.store.compactionStep(2));
   assert.ok(n > 20);
   it.flush();
-  const answers = (of: TestStore) => {
+  const results = (of: TestStore) => {
     const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
     return [of.hashKv().hash, ...keys.map((key) => of.get(key)), ...keys.map((key) => of.get(key, 45))];
   };
-  const expected = answers(it);
-  assert.deepEqual(answers(it.reopen()), expected);
+  const expected = results(it);
+  assert.deepEqual(results(it.reopen()), expected);
 });
 
 test("pins are reference-counted, and only older pins block a compaction", () => {

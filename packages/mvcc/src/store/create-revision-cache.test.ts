@@ -29,15 +29,15 @@ function newest(prefix: string, maxCreateRevision = 0): RangeInput {
 }
 
 /** Runs the request. Returns the key found, or "", and the number of keys visited. */
-function ask({ store }: TestStore, request: RangeInput): { key: string; cost: number } {
+function query({ store }: TestStore, request: RangeInput): { key: string; cost: number } {
   const scan = store.startRange(request);
   assert.equal(scan.step(BUDGET), false);
   return { key: decodeAll(scan.result.records)[0]?.key ?? "", cost: BUDGET - scan.left };
 }
 
 /** Repeats a request until the prefix's order is cached. Returns the cost of the first request. */
-function learn(it: TestStore, prefix: string): number {
-  const costs = Array.from({ length: 4 }, () => ask(it, oldest(prefix)).cost);
+function warmCache(it: TestStore, prefix: string): number {
+  const costs = Array.from({ length: 4 }, () => query(it, oldest(prefix)).cost);
   return costs[0]!;
 }
 
@@ -63,27 +63,27 @@ function queueOf(count: number): { it: TestStore; keys: string[] } {
 
 test("in a queue of thousands, each waiter finds its predecessor with one key visit once the order is cached", () => {
   const { it, keys } = queueOf(5000);
-  assert.ok(learn(it, "l/") >= 5000);
+  assert.ok(warmCache(it, "l/") >= 5000);
   for (const [i, key] of keys.entries()) {
-    assert.deepEqual(ask(it, newest("l/", i + 1)), { key: keys[i - 1] ?? "", cost: 1 }, `before ${key}`);
+    assert.deepEqual(query(it, newest("l/", i + 1)), { key: keys[i - 1] ?? "", cost: 1 }, `before ${key}`);
   }
   it.put("l/new");
-  assert.deepEqual(ask(it, newest("l/")), { key: "l/new", cost: 1 });
+  assert.deepEqual(query(it, newest("l/")), { key: "l/new", cost: 1 });
   for (const key of keys) {
-    assert.deepEqual(ask(it, oldest("l/")), { key, cost: 1 });
+    assert.deepEqual(query(it, oldest("l/")), { key, cost: 1 });
     it.delete(key);
   }
-  assert.deepEqual(ask(it, oldest("l/")), { key: "l/new", cost: 1 });
+  assert.deepEqual(query(it, oldest("l/")), { key: "l/new", cost: 1 });
 });
 
 test("a waiter whose many predecessors have left also needs only one key visit", () => {
   const { it, keys } = queueOf(2000);
-  learn(it, "l/");
+  warmCache(it, "l/");
   const last = keys.length + 1;
   // Delete from the end, so that the gap before the last key grows each time.
   for (let i = keys.length - 2; i > 0; i--) {
     it.delete(keys[i]!);
-    assert.deepEqual(ask(it, newest("l/", last - 1)), { key: keys[i - 1], cost: 1 });
+    assert.deepEqual(query(it, newest("l/", last - 1)), { key: keys[i - 1], cost: 1 });
   }
 });
 
@@ -93,23 +93,23 @@ test("keys that were deleted long ago are not visited", () => {
     it.put(`l/${i}`);
     if (i > 0) it.delete(`l/${i - 1}`);
   }
-  assert.ok(learn(it, "l/") >= 3000);
-  assert.deepEqual(ask(it, oldest("l/")), { key: "l/2999", cost: 1 });
+  assert.ok(warmCache(it, "l/") >= 3000);
+  assert.deepEqual(query(it, oldest("l/")), { key: "l/2999", cost: 1 });
   it.delete("l/2999");
-  assert.deepEqual(ask(it, oldest("l/")), { key: "", cost: 1 });
+  assert.deepEqual(query(it, oldest("l/")), { key: "", cost: 1 });
 });
 
 test("a prefix nested in another prefix has its own order, and its keys are also in the outer order", () => {
   const it = new TestStore();
   for (let i = 0; i < 1000; i++) it.put(i % 2 === 0 ? `a/${i}` : `a/b/${i}`);
-  for (const prefix of ["a/", "a/b/"]) learn(it, prefix);
+  for (const prefix of ["a/", "a/b/"]) warmCache(it, prefix);
   it.delete("a/0");
-  assert.deepEqual([ask(it, oldest("a/")).key, ask(it, oldest("a/b/")).key], ["a/b/1", "a/b/1"]);
+  assert.deepEqual([query(it, oldest("a/")).key, query(it, oldest("a/b/")).key], ["a/b/1", "a/b/1"]);
   it.delete("a/b/1");
-  assert.deepEqual([ask(it, oldest("a/")).key, ask(it, oldest("a/b/")).key], ["a/2", "a/b/3"]);
+  assert.deepEqual([query(it, oldest("a/")).key, query(it, oldest("a/b/")).key], ["a/2", "a/b/3"]);
   it.put("a/b/new");
   it.put("a0");
-  assert.deepEqual([ask(it, newest("a/")), ask(it, newest("a/b/"))], Array(2).fill({ key: "a/b/new", cost: 1 }));
+  assert.deepEqual([query(it, newest("a/")), query(it, newest("a/b/"))], Array(2).fill({ key: "a/b/new", cost: 1 }));
 });
 
 test("an order built incrementally is correct despite creates and deletes between steps", () => {
@@ -128,28 +128,28 @@ test("an order built incrementally is correct despite creates and deletes betwee
       for (let i = 0; i < 10; i++) check(it, newest("l/", 1 + rng.below(it.store.revision)));
       check(it, oldest("l/"));
     }
-    assert.equal(ask(it, newest("l/")).cost, 1);
+    assert.equal(query(it, newest("l/")).cost, 1);
   }
 });
 
 for (const isKnown of [true, false]) {
   test(`readers see the whole queue while it is being deleted (order ${isKnown ? "known" : "not known"} before)`, () => {
     const { it, keys } = queueOf(2000);
-    if (isKnown) learn(it, "l/");
+    if (isKnown) warmCache(it, "l/");
     const budget = new WorkBudget(500);
     const deletion = it.store.deleteRangeIncrementally(deleteRange("l/", "l0"), false, budget);
     while (deletion.next().done !== true) {
-      for (let i = 0; i < 5; i++) assert.equal(ask(it, oldest("l/")).key, keys[0]);
+      for (let i = 0; i < 5; i++) assert.equal(query(it, oldest("l/")).key, keys[0]);
       check(it, newest("l/", 1000));
       budget.left = 500;
     }
-    assert.deepEqual(ask(it, oldest("l/")), { key: "", cost: 1 });
+    assert.deepEqual(query(it, oldest("l/")), { key: "", cost: 1 });
   });
 }
 
 test("a transaction sees its own changes to the queue", () => {
   const { it, keys } = queueOf(1000);
-  learn(it, "l/");
+  warmCache(it, "l/");
   const steps = [deleteRange(keys[0]!), oldest("l/"), put("l/new"), newest("l/")];
   const { responses } = it.store.txn(txn(steps.map(op)));
   const found = responses.flatMap(({ responseRange }) =>
@@ -195,12 +195,12 @@ test("cached results equal a full scan after random writes, deletes and compacti
 test("a prefix with too many keys is scanned on every request, and so is one that outgrows the cache", () => {
   const it = new TestStore();
   for (let i = 0; i <= 25_000; i++) it.put(`large/${i}`);
-  learn(it, "large/");
-  assert.ok(ask(it, oldest("large/")).cost > 25_000);
+  warmCache(it, "large/");
+  assert.ok(query(it, oldest("large/")).cost > 25_000);
   it.delete("large/0");
-  learn(it, "large/");
-  assert.deepEqual(ask(it, oldest("large/")), { key: "large/1", cost: 1 });
+  warmCache(it, "large/");
+  assert.deepEqual(query(it, oldest("large/")), { key: "large/1", cost: 1 });
   for (let i = 0; i < 75_000; i++) it.put(`large/x${i}`);
-  const { key, cost } = ask(it, oldest("large/"));
+  const { key, cost } = query(it, oldest("large/"));
   assert.deepEqual([key, cost > 100_000], ["large/1", true]);
 });

@@ -35,9 +35,9 @@ for (const { name, orderOf } of SHAPES) {
 }
 
 function sorted({ orders, nodes }: Rows, from: number, to: number): number[] {
-  const places = Array.from({ length: to - from }, (_, i) => from + i);
-  places.sort((a, b) => orders[a]! - orders[b]!);
-  return places.map((place) => nodes[place]!);
+  const indexes = Array.from({ length: to - from }, (_, i) => from + i);
+  indexes.sort((a, b) => orders[a]! - orders[b]!);
+  return indexes.map((index) => nodes[index]!);
 }
 
 test("a sort step does about as much work as its budget allows", () => {

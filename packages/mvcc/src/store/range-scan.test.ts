@@ -112,7 +112,7 @@ class Life {
       return;
     }
     this.#readings.splice(at, 1);
-    const result = isMore === false ? answerOf(scan) : isMore;
+    const result = isMore === false ? resultOf(scan) : isMore;
     assert.deepEqual(result, expected);
     this.finished++;
     this.#it.store.unpin(scan.readRevision);
@@ -167,14 +167,14 @@ class Life {
   }
 }
 
-function answerOf(scan: RangeScan | ReadTxn): unknown {
+function resultOf(scan: RangeScan | ReadTxn): unknown {
   const { result } = scan;
-  if (!("responses" in result)) return rangeAnswer(result);
-  const responses = result.responses.map(({ responseRange }) => rangeAnswer(responseRange!));
+  if (!("responses" in result)) return rangeResult(result);
+  const responses = result.responses.map(({ responseRange }) => rangeResult(responseRange!));
   return { succeeded: result.succeeded, responses, revision: result.revision };
 }
 
-function rangeAnswer({ revision, count, more, records }: RangeResult): unknown {
+function rangeResult({ revision, count, more, records }: RangeResult): unknown {
   return { revision, count, more, kvs: decodeAll(records) };
 }
 

@@ -197,9 +197,9 @@ class Life {
     const rng = this.#rng;
     const recent = this.#checkpoints.slice(-4);
     const checkpoint = recent.length === 0 || rng.below(6) === 0 ? undefined : recent[rng.below(recent.length)]!;
-    const damaged = checkpoint !== undefined && rng.below(8) === 0 ? Buffer.from(checkpoint) : checkpoint;
-    if (damaged !== undefined && damaged !== checkpoint) damaged[rng.below(damaged.length)]! ^= 0x40;
-    this.#it = this.#it.reopen(damaged === undefined ? {} : { checkpoint: readerOf(damaged) });
+    const corrupted = checkpoint !== undefined && rng.below(8) === 0 ? Buffer.from(checkpoint) : checkpoint;
+    if (corrupted !== undefined && corrupted !== checkpoint) corrupted[rng.below(corrupted.length)]! ^= 0x40;
+    this.#it = this.#it.reopen(corrupted === undefined ? {} : { checkpoint: readerOf(corrupted) });
     this.#readings = [];
     this.#hashings = [];
     this.#saving = null;

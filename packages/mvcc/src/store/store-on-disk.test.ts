@@ -58,16 +58,16 @@ test("a store returns the same results from disk as from memory, and again after
     range("\0", "\0", { sortTarget: 4, sortOrder: 1 }),
     range("\0", "\0", { sortTarget: 4, sortOrder: 2, keysOnly: true, limit: 5 }),
   ];
-  const answers = () => readings.map((reading) => decodeAll(it.store.range(reading).records));
+  const results = () => readings.map((reading) => decodeAll(it.store.range(reading).records));
   const hash = hashOf(it.store);
-  const expected = [answers(), it.leases.attachments()];
+  const expected = [results(), it.leases.attachments()];
   await it.flush();
-  assert.deepEqual([answers(), it.leases.attachments()], expected);
+  assert.deepEqual([results(), it.leases.attachments()], expected);
   assert.equal(hashOf(it.store), hash);
   await it.close();
 
   it = open(storages);
-  assert.deepEqual([answers(), it.leases.attachments()], expected);
+  assert.deepEqual([results(), it.leases.attachments()], expected);
   assert.equal(hashOf(it.store), hash);
   // ignore_value and prev_kv read the old record from disk.
   const kept = it.store.put(put("k03", "", { ignoreValue: true, prevKv: true }));

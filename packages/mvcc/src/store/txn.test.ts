@@ -146,10 +146,10 @@ test("the writes do not depend on whether a client waits for the response", () =
     op(txn([op(put("x"))])),
   ]);
   const [heard, unheard] = [fiveKeys(), fiveKeys()];
-  const answered = heard.store.txn(input, true);
-  const unanswered = unheard.store.txn(input, false);
-  assert.equal(answered.responses.length, 4);
-  assert.deepEqual(unanswered, { revision: answered.revision, succeeded: answered.succeeded, responses: [] });
+  const completed = heard.store.txn(input, true);
+  const pending = unheard.store.txn(input, false);
+  assert.equal(completed.responses.length, 4);
+  assert.deepEqual(pending, { revision: completed.revision, succeeded: completed.succeeded, responses: [] });
   assert.deepEqual(unheard.hashKv(), heard.hashKv());
 });
 

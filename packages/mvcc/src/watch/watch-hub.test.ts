@@ -256,16 +256,16 @@ test("a compacted watcher is notified exactly once, keeps its ID until cancelled
   // covers: WT-01
   const fixture = new Fixture({ puts: 9 });
   fixture.store.compact(5);
-  const behind = fixture.watch("k", { startRevision: 4, id: 7n });
+  const lagging = fixture.watch("k", { startRevision: 4, id: 7n });
   fixture.watch("k");
   fixture.settle();
   fixture.store.compact(8);
   fixture.settle();
-  assert.deepEqual(fixture.sink.summary(behind), ["compacted 5"]);
-  assert.equal(behind.state, "compacted");
+  assert.deepEqual(fixture.sink.summary(lagging), ["compacted 5"]);
+  assert.equal(lagging.state, "compacted");
   assert.throws(() => fixture.watch("k", { id: 7n }), { kind: "DuplicateWatchId" });
   assert.equal(fixture.hub.streamProgress(fixture.stream), 0);
-  fixture.hub.cancel(behind);
+  fixture.hub.cancel(lagging);
   assert.equal(fixture.hub.streamProgress(fixture.stream), 10);
 });
 
@@ -516,16 +516,16 @@ test("after a snapshot every watcher resumes at its position, without duplicates
   const synced = fixture.watch("k");
   const neverMatched = fixture.watch("z");
   const future = fixture.watch("k", { startRevision: 10 });
-  const behind = fixture.watch("k", { startRevision: 3 });
+  const lagging = fixture.watch("k", { startRevision: 3 });
   fixture.put("k", "v5");
   const snapshot = fixture.store.snapshot();
   for (let i = 6; i <= 8; i++) snapshot.put("k", `v${i}`, null);
   fixture.hub.restored(snapshot);
   fixture.store = snapshot;
-  assert.deepEqual([synced.state, neverMatched.state, future.state, behind.state], Array(4).fill("unsynced"));
+  assert.deepEqual([synced.state, neverMatched.state, future.state, lagging.state], Array(4).fill("unsynced"));
   assert.equal(fixture.hub.streamProgress(fixture.stream), 0);
   fixture.settle();
-  assert.deepEqual([synced.state, neverMatched.state, future.state, behind.state], Array(4).fill("synced"));
+  assert.deepEqual([synced.state, neverMatched.state, future.state, lagging.state], Array(4).fill("synced"));
   for (let i = 9; i <= 11; i++) fixture.put("k", `v${i}`);
   assert.deepEqual(fixture.sink.summary(synced), [
     "5 k=v5",
@@ -536,7 +536,7 @@ test("after a snapshot every watcher resumes at its position, without duplicates
   ]);
   assert.deepEqual(fixture.sink.summary(neverMatched), []);
   assert.deepEqual(fixture.sink.summary(future), ["10 k=v10", "11 k=v11"]);
-  assert.deepEqual(fixture.sink.summary(behind)[0], "3 k=v3, 4 k=v4, 5 k=v5, 6 k=v6, 7 k=v7, 8 k=v8");
+  assert.deepEqual(fixture.sink.summary(lagging)[0], "3 k=v3, 4 k=v4, 5 k=v5, 6 k=v6, 7 k=v7, 8 k=v8");
 });
 
 test("an up-to-date watcher with no events is not reported as compacted, after a snapshot or after a rejected delivery", () => {
@@ -593,13 +593,13 @@ test("stream progress is reported only when every watcher is up to date, whether
   assert.equal(hub.streamProgress(stream), 6);
   fixture.put("other", "1");
   assert.equal(hub.streamProgress(stream), 7);
-  const behind = fixture.watch("k", { startRevision: 2 });
-  assert.deepEqual([hub.watcherProgress(silent), hub.watcherProgress(behind), hub.streamProgress(stream)], [7, 0, 0]);
+  const lagging = fixture.watch("k", { startRevision: 2 });
+  assert.deepEqual([hub.watcherProgress(silent), hub.watcherProgress(lagging), hub.streamProgress(stream)], [7, 0, 0]);
   fixture.settle();
   assert.equal(hub.streamProgress(stream), 7);
   fixture.put("k", "refused");
-  assert.equal(behind.state, "unsynced");
-  assert.deepEqual([hub.watcherProgress(behind), hub.streamProgress(stream)], [0, 0]);
+  assert.equal(lagging.state, "unsynced");
+  assert.deepEqual([hub.watcherProgress(lagging), hub.streamProgress(stream)], [0, 0]);
   fixture.sink.drain(hub, stream);
   fixture.settle();
   assert.equal(hub.streamProgress(stream), 8);
@@ -629,11 +629,11 @@ test("a watcher with an unreachable start revision receives nothing and does not
 test("a cancelled watcher receives no more events, whatever its state was", () => {
   const fixture = new Fixture({ puts: 3, capacity: 1 });
   const synced = fixture.watch("k");
-  const refused = fixture.watch("k");
+  const rejected = fixture.watch("k");
   const unsynced = fixture.watch("k", { startRevision: 2 });
   fixture.put("k", "5");
-  assert.deepEqual([synced.state, refused.state, unsynced.state], ["synced", "unsynced", "unsynced"]);
-  for (const watcher of [synced, refused, unsynced, refused]) fixture.hub.cancel(watcher);
+  assert.deepEqual([synced.state, rejected.state, unsynced.state], ["synced", "unsynced", "unsynced"]);
+  for (const watcher of [synced, rejected, unsynced, rejected]) fixture.hub.cancel(watcher);
   fixture.sink.capacity = 100;
   fixture.sink.drain(fixture.hub, fixture.stream);
   fixture.settle();
@@ -702,7 +702,7 @@ test("a revision with many changes is read incrementally and delivered whole, to
   const one = fixture.watch("key0777");
   const writes = Array.from({ length: 1000 }, (_, i) => ({ key: `key${`${i}`.padStart(4, "0")}`, value: "1" }));
   fixture.store.commit(writes, fixture.hub);
-  const behind = fixture.watch("a", { end: "z", startRevision: 1 });
+  const lagging = fixture.watch("a", { end: "z", startRevision: 1 });
   assert.deepEqual(fixture.sink.deliveries, []);
   let most = 0;
   for (let more = true; more; ) {
@@ -711,7 +711,7 @@ test("a revision with many changes is read incrementally and delivered whole, to
     most = Math.max(most, fixture.store.visitedCount - before);
   }
   assert.ok(most <= 100, `${most} changes read in one turn`);
-  for (const watcher of [synced, behind]) {
+  for (const watcher of [synced, lagging]) {
     assert.deepEqual(
       fixture.sink.of(watcher).map((delivery) => delivery.events.map((event) => event.key)),
       [writes.map(({ key }) => key)],
@@ -735,7 +735,7 @@ test("the events of one revision are encoded incrementally and delivered whole, 
     keys.map((key) => ({ key })),
     fixture.hub,
   );
-  const behind = fixture.watch("a", { end: "z", prevKv: true, startRevision: 3 });
+  const lagging = fixture.watch("a", { end: "z", prevKv: true, startRevision: 3 });
   let most = 0;
   for (let more = true; more; ) {
     const before = fixture.store.previousCount;
@@ -744,7 +744,7 @@ test("the events of one revision are encoded incrementally and delivered whole, 
     if (fixture.sink.of(synced).length > 0) fixture.hub.cancel(leaving);
   }
   assert.ok(most > 0 && most <= 300, `${most} previous values read in one turn`);
-  for (const watcher of [synced, behind, plain]) {
+  for (const watcher of [synced, lagging, plain]) {
     assert.deepEqual(
       fixture.sink.of(watcher).map(({ events }) => events.map(({ key, previous }) => [key, previous?.value])),
       [keys.map((key) => [key, watcher === plain ? undefined : "1"])],
@@ -814,15 +814,15 @@ test("a change that matches very many ranges is matched and delivered incrementa
   fixture.put("k", "1");
   let most = 0;
   let steps = 0;
-  for (let told = 0; fixture.hub.needsStep; steps++) {
+  for (let deliveredCount = 0; fixture.hub.needsStep; steps++) {
     if (steps === 1) {
       // Creating or cancelling watchers meanwhile does not affect the other watchers.
       fixture.hub.cancel(watchers.shift()!);
       fixture.watch("k", { end: "l00000x" });
     }
     fixture.hub.step();
-    most = Math.max(most, fixture.sink.deliveries.length - told);
-    told = fixture.sink.deliveries.length;
+    most = Math.max(most, fixture.sink.deliveries.length - deliveredCount);
+    deliveredCount = fixture.sink.deliveries.length;
   }
   // A turn's budget covers at most a thousand deliveries, and matching the ranges uses part of it.
   assert.ok(most <= GROUPS_AT_ONCE && steps >= 7, `${most} told in one of ${steps} steps`);

@@ -21,11 +21,11 @@ test("the filter has no false negatives, for any key length and any sequence of 
       for (const { key, end } of groups) filter.count(key, end, 1);
       for (const { key, end, stays } of groups) if (!stays) filter.count(key, end, -1);
       for (const name of changed.map(long)) {
-        const place = [Buffer.from([9, ...name, 9]), 1, 1 + name.length] as const;
+        const keySpan = [Buffer.from([9, ...name, 9]), 1, 1 + name.length] as const;
         for (const { key, end } of groups.filter(({ stays }) => stays)) {
-          if (end === null) assert.ok(!key.equals(name) || filter.mayHaveKey(...place));
+          if (end === null) assert.ok(!key.equals(name) || filter.mayHaveKey(...keySpan));
           else if (key.compare(name) <= 0 && (end === "open" || name.compare(end) < 0))
-            assert.ok(filter.mayHaveRange(...place));
+            assert.ok(filter.mayHaveRange(...keySpan));
         }
       }
     }),
@@ -35,20 +35,20 @@ test("the filter has no false negatives, for any key length and any sequence of 
 
 test("the filter rules out keys near a watched key or prefix, and the watched keys once their watchers are removed", () => {
   const filter = new WatchedKeyBloomFilter();
-  const answers = (text: string): boolean[] => {
-    const place = [Buffer.from(text), 0, text.length] as const;
-    return [filter.mayHaveKey(...place), filter.mayHaveRange(...place)];
+  const results = (text: string): boolean[] => {
+    const keySpan = [Buffer.from(text), 0, text.length] as const;
+    return [filter.mayHaveKey(...keySpan), filter.mayHaveRange(...keySpan)];
   };
   const count = (change: 1 | -1): void => {
     filter.count(Buffer.from("pods/a"), null, change);
     filter.count(Buffer.from("pods/b"), Buffer.from("pods/c"), change);
   };
   count(1);
-  assert.deepEqual(answers("pods/a"), [true, false]);
-  assert.deepEqual(answers("pods/b1"), [false, true]);
-  for (const neighbor of ["pods/", "pods/a1", "pods/c"]) assert.deepEqual(answers(neighbor), [false, false]);
+  assert.deepEqual(results("pods/a"), [true, false]);
+  assert.deepEqual(results("pods/b1"), [false, true]);
+  for (const neighbor of ["pods/", "pods/a1", "pods/c"]) assert.deepEqual(results(neighbor), [false, false]);
   count(-1);
-  for (const gone of ["pods/a", "pods/b1"]) assert.deepEqual(answers(gone), [false, false]);
+  for (const gone of ["pods/a", "pods/b1"]) assert.deepEqual(results(gone), [false, false]);
 });
 
 test("a saturated counter does not hide the last range with that stem", () => {
