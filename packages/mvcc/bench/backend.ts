@@ -147,7 +147,7 @@ async function longestTurnUntil(settled: Promise<void>): Promise<number> {
  *     create and open a new directory                  4.5 ms
  *     open an existing one                             4.0 ms
  *     append a record of 300 bytes                     0.70 µs
- *     first commit, which starts the worker          298 ms      (in the worker; the loop goes on)
+ *     first commit, which starts the worker          298 ms      (in the worker, off the event loop)
  *     commit of 10,000 records                         7.6 ms    1.3 million records/s, synced
  *     flush(), its synchronous part                    0.14 ms
  *     longest turn of the loop during a commit         0.41 ms   without a commit 0.23 ms

@@ -33,7 +33,7 @@ for (const [name, resource, count] of [
   );
   measure("  compress one", count, (i) => compressor.compress(records[i]!, 0, records[i]!.length));
   measure(
-    "  expand one",
+    "  decompress one",
     count,
     (i) => compressed[i] && decompressor.decompress(compressed[i], 0, compressed[i].length, records[i]!.length),
   );

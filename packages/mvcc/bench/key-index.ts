@@ -110,7 +110,7 @@ for (const isScattered of [true, false]) {
     slices++;
   }
   report(
-    "compaction of 100k old revisions, per key looked at",
+    "compaction of 100k old revisions, per key visited",
     Number(process.hrtime.bigint() - start) / KEY_COUNT,
     "ns",
   );

@@ -103,7 +103,7 @@ const KEY_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, 
 /** Turning authentication on takes three calls, one after the other: add root, grant it its role, enable. */
 const BATCHES_TO_ENABLE_AUTH = 3;
 
-/** Throws SnapshotDamagedError for a backup that is corrupt, and the disk's error. */
+/** Throws SnapshotCorruptError for a backup that is corrupt, and the disk's error. */
 export function salvage(options: SalvageOptions): Salvage {
   return new Salvager(options).run();
 }

@@ -128,7 +128,7 @@ test("revisions must ascend, and size limits are enforced", () => {
   assert.throws(() => add(log, 2, 1, "b"), /revisions ascend/);
   assert.throws(() => add(log, 1, 7, "b"), /revisions ascend/);
   assert.throws(() => log.reserve(3, SUB_MAX + 1, false, 0, span), /sub revision/);
-  assert.throws(() => log.reserve(3, 0, false, RECORD_BYTES_MAX + 1, span), /as long as an entry/);
+  assert.throws(() => log.reserve(3, 0, false, RECORD_BYTES_MAX + 1, span), /no longer than a Raft entry/);
   add(log, 3, SUB_MAX, "the largest sub", true);
   assert.deepEqual(unflushed(log), ["2/1 a", `3/${SUB_MAX}t the largest sub`]);
 });
@@ -136,7 +136,7 @@ test("revisions must ascend, and size limits are enforced", () => {
 test("reading a position with the wrong revision fails an assertion", () => {
   const log = new RecordBuffer(1024, 1024);
   const position = add(log, 2, 0, "a");
-  assert.throws(() => log.read(position, 2, 1, false, span), /revision asked for/);
-  assert.throws(() => log.read(position, 2, 0, true, span), /revision asked for/);
+  assert.throws(() => log.read(position, 2, 1, false, span), /has the requested revision/);
+  assert.throws(() => log.read(position, 2, 0, true, span), /has the requested revision/);
   assert.throws(() => log.read(1024 * 50, 2, 0, false, span), /before the end/);
 });

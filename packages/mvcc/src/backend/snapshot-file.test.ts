@@ -19,32 +19,32 @@ function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> 
   return {
     nothing: [Buffer.alloc(0), /page 0, offset 0/],
     "no bbolt file": [Buffer.alloc(8192, 1), /neither meta page is intact/],
-    "cut short": [good.subarray(0, good.length - 100), /the file ends here/],
+    "a truncated file": [good.subarray(0, good.length - 100), /the file ends here/],
     "an unknown bucket": [fileOf({ ...minimal(), other: {} }), /bucket "other".*no such bucket/],
     "no records": [fileOf({ meta: meta! }), /bucket key.*missing/],
     "no meta": [fileOf({ key: key! }), /bucket meta.*missing/],
-    "a key that is no revision": [withRecord("foo", latin(record(3))), /bucket key, key 0x666f6f.*no revision/],
-    "a key without its mark": [withRecord(three.replace("_", "-"), latin(record(3))), /no revision/],
-    "a key with another mark": [withRecord(`${three}u`, latin(record(3))), /no revision/],
+    "a key that is not a revision": [withRecord("foo", latin(record(3))), /bucket key, key 0x666f6f.*not a revision/],
+    "a key without its separator": [withRecord(three.replace("_", "-"), latin(record(3))), /not a revision/],
+    "a key with an unknown suffix": [withRecord(`${three}u`, latin(record(3))), /not a revision/],
     "revision 0": [withRecord(revisionKey(0), latin(record(0))), /out of range/],
-    "a revision beyond what is exact": [withRecord(`\x7f${three.slice(1)}`, latin(record(3))), /out of range/],
+    "a revision beyond 2^53": [withRecord(`\x7f${three.slice(1)}`, latin(record(3))), /out of range/],
     "two records of a revision": [
       withRecord(`${revisionKey(2)}t`, latin(tombstone())),
       /second record of one revision/,
     ],
-    "a record that is no KeyValue": [withRecord(three, "\xff"), /no KeyValue/],
-    "a record without a key": [withRecord(three, "\x20\x01"), /no KeyValue/],
-    "a record of another revision": [withRecord(three, latin(record(4))), /is of revision 4/],
-    "a record created later": [withRecord(three, latin(record(3, "v", 4))), /created at revision 4/],
-    "a record created never": [withRecord(three, latin(record(3, "v", 0))), /created at revision 0/],
+    "a record that is not a KeyValue": [withRecord(three, "\xff"), /not a KeyValue/],
+    "a record without a key": [withRecord(three, "\x20\x01"), /not a KeyValue/],
+    "a record of another revision": [withRecord(three, latin(record(4))), /has mod_revision 4/],
+    "a record with a future create revision": [withRecord(three, latin(record(3, "v", 4))), /created at revision 4/],
+    "a record with create revision 0": [withRecord(three, latin(record(3, "v", 0))), /created at revision 0/],
     "a record without version": [withRecord(three, latin(record(3, "v", 3, 0))), /version 0/],
     "an empty tombstone": [withRecord(`${three}t`, ""), /without contents/],
-    "an index of another size": [withMeta("consistent_index", "1"), /key 0x636f.*no number/],
-    "a term beyond what is exact": [withMeta("term", "\x7f1234567"), /no number/],
-    "a compaction that is no revision": [withMeta("scheduledCompactRev", "1"), /no revision/],
-    "a compaction beyond what is exact": [withMeta("finishedCompactRev", `\x7f${three.slice(1)}`), /no revision/],
+    "an index of another size": [withMeta("consistent_index", "1"), /key 0x636f.*not an 8-byte number/],
+    "a term beyond 2^53": [withMeta("term", "\x7f1234567"), /not an 8-byte number/],
+    "a compaction that is not a revision": [withMeta("scheduledCompactRev", "1"), /not a revision/],
+    "a compaction beyond 2^53": [withMeta("finishedCompactRev", `\x7f${three.slice(1)}`), /not a revision/],
     "a key too long": [fileOf({ ...minimal(), lease: { ["k".repeat(1025)]: "" } }), /1025 bytes, allowed are 1024/],
-    "a user of another name": [
+    "a user whose record has a different name": [
       fileOf({ ...minimal(), authUsers: { ["k".repeat(1025)]: named("k".repeat(1026)) } }),
       /bucket authUsers.*the record has a different name/,
     ],
@@ -52,9 +52,9 @@ function corruptFiles(): Record<string, readonly [bytes: Buffer, text: RegExp]> 
       fileOf({ ...minimal(), authRoles: { ["k".repeat(1025)]: "\xff" } }),
       /bucket authRoles.*the record is corrupt/,
     ],
-    "a name that is none": [
+    "a hashed name that does not match its record": [
       fileOf({ ...minimal(), authUsers: { ["\xff".repeat(33)]: "" } }),
-      /bucket authUsers.*another name/,
+      /bucket authUsers.*a different name/,
     ],
     "a meta key too long": [withMeta("k".repeat(1025), ""), /1025 bytes, allowed are 1024/],
   };
@@ -93,7 +93,7 @@ test("a file with one altered byte is either rejected or yields ascending record
     }
     for (let i = 1; i < image.records.length; i++) assert.ok(image.records[i - 1]!.main < image.records[i]!.main);
   }
-  assert.ok(rejections > 1000, `${rejections} refusals`);
+  assert.ok(rejections > 1000, `${rejections} rejections`);
 });
 
 test("errors thrown by the target or the source propagate unchanged", () => {
@@ -108,7 +108,7 @@ test("errors thrown by the target or the source propagate unchanged", () => {
   assert.throws(() => readDatabase("/the/file", sourceOf(fileOf(minimal())), rejecting), isCause);
 });
 
-property("a database with any damage is refused, or has records that ascend", (round) => {
+property("a database with any corruption is either rejected or yields ascending records", (round) => {
   const { key, ...others } = minimal();
   const records = Object.fromEntries(
     [3, 4, 5].map((main) => [revisionKey(main), Buffer.from(record(main)).toString("latin1")]),

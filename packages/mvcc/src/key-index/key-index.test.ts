@@ -361,7 +361,7 @@ describe("key order and limits", () => {
     index.put(key, 0, key.length, 1, 0, 0, 10, false);
     const copy = load(saved(index));
     assert.equal(copy.keyLength(copy.find(key, 0, key.length)), key.length);
-    assert.ok(KEY_BYTES_MAX >= 512 * 1024 * 1024, "an entry of the log has 512 MiB");
+    assert.ok(KEY_BYTES_MAX >= 512 * 1024 * 1024, "a Raft entry may be 512 MiB");
   });
 
   test("an oversized key is rejected without changing the index", () => {

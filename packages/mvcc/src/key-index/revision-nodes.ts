@@ -225,7 +225,7 @@ export class RevisionNodes {
   }
 
   cacheLease(node: number, lease: bigint): void {
-    assert(this.hasLease(node), "only a node with a lease has its id");
+    assert(this.hasLease(node), "only a node with a lease has a lease ID");
     let leases = this.#leaseChunks[node >>> NODE_SHIFT]!;
     if (leases === null) {
       leases = new BigInt64Array(NODES_PER_CHUNK);

@@ -21,7 +21,7 @@ function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
   return record;
 }
 
-property("every record expands to what it was, with the dictionary of any later time and across restarts", (round) => {
+property("every record round-trips, with any later version of the dictionary and across restarts", (round) => {
   for (const { seed } of round.cases(12)) {
     const rng = new Rng(seed);
     let compressor = new Compressor(new Uint8Array(0));
@@ -47,7 +47,7 @@ property("every record expands to what it was, with the dictionary of any later 
   }
 });
 
-property("bytes that no compressor wrote are refused or expand to something, and never throw", (round) => {
+property("decompressing arbitrary bytes either fails or succeeds, but never throws", (round) => {
   const rng = new Rng(round.seed);
   const decompressor = new Decompressor(recordBytes(rng, 500));
   let rejectedCount = 0;

@@ -52,7 +52,7 @@ async function readSnapshot(storages: SimulatedStorages): Promise<() => string[]
   }
 }
 
-property("a damaged manifest or revision file is refused, or all is read as it was written", async (round) => {
+property("a corrupt manifest or revision file is either rejected or read back unchanged", async (round) => {
   for (const chance of round.cases(60)) {
     const { storages, state } = await filled();
     const path = chance.pick([MANIFEST, chance.pick(storages.files())]);
@@ -67,7 +67,7 @@ property("a damaged manifest or revision file is refused, or all is read as it w
   }
 });
 
-property("damaged packed files are refused, or all is read as it was written", async (round) => {
+property("a corrupt native snapshot is either rejected or read back unchanged", async (round) => {
   for (const chance of round.cases(30)) {
     const { storages, state } = await filled();
     storages.disk.replace("/snapshot", chance.mutated(storages.disk.contents("/snapshot")));
@@ -77,7 +77,7 @@ property("damaged packed files are refused, or all is read as it was written", a
 });
 
 property(
-  "a wrong list of files under a right checksum is refused or read, and its lengths are not believed",
+  "an invalid catalog with a valid checksum is rejected or read, without trusting its lengths",
   async (round) => {
     const packed = Buffer.from((await filled()).storages.disk.contents("/snapshot"));
     const good = packed.subarray(PACKED_HEAD_BYTES, PACKED_HEAD_BYTES + packed.readUInt32LE(PACKED_HEAD_BYTES - 4));

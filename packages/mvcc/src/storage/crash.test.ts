@@ -83,7 +83,7 @@ function failAfter({ disk }: SimulatedStorages, count: number, failsSync = false
 
 // covers: AP-01 AP-03 AP-04 X-10 WA-07
 property(
-  "after a kill, a power failure or a failed sync at any call, a database is as its last commit or the one under way left it",
+  "after a kill, a power failure or a failed fsync at any call, a database is at its last or its in-flight commit",
   async (round) => {
     for (const { seed } of round.cases(40)) {
       const random = new SeededRandom(seed);

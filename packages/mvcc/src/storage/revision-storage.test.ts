@@ -196,7 +196,7 @@ test("a full disk rejects the commit; reads continue, and nothing is lost once s
   assert.deepEqual(mainsIn(storage), mains(2, 100));
   await close(storage);
   storage = storages.open();
-  assert.deepEqual(mainsIn(storage), mains(2, 100), "it opens without room");
+  assert.deepEqual(mainsIn(storage), mains(2, 100), "the storage opens on a full disk");
   storages.disk.capacityBytes = Number.POSITIVE_INFINITY;
   await fill(storage, 100, 1000);
   assert.deepEqual(mainsIn(storage), mains(2, 1000));
@@ -343,7 +343,7 @@ test("rewrites and snapshots abort when space is short, leave no files, and the 
   storages.disk.onCall = null;
   await fill(storage, 500, 501);
   await storages.idle();
-  assert.ok(storage.sizeBytes() < 1.2 * storage.sizeInUseBytes(), "the next commit takes it up again");
+  assert.ok(storage.sizeBytes() < 1.2 * storage.sizeInUseBytes(), "the next commit resumes the work");
   assert.equal(collect(storage).length, 250);
 });
 

@@ -149,7 +149,7 @@ test("the search for a kept key skips any number of deleted keys incrementally",
       most = Math.max(most, looks);
       looks = 0;
     } while (task.step(budget));
-    assert.ok(most <= 9 * budget, `${most} looks at keys in a step of ${budget}`);
+    assert.ok(most <= 9 * budget, `${most} key visits in a step of ${budget}`);
     return task.hash;
   });
   assert.equal(new Set(hashes).size, 1);

@@ -4,11 +4,11 @@ import { Rng } from "../backend/testing/records.ts";
 import { RowSort, Rows } from "./incremental-merge-sort.ts";
 
 const SHAPES: { name: string; orderOf: (i: number, rng: Rng) => number }[] = [
-  { name: "many that sort alike", orderOf: (_i, rng) => rng.below(9) },
+  { name: "many ties", orderOf: (_i, rng) => rng.below(9) },
   { name: "all different, at random", orderOf: (_i, rng) => rng.below(2 ** 32) - 2 ** 31 },
   { name: "already in order", orderOf: (i) => i >> 1 },
-  { name: "the other way round", orderOf: (i) => -i },
-  { name: "nearly the other way round", orderOf: (i) => -(i >> 1) },
+  { name: "reversed", orderOf: (i) => -i },
+  { name: "nearly reversed", orderOf: (i) => -(i >> 1) },
 ];
 
 for (const { name, orderOf } of SHAPES) {

@@ -207,7 +207,7 @@ class Life {
       assert.deepEqual(
         applyTo(this.#it.store, this.#entries[i]!),
         this.#outcomes[i],
-        "applied again, the same comes out",
+        "reapplying the entry gives the same result",
       );
       this.#it.applied();
       if (rng.below(3) === 0) this.#it.store.compactionStep(1 + rng.below(4));

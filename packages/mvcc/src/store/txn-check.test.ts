@@ -13,12 +13,12 @@ const t = (success: OpInput[], failure: OpInput[] = []): OpInput => op(txn(succe
 const ACCEPTED: [string, OpInput[]][] = [
   ["nothing", []],
   ["different keys", [p("a"), p("b"), d("c"), d("d", "z")]],
-  ["deletes over each other", [d("a"), d("a"), d("a", "z"), d("\0", "\0")]],
+  ["overlapping deletes", [d("a"), d("a"), d("a", "z"), d("\0", "\0")]],
   ["a put just outside a deleted range", [p("b"), d("a", "b")]],
   ["a put of one key in both branches of one nested txn", [t([p("q")], [p("q")])]],
   ["a nested put before a later sibling's delete", [t([p("q")]), t([d("q")])]],
   ["a put within a delete to the end of the keys", [p("b"), d("a", "\0")]],
-  ["a put within a range turned around", [p("b"), d("z", "a")]],
+  ["a put within an inverted range", [p("b"), d("z", "a")]],
   ["a put of the key a range starts after", [p("a"), d("a\0", "b")]],
 ];
 for (const [name, ops] of ACCEPTED) {
@@ -39,7 +39,7 @@ const DUPLICATE: [string, OpInput[]][] = [
   ["put and a nested put", [t([], [p("q")]), p("q")]],
   ["delete and a nested put", [d("a", "z"), t([p("q")])]],
   ["two nested puts", [t([p("q")]), t([], [p("q")])]],
-  ["deep below each other", [t([t([t([p("q")])])]), t([], [t([p("q")])])]],
+  ["deeply nested prefixes", [t([t([t([p("q")])])]), t([], [t([p("q")])])]],
   ["a nested put and a put in the same list", [t([p("q"), t([p("q")])])]],
 ];
 for (const [name, ops] of DUPLICATE) {

@@ -26,8 +26,8 @@ function history(keyCount: number): { store: NaiveStore; events: ChangeEvent[] }
 }
 
 for (const [what, keyCount, turnWork] of [
-  ["few events, put together at once,", 20, Number.POSITIVE_INFINITY],
-  ["very many, put together in slices,", PACK_EVENT_COUNT, 100],
+  ["a few events, composed in one call,", 20, Number.POSITIVE_INFINITY],
+  ["very many events, composed incrementally,", PACK_EVENT_COUNT, 100],
 ] as const) {
   test(`${what} are encoded in order, for the requested variant and start revision`, () => {
     const { store, events } = history(keyCount);
@@ -38,7 +38,7 @@ for (const [what, keyCount, turnWork] of [
       for (const revision of [1, 2, 3, 5, 6]) {
         let composed = null;
         for (let slice = 0; composed === null; slice++) {
-          assert.ok(slice < 1000, "each slice gets on");
+          assert.ok(slice < 1000, "each slice makes progress");
           work.renew(turnWork);
           composed = batch.compose(revision, variant, store, work);
         }

@@ -187,7 +187,7 @@ test("every watcher receives exactly its events, in order and without splitting 
       }
       for (let round = 0; hub.step(); round++) assert.ok(round < 10_000, "replays come to an end");
       assert.equal(hub.slowWatcherCount, 0);
-      assert.equal(store.isPinned, false, "nothing is held for who has everything");
+      assert.equal(store.isPinned, false, "nothing is pinned for an up-to-date watcher");
       for (const one of watched) {
         const state = one.watcher.state;
         assert.ok(state === "synced" || state === "compacted" || state === "cancelled");
@@ -211,7 +211,7 @@ function assertSound(one: Watched, store: NaiveStore): void {
   let last = 0;
   for (const [i, delivery] of deliveries.entries()) {
     if (delivery.compactRevision !== 0) {
-      assert.equal(i, deliveries.length - 1, "the compaction is the last it hears");
+      assert.equal(i, deliveries.length - 1, "the compaction is the watcher's last delivery");
       assert.ok(delivery.compactRevision <= store.compactRevision);
       assert.ok(last < delivery.compactRevision, "what was delivered was before the compacted revision");
       continue;
@@ -220,7 +220,7 @@ function assertSound(one: Watched, store: NaiveStore): void {
     assert.ok(delivery.events[0]!.revision > last, "no revision is split or comes twice");
     for (const event of delivery.events) {
       const change = expected[taken++];
-      assert.ok(change !== undefined, "nothing it did not ask for");
+      assert.ok(change !== undefined, "the watcher receives only matching events");
       assert.deepEqual(
         [event.revision, event.type, event.key, event.value],
         [change.revision, change.value === null ? "delete" : "put", change.key, change.value ?? ""],

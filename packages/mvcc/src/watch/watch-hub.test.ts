@@ -825,7 +825,7 @@ test("a change that matches very many ranges is matched and delivered incrementa
     deliveredCount = fixture.sink.deliveries.length;
   }
   // A turn's budget covers at most a thousand deliveries, and matching the ranges uses part of it.
-  assert.ok(most <= GROUPS_AT_ONCE && steps >= 7, `${most} told in one of ${steps} steps`);
+  assert.ok(most <= GROUPS_AT_ONCE && steps >= 7, `${most} deliveries in one of ${steps} steps`);
   const notFor = watchers.pop()!;
   assert.deepEqual(fixture.sink.summary(notFor), []);
   assert.equal(fixture.sink.deliveries.length, watchers.length);

@@ -142,7 +142,7 @@ test("a compaction is accepted immediately, but runs only after the affected eve
   let steps = 0;
   while (hub.step()) steps++;
   assert.ok(steps >= 5, `${steps} steps`);
-  assert.equal(late.state, "compacted", "nobody else sees what is kept for them");
+  assert.equal(late.state, "compacted", "other readers cannot see the history pinned for the watchers");
   assert.deepEqual(
     eventsOf(sink, watcher).map(({ key, type, previous }) => [key, type, previous?.value]),
     [...keys.map((key) => [key, "delete", "1"]), ...keys.map((key) => [key, "put", undefined])],

@@ -34,7 +34,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
 
   /**
    * Converts the databases that an earlier release has written; call it before {@link open}, which refuses those. `onProgress` gets a
-   * line for people every few seconds. Rejects with StorageDamagedError or ConversionError.
+   * line for people every few seconds. Rejects with StorageCorruptError or ConversionError.
    */
   async convert(onProgress: (text: string) => void = () => {}): Promise<void> {
     const directories = databasesIn(this.#machine.disk, this.#directory).filter((directory) =>

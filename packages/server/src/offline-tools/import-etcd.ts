@@ -59,7 +59,7 @@ export interface MigrationSummary {
 }
 
 /**
- * Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotDamagedError or SnapshotError, whose messages name
+ * Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotCorruptError or SnapshotError, whose messages name
  * the file and the place in it. Nothing is left behind then.
  */
 export function importEtcd(options: ImportOptions): Promise<MigrationSummary> {

@@ -59,7 +59,7 @@ export interface RestoreOptions {
 
 /**
  * Rejects with Error for a bad URL, with BootstrapError for a configuration that makes no sense, with RefusedError if a directory
- * is not free or the revision cannot be raised so far, and with FileError, DigestError, SnapshotDamagedError or SnapshotError (such
+ * is not free or the revision cannot be raised so far, and with FileError, DigestError, SnapshotCorruptError or SnapshotError (such
  * as no space) for the file. Nothing is left behind then.
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {

@@ -44,7 +44,7 @@ const BCRYPT_COST = 10;
 
 /**
  * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove.
- * Throws SnapshotDamagedError for a corrupt backup, and the system's error.
+ * Throws SnapshotCorruptError for a corrupt backup, and the system's error.
  */
 export function salvageCopy(
   paths: MemberPaths,

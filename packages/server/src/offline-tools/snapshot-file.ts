@@ -176,7 +176,7 @@ interface KeysHashOptions {
  * of a stopped etcd, or a data directory of ours. The files are only read, while etcdutl opens them for writing.
  *
  * For a data directory this hashes its database, which has everything after a clean stop; after a crash the log may have more.
- * Rejects with FileError, SnapshotDamagedError, RefusedError, DirectoryLockError, CompactedError or FutureRevisionError.
+ * Rejects with FileError, SnapshotCorruptError, RefusedError, DirectoryLockError, CompactedError or FutureRevisionError.
  */
 export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
   const { path, revision, log } = options;

@@ -11,7 +11,7 @@ import { SnapshotFile } from "./snapshot-file.ts";
  * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is
  * none. A deletion has its key and `modRevision` alone. The bytes of key and value are borrowed until `visit` returns. A digest is
  * checked first, if the file has one. From the call of `opened` on the file may be removed.
- * Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotDamagedError.
+ * Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
  */
 export async function visitSnapshotRecords(
   path: string,

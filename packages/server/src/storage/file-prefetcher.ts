@@ -12,7 +12,7 @@ export class FilePrefetcher {
   readonly #waiting = new Set<() => void>();
   #runningCount = 0;
 
-  /** As StorageMachine.fetch. Errors are left to the read that follows. */
+  /** As StoragePlatform.fetch. Errors are left to the read that follows. */
   add(path: string, offset: number, sizeBytes: number, done: () => void): void {
     const ended = (): void => {
       this.#runningCount--;

@@ -24,7 +24,7 @@ const ASSUMED_BYTES_PER_MS = 30_000;
 /** The part of the whole time that copying takes; comparing takes the rest. */
 const COPY_SHARE = 0.7;
 
-/** As `convertDirectories`. Rejects with StorageDamagedError or {@link ConversionError}. */
+/** As `convertDirectories`. Rejects with StorageCorruptError or {@link ConversionError}. */
 export async function convertInThread(directories: readonly string[], options: ConversionOptions): Promise<void> {
   const reporter = new Reporter(directories, options);
   const problem = await new Promise<SerializedError | null>((resolve) => {

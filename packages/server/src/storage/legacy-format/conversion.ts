@@ -61,7 +61,7 @@ const RESERVE_BYTES = 32 * 1024 * 1024;
 /**
  * Brings the directories to the present format; those that have it already lose what is left of format 1. `report` is called
  * before anything is written, and after each stretch.
- * @throws StorageDamagedError for a damaged `db`, an Error with the code "ENOSPC" if there is too little space, or another of the
+ * @throws StorageCorruptError for a damaged `db`, an Error with the code "ENOSPC" if there is too little space, or another of the
  * disk. Unless the switch has begun, the new files are removed then, and the earlier release opens the directories as before.
  */
 export function convertDirectories(

@@ -72,7 +72,7 @@ interface Tree {
   readonly pageCount: number;
 }
 
-/** The constructor and `scan` throw StorageDamagedError, or the disk's error. */
+/** The constructor and `scan` throw StorageCorruptError, or the disk's error. */
 export class LmdbFile {
   readonly #file: DiskFile;
   readonly #fileBytes: number;
