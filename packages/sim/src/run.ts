@@ -193,9 +193,11 @@ function printFailure({ spec, violation }: Outcome): void {
 }
 
 function printJson({ spec, violation }: Outcome, runs: number): void {
-  const sim = violation === null ? null : formatRunSpec(spec);
+  const failedSpec = violation === null ? null : formatRunSpec(spec);
   const detail = violation?.message.slice(violation.oracle.length + 2) ?? "";
-  console.log(JSON.stringify({ world: sim, oracle: violation?.oracle ?? null, detail, seconds: cpuSeconds(), runs }));
+  console.log(
+    JSON.stringify({ world: failedSpec, oracle: violation?.oracle ?? null, detail, seconds: cpuSeconds(), runs }),
+  );
   if (violation !== null) process.exitCode = 1;
 }
 

@@ -82,7 +82,7 @@ test(`no promise is broken in ${RUNS_PER_INCIDENT} life-cycle worlds for each in
 
 test("the worlds that have failed before keep every promise", async () => {
   const specs = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
-  for (const sim of specs) await expectNoViolation(parseRunSpec(sim)!);
+  for (const spec of specs) await expectNoViolation(parseRunSpec(spec)!);
 });
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {

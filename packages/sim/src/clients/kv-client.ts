@@ -80,7 +80,7 @@ export class KvClient {
     const requiresLeader = bound === undefined && ++this.#unboundedCount % 3 === 0;
     const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
-    this.#history.sent(kvRequest);
+    this.#history.invoked(kvRequest);
     sim.trace.line(
       this.name,
       () =>

@@ -70,9 +70,9 @@ export class DiskFaultTriggers implements Actor {
     else if (path.endsWith("/mending")) this.#cluster.trigger(node, "whole database is fetched");
   }
 
-  #record(node: SimNode, count: string, moment: string): void {
+  #record(node: SimNode, count: string, trigger: string): void {
     this.#cluster.sim.count(count);
-    this.#cluster.sim.coverage.reach(moment);
-    this.#cluster.trigger(node, moment);
+    this.#cluster.sim.coverage.reach(trigger);
+    this.#cluster.trigger(node, trigger);
   }
 }

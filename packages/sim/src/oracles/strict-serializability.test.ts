@@ -37,7 +37,7 @@ function asked(operations: KvOperation[], askedAt: number, upTo = 4): { history:
   const history = new History(ledger, new Verdict());
   const floor = { revision: askedAt, compactRevision: -1 };
   const questions = operations.map((operation) => ({ client: "c", operation, era: 0, floor }));
-  for (const request of questions) history.sent(request);
+  for (const request of questions) history.invoked(request);
   fill(ledger, upTo);
   return { history, questions };
 }
@@ -104,7 +104,7 @@ test("calls without an answer explain a revision each, unless they were refused 
 test("a call that takes effect twice is found", () => {
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
-  history.sent({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
+  history.invoked({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
   const again = [{ key: "ka", state: { ...A3, value: "1" } }];
   fill(ledger, 2).add({ revision: 3, index: 2, atMs: 0, events: again }, NODE);
   assert.throws(() => history.verify(), /explain revision 3/);

@@ -54,7 +54,7 @@ export class History {
   }
 
   /** Until the call is answered or refused, it may take effect at any time. */
-  sent(request: KvRequest): void {
+  invoked(request: KvRequest): void {
     if (request.operation.kind !== "range") this.#undecided.add(request);
   }
 
