@@ -1,34 +1,40 @@
-/** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
+/**
+ * The interface between the simulation loop and its actors: clients, the operator, fault injectors and oracles. Each
+ * actor is constructed with a cluster.
+ */
 import type { ClusterHooks } from "./cluster/hooks.ts";
 import type { SimRun } from "./engine/simulation-run.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 
-/** Something that has to happen once all is well, and has not yet. */
+/** A liveness condition that must become true after all faults have healed, and is still false. */
 export interface PendingCondition {
   readonly oracle: Oracle;
-  /** A constant sentence, such as "watchers catch up once all is well". */
+  /** A constant sentence that states the condition, such as "watchers catch up after the faults heal". */
   readonly rule: string;
   readonly detail: string;
 }
 
-/** An actor that wants to be told what happens passes itself to `cluster.listen`. */
+/** A participant in a run. To receive cluster events, an actor passes itself to `cluster.listen`. */
 export interface Actor extends ClusterHooks {
-  /** The time of the faults is over, but the actor has something to see through first. */
+  /** True if the actor must finish something before the fault phase may end, although the phase's time is over. */
   delaysHealing?(): boolean;
-  /** The faults have ended: the actor undoes whatever it has broken. */
+  /** Called when the fault phase ends. The actor undoes all faults that it has injected. */
   heal?(): void;
-  /** Asked while the world heals. When no actor waits for anything, the world stops. */
+  /** Polled during the healing phase. The clients stop once every actor returns null. */
   pendingForService?(): PendingCondition | null;
-  /** Asked after the world has stopped. When no actor waits for anything, the world is at rest. */
+  /** Polled after the clients have stopped. The cluster is quiescent once every actor returns null. */
   pendingForQuiescence?(): PendingCondition | null;
-  /** Judges the whole run, at rest. Throws a Violation. */
+  /** Runs the final checks on the quiescent cluster. Throws a Violation if one fails. */
   verify?(): void;
 }
 
-/** The world whose phase the simulation moves on, and the actors that it asks. A disaster replaces them (recovery/disaster.ts). */
+/**
+ * The run state and the actors that the simulation loop drives. A disaster recovery replaces them with those of the new
+ * cluster (recovery/disaster.ts).
+ */
 export interface ActiveCluster {
   sim: SimRun;
   actors: readonly Actor[];
-  /** It is given what an event throws. */
+  /** Handles any exception that a simulated event throws. */
   serviceManager: { uncaught(error: unknown): void };
 }

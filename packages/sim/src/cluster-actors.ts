@@ -1,4 +1,7 @@
-/** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
+/**
+ * Creates all clients, fault injectors and oracles of a cluster. Each decides from the fault profile and the seed
+ * whether it is active, and how often.
+ */
 import type { ActiveCluster, Actor } from "./actor.ts";
 import { AuthWorkload } from "./clients/auth-workload.ts";
 import { KvWorkload } from "./clients/kv-workload.ts";
@@ -31,7 +34,10 @@ import { InheritedLeases } from "./recovery/inherited-leases.ts";
 import { JoinTokens } from "./recovery/join-tokens.ts";
 import { RaftCoverage } from "./search/raft-coverage.ts";
 
-/** A cluster that a restore or a rescue has made gets a cast too. Its ledger's era is above 0, and it has keys, leases and users already. */
+/**
+ * Creates the actors of a cluster. Also called for a restored or rescued cluster, which has a ledger era above 0 and
+ * already has keys, leases and users.
+ */
 export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
   const equalState = new EqualState(cluster, cluster.ledger);
   const backups = new Backups(cluster, equalState);
@@ -60,8 +66,7 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     new CorruptionAlarms(cluster),
     new LargeValueClient(cluster),
 
-    // Leases, locks and users
-    // These oracles have to see each lease granted.
+    // Leases, locks and users. The lease oracles must see every grant, so a recovered cluster runs without them.
     ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster, nemesis) : [new InheritedLeases(cluster)]),
     new AuthWorkload(cluster),
 
@@ -75,7 +80,7 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     // Observers
     ...(cluster.sim.hasObservers ? [new ObserverRules(cluster), new ObserverProvisioning(cluster)] : []),
 
-    // Backups and rescues
+    // Backups and disaster recovery
     new MistakenForce(cluster),
     new Disaster(cluster, active, backups, (next) => createActors(next, active)),
   ];

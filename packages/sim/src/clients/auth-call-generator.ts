@@ -1,4 +1,4 @@
-/** Makes up the calls of limited users, each with the permissions that etcd's rules ask of it. */
+/** Generates random calls for non-root users, each with the permissions that etcd requires for it. */
 import {
   AuthRoleAddRequest,
   AuthRoleGetRequest,
@@ -22,7 +22,9 @@ export type UserCall = AccessDemand & Omit<KvCall, "read">;
 
 export const USERS: readonly string[] = ["ann", "bob"];
 export const ROLES: readonly string[] = ["red", "blue"];
-/** Roles are granted these. They overlap, touch and contain each other, and no two begin at the same key. */
+/**
+ * The key ranges that roles are granted. They overlap, adjoin and contain each other, and no two begin at the same key.
+ */
 export const GRANTS: readonly Required<KeyRange>[] = [
   { key: "user/a", end: "" },
   { key: "user", end: "user/b" },
@@ -32,10 +34,10 @@ export const GRANTS: readonly Required<KeyRange>[] = [
 ];
 
 const KEYS = ["a", "b", "c"].map((name) => USER_PREFIX + name);
-/** No other client grants a lease with this id. */
+/** A lease ID that no other client grants. */
 const LEASE = 7n;
 
-/** With `hasLeases` the calls also use one lease, which is never renewed. */
+/** Returns a random call. With `hasLeases`, calls also use one lease, which is never renewed. */
 export function userCallOf(rng: Prng, hasLeases: boolean): UserCall {
   if (rng.oneIn(8)) return administrationOf(rng);
   if (hasLeases && rng.oneIn(4)) return leaseCallOf(rng);
@@ -44,7 +46,7 @@ export function userCallOf(rng: Prng, hasLeases: boolean): UserCall {
   return { ...callOf(operation), what: describeOperation(operation), needs: needsOf(operation), isLocal };
 }
 
-/** A key or a range. Only a range that is read goes beyond the users' keys. */
+/** Returns a random key or range. Only read ranges may extend beyond the users' keys. */
 export function rangeOf(rng: Prng, isRead: boolean): KeyRange {
   const key = rng.pick(KEYS);
   const ends = [...KEYS.filter((each) => each > key), `${key}z`, "user0", ...(isRead ? ["\0"] : [])];
@@ -61,7 +63,10 @@ function operationOf(rng: Prng, isInTxn: boolean, hasLeases: boolean): KvOperati
   return { kind: "put", key: rng.pick(KEYS), value: "", prevKv, lease: hasLeases && rng.oneIn(2) ? LEASE : 0n };
 }
 
-/** A branch has one operation at most, so that one missing permission often decides. */
+/**
+ * Returns a transaction with at most one operation per branch, so that a single missing permission often decides the
+ * outcome.
+ */
 function txnOf(rng: Prng, hasLeases: boolean): Txn {
   const branch = (): KvOperation[] => [rng.oneIn(4) ? txnOf(rng, hasLeases) : operationOf(rng, true, hasLeases)];
   const compares = rng.oneIn(2) ? [] : [{ ...rangeOf(rng, true), field: "version", is: ">", operand: 0 } as const];
@@ -69,7 +74,7 @@ function txnOf(rng: Prng, hasLeases: boolean): Txn {
   return { kind: "txn", compares, success: success!, failure: failure! };
 }
 
-/** A transaction needs the permissions of both branches. */
+/** Returns the permissions that an operation requires. A transaction requires those of both branches. */
 function needsOf(operation: KvOperation): Need[] {
   if (operation.kind === "range") return [{ access: "read", range: operation }];
   if (operation.kind === "txn") {
@@ -94,7 +99,7 @@ function leaseCallOf(rng: Prng): UserCall {
   return rng.pick([grant, grant, list, list, revoke]);
 }
 
-/** These calls do no harm while authentication is still off. */
+/** Returns an administrative call that is harmless even while authentication is disabled. */
 function administrationOf(rng: Prng): UserCall {
   const [user, role] = [rng.pick(USERS), rng.pick(ROLES)];
   return rng.pick([

@@ -1,6 +1,7 @@
 /**
- * Authentication, in some worlds of every theme. An administrator switches it on while everything runs, and keeps changing two limited
- * users and their roles. Those log in, and read, write and watch the keys under `user/`. All other actors call as root.
+ * The authentication and RBAC workload, active in some runs of every fault profile. An administrator enables
+ * authentication under load, and keeps changing two non-root users and their roles. These users log in, and read, write
+ * and watch the keys under `user/`. All other actors call as root.
  */
 import { ERRORS, PermissionType } from "@quorate/api";
 import {
@@ -46,11 +47,11 @@ export class AuthWorkload implements Actor {
     const isAboutUsers = config.profile === "leases" || config.profile === "everything";
     if (!prngs.parameter("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
     new RootLogins(cluster);
-    // The model of permissions begins without users, so it does not fit a cluster that was restored.
+    // The permission model starts without users, so it cannot check a restored cluster.
     if (cluster.ledger.era > 0) return;
     const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new Administrator(cluster, permissions);
-    // These themes have the oracles that wait for leases to expire.
+    // Users use leases only under the fault profiles whose oracles wait for leases to expire.
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
@@ -66,13 +67,19 @@ function rejectsRoot(cluster: Cluster, node: SimNode): boolean {
   return node.member.state.auth.isEnabled && !isTokenKnown(cluster, cluster.calls.rootTokens.get(node) ?? "", node);
 }
 
-/** A member passes the token of a promotion on to its leader, which has to know it as well. */
+/**
+ * True if both the member and its leader know the token. A member forwards a promotion to the leader with the caller's
+ * token.
+ */
 function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
   const asked = cluster.runningNodes().filter((node) => node === at || node.id === at.member.consensus.leader);
   return asked.every(({ member }) => member.options.tokens.known(token) !== undefined);
 }
 
-/** Logs root in at every member that does not know root's token, as after a start or a snapshot. Until then calls are refused there. */
+/**
+ * Logs in as root at every member that does not know root's token, such as after a restart or a snapshot. Until then
+ * that member rejects calls.
+ */
 class RootLogins {
   readonly #cluster: Cluster;
   readonly #waitingAt = new Set<SimNode>();
@@ -87,7 +94,7 @@ class RootLogins {
     sim.time.after(sim.config.heartbeatMs, () => this.#poll());
     for (const at of this.#cluster.runningNodes()) {
       if (!rejectsRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
-      // A learner takes no log-ins, but learns of those at other members from the log.
+      // A learner accepts no logins, but learns the tokens of logins at other members from the Raft log.
       const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(this.#cluster, token, at));
       if (known !== undefined) calls.rootTokens.set(at, known);
       else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
@@ -107,7 +114,10 @@ class RootLogins {
   }
 }
 
-/** Looks at the oracle's model to choose a change that as a rule can succeed, and does not wait for one before it begins the next. */
+/**
+ * Changes users and roles. It consults the oracle's model to choose changes that usually succeed, and does not wait for
+ * one change before it sends the next.
+ */
 class Administrator {
   readonly #cluster: Cluster;
   readonly #permissions: Permissions;
@@ -137,7 +147,7 @@ class Administrator {
     const grant = (): void =>
       call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
     if (!isEnabled) {
-      // Each needs the one before it, which as a rule has been proposed first.
+      // Each of these requests depends on the previous one, which is usually proposed first.
       call("UserAdd", AuthUserAddRequest, { name: ROOT, password: ROOT });
       call("UserGrantRole", AuthUserGrantRoleRequest, { user: ROOT, role: ROOT });
       call("AuthEnable", AuthEnableRequest, {});
@@ -202,7 +212,10 @@ class LimitedUser {
     cluster.sim.every(name, 1.5 * writeIntervalMsOf(cluster.sim.config), (rng) => this.#step(rng));
   }
 
-  /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
+  /**
+   * Performs one action. Returns false, which stops this user, once the cluster has been restored: a restore may bring
+   * back any earlier users.
+   */
   #step(rng: Prng): boolean {
     const served = this.#cluster.runningNodes();
     const at = rng.pickIfAny(served);
@@ -210,7 +223,7 @@ class LimitedUser {
     const lagging = served.find(({ member }) => member.state.auth.revision < newest);
     if (at !== null && this.#needsLogin && rng.oneIn(2)) this.#logIn(at, rng);
     else if (lagging !== undefined && rng.oneIn(2)) {
-      // A member that has missed a change of users may still take a token that has ended.
+      // A member that has not yet applied an auth change may still accept an invalidated token.
       this.#cluster.sim.coverage.reach("a user calls a member that has missed a change of users");
       this.#attempt(lagging, rng.pick([this.#login, this.#formerLogin]), rng);
     } else if (at !== null) this.#attempt(at, rng.oneIn(20) ? null : this.#login, rng);
@@ -244,7 +257,9 @@ class LimitedUser {
     this.#cluster.calls.call(at, call.path, call.type, call.request, TIMEOUT_MS, done, login?.token ?? null);
   }
 
-  /** Watches for a few election timeouts, and asks that the watch ends with its rights. */
+  /**
+   * Watches a range for a few election timeouts, with the header that cancels the watch when the user loses permission.
+   */
   #watch(at: SimNode, login: Login | null, rng: Prng): void {
     const { sim, calls, ledger } = this.#cluster;
     const range = rangeOf(rng, true);
@@ -290,7 +305,7 @@ class LimitedUser {
   }
 }
 
-/** Null if the call succeeded. */
+/** Returns the call's error message, or null if the call succeeded. */
 function errorOf({ bytes, error }: CallResult): string | null {
   return bytes === null ? (error?.message ?? "no answer") : null;
 }

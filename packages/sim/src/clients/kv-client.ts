@@ -1,6 +1,6 @@
 /**
- * A client that reads and writes keys, with several calls in flight, and has the history judge every outcome. It gives some calls up
- * early. For the others it is the oracle that a member ends each call in time.
+ * A client that reads and writes keys with several calls in flight, and passes every outcome to the serializability
+ * oracle. It abandons some calls early. For the other calls it checks that the member responds in time.
  */
 import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -13,7 +13,7 @@ import { callOf } from "./kv-request-codec.ts";
 import type { CallResult, Metadata } from "./rpc-calls.ts";
 
 const MODEL_REJECTIONS: readonly ModelRejection[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
-/** These errors promise that the call has had no effect. After any other, it may still take effect. */
+/** These errors guarantee that the call had no effect. After any other error it may still take effect. */
 const OTHER_REJECTIONS: readonly ErrorKind[] = [
   "AuthOldRevision",
   "Corrupt",
@@ -30,20 +30,20 @@ const OTHER_REJECTIONS: readonly ErrorKind[] = [
 
 const REQUIRE_LEADER: Metadata = { hasleader: "true" };
 
-/** Members look for calls that are overdue twice a second. */
+/** The tolerance for a late response. Members check for timed-out calls twice a second. */
 const MARGIN_MS = 1500;
-/** The margin passes in ticks, so that a pause of the member takes only one of them. */
+/** The margin is counted down in ticks of this length, so that a pause of the member uses up only one tick. */
 const TICK_MS = 100;
-/** A patient client waits longer than any world lasts. */
+/** A timeout that is longer than any run. */
 const NO_TIMEOUT_MS = 3_600_000;
 
 export class KvClient {
   readonly name: string;
-  /** The number of calls that have not ended. */
+  /** The number of calls in flight. */
   inFlight = 0;
   readonly #cluster: Cluster;
   readonly #history: History;
-  /** Every third call without a bound requires a leader. */
+  /** Counts the calls without a staleness bound. Every third one is sent with the require-leader header. */
   #unboundedCount = 0;
 
   constructor(name: string, cluster: Cluster, history: History) {
@@ -52,13 +52,16 @@ export class KvClient {
     this.#history = history;
   }
 
-  /** Gives up at once, after some election timeouts, or never. */
+  /** Draws a client timeout: very short, a few election timeouts, or effectively infinite. */
   timeoutMs(rng: Prng): number {
     if (rng.oneIn(4)) return NO_TIMEOUT_MS;
     return this.#cluster.sim.config.electionMs * (rng.oneIn(8) ? rng.between(0, 0.1) : rng.between(0.5, 4));
   }
 
-  /** `done` learns whether there was an answer. A read with a `bound` names no revision of its own. */
+  /**
+   * Sends an operation. `done` receives whether it succeeded. A read with a staleness `bound` must not specify a
+   * revision.
+   */
   send(
     at: SimNode,
     operation: KvOperation,
@@ -103,10 +106,14 @@ export class KvClient {
     calls.call(at, path, type, request, timeoutMs, told, undefined, metadata);
   }
 
-  /** The oldest revision that keeps the bound. No write is acknowledged before it is applied, so this asks no less than the promise. */
+  /**
+   * Returns the oldest revision that satisfies the staleness bound. Writes are applied before they are acknowledged, so
+   * this is at least as strict as the guarantee to clients.
+   */
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
     const { sim, ledger } = this.#cluster;
-    // A wall clock that was set back may hide a pause in which the other clock stood still.
+    // A wall clock that was set back can hide a pause during which the monotonic clock stopped, so the age is not
+    // checked.
     if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
     let revision = ledger.revision;
     while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= sim.time.nowMs - maxAgeMs) revision--;
@@ -128,8 +135,9 @@ export class KvClient {
   }
 
   /**
-   * Times the call by its member's own timers, so that pauses do not count, and returns the function that stops them. A read may wait
-   * for the round before its own, and so for two request timeouts. No call times out while an entry takes many turns to apply.
+   * Fails the run if the member does not respond in time, and returns a function that cancels the check. Uses the
+   * member's own timers, so that pauses do not count. A read may wait for the previous ReadIndex batch, so it gets two
+   * request timeouts. No call times out while an entry takes many event-loop turns to apply.
    */
   #enforceDeadline(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
@@ -157,7 +165,7 @@ function metadataOf({ maxAgeMs, minRevision }: Bound): Metadata {
   };
 }
 
-/** The ranges of a read; null if the operation goes through the log. */
+/** Returns the range requests of a read-only operation, or null if the operation goes through the Raft log. */
 function rangesOf(operation: KvOperation): readonly KvOperation[] | null {
   const parts = operation.kind === "txn" ? [...operation.success, ...operation.failure] : [operation];
   return parts.every(({ kind }) => kind === "range") ? parts : null;

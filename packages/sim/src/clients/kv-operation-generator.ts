@@ -1,8 +1,10 @@
 /**
- * Makes up the operations of one step. Keys come in groups with a common prefix ("ka0", "ka1", "kb0", …). Each write of an ordinary transaction
- * takes a group of its own, because the API refuses a transaction that could write a key twice.
+ * Generates random KV operations. Keys are divided into groups with a common prefix ("ka0", "ka1", "kb0", …). Each
+ * write of an ordinary transaction uses a different group, because the API rejects a transaction that could write a key
+ * twice.
  *
- * Revisions and operands are chosen near those in the ledger, so that compares go both ways and reads meet the edges of history.
+ * Revisions and compare operands are chosen near the actual ones, so that compares both succeed and fail, and reads hit
+ * the boundaries of the retained history.
  */
 
 import type { Prng } from "../engine/prng.ts";
@@ -11,16 +13,16 @@ import type { Ledger } from "../oracles/revision-ledger.ts";
 import { KEY_PREFIX } from "../oracles/strict-serializability.ts";
 
 export interface KeySpace {
-  /** Letters. */
+  /** The key groups, one letter each. */
   readonly groups: readonly string[];
   readonly keysPerGroup: number;
-  /** Values are filled up to this length. */
+  /** Values are padded to this length. */
   readonly valueBytes: number;
-  /** One write in so many puts more keys than a page of the index holds; 0: none does. */
+  /** One in this many writes is a bulk write of more keys than an index page holds. 0 disables bulk writes. */
   readonly bulkOneIn: number;
 }
 
-/** For each of three groups. */
+/** The number of keys that a bulk write puts in each of three groups. */
 const BULK_KEYS = 90;
 
 export class KvOperationGenerator {
@@ -34,11 +36,11 @@ export class KvOperationGenerator {
     this.#ledger = ledger;
   }
 
-  /** Every value that the operation puts begins with `tag`. */
+  /** Returns a random write. Every value that it puts begins with `tag`. */
   write(tag: string): KvOperation {
     const rng = this.#rng;
     const { groups, bulkOneIn } = this.#space;
-    // More come early, so that short worlds have a large index too.
+    // Bulk writes are more frequent at the start, so that short runs also get a large index.
     if (rng.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(tag);
     if (rng.oneIn(20)) return this.#overlappingTxn(tag);
     if (rng.oneIn(3)) return this.#txn(tag, groups, 2);
@@ -56,7 +58,10 @@ export class KvOperationGenerator {
     return { kind: "txn", compares: this.#some(0, 2, () => this.#compare()), success: branch(), failure: branch() };
   }
 
-  /** A key, a group, the clients' keys, or a range that takes in the keys of other actors. */
+  /**
+   * Returns a random key range: one key, one group, all keys of the KV clients, or a range that includes other actors'
+   * keys.
+   */
   keys(): KeyRange {
     const rng = this.#rng;
     if (rng.oneIn(3)) return { key: this.#key() };
@@ -65,7 +70,7 @@ export class KvOperationGenerator {
     return rng.oneIn(3) ? { key: this.#key(), end: `${this.#key()}9` } : prefixed(KEY_PREFIX);
   }
 
-  /** A revision near the newest or the compacted one, on either side, or any in between. */
+  /** Returns a revision near the current or the compacted revision, on either side, or any revision between the two. */
   revision(): number {
     const rng = this.#rng;
     const { revision, compactRevision } = this.#ledger;
@@ -85,14 +90,14 @@ export class KvOperationGenerator {
     return { kind: "put", key, value: rng.oneIn(10) ? null : tag.padEnd(this.#space.valueBytes, "_"), prevKv };
   }
 
-  /** Its writes may meet in a key, in the branch that is taken or in the other. */
+  /** Returns a transaction that may write a key twice, in the branch that executes or in the other branch. */
   #overlappingTxn(tag: string): Txn {
     const writes = this.#some(2, 4, () => this.#change(tag, this.#rng.pick(this.#space.groups)));
     const isAccepted = !this.#rng.oneIn(4);
     return { kind: "txn", compares: [], success: isAccepted ? writes : [], failure: isAccepted ? [] : writes };
   }
 
-  /** A branch takes at most 128 operations, so each group's puts are a nested transaction. */
+  /** Returns a bulk write. A branch is limited to 128 operations, so each group's puts form a nested transaction. */
   #bulk(tag: string): Txn {
     const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
     const fill = (group: string): Txn => {
@@ -130,7 +135,7 @@ export class KvOperationGenerator {
     };
   }
 
-  /** A range with the options that RangeStream takes. */
+  /** Returns a range request that uses only the options that RangeStream supports. */
   #plainRange(): Range {
     const rng = this.#rng;
     return {
@@ -159,7 +164,7 @@ export class KvOperationGenerator {
   }
 }
 
-/** All keys that begin with the prefix. */
+/** Returns the range of all keys with this prefix. */
 export function prefixed(prefix: string): KeyRange {
   return { key: prefix, end: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1) };
 }

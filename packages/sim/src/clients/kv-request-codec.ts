@@ -1,4 +1,4 @@
-/** Turns the model's operations into calls of the KV service, and the bytes of their answers into the model's form. */
+/** Converts the model's operations to KV service requests, and the response bytes to the model's result type. */
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import {
   DeleteRangeRequest,
@@ -66,7 +66,7 @@ function call<Request extends object, Response extends object>(
   return { path: `${SERVICE}/${method}`, type: type as MessageType<object>, request, read };
 }
 
-/** The last chunk has everything but the earlier keys. */
+/** Merges the chunks of a RangeStream response. The last chunk has all fields except the earlier keys. */
 function readChunks(messages: readonly Buffer[]): Answer {
   const chunks = messages.map((bytes) => RangeStreamResponse.decode(bytes, 0, bytes.length).rangeResponse!);
   return rangeAnswer({ ...chunks.at(-1)!, kvs: chunks.flatMap(({ kvs }) => kvs) });
@@ -93,7 +93,7 @@ const COMPARE_RESULTS = {
   ">": CompareResult.GREATER,
 };
 
-/** The fields that are not named here have the same names in the API. */
+/** Converts a range to its request. Fields that are not mapped here have the same names in the API. */
 function rangeRequest(range: Range): Init<RangeRequest> {
   const order = range.descending === true ? SortOrder.DESCEND : SortOrder.ASCEND;
   const sorting = range.sortBy === undefined ? {} : { sortOrder: order, sortTarget: SORT_TARGETS[range.sortBy] };

@@ -1,4 +1,7 @@
-/** Decides which clients read, write, watch and compact keys in a world, when they act and whom they ask. */
+/**
+ * Sets up the clients that read, write, watch and compact keys in a run, and decides when they act and which member
+ * they call.
+ */
 import { DeleteRangeRequest } from "@quorate/api/messages";
 import { Role } from "@quorate/raft";
 import type { Actor, PendingCondition } from "../actor.ts";
@@ -12,9 +15,9 @@ import { type KeySpace, KvOperationGenerator, prefixed } from "./kv-operation-ge
 import { MaintenanceClient } from "./maintenance-client.ts";
 import { WatchClient } from "./watch-client.ts";
 
-/** A linearizable read that needs no record, and so works on a rotten disk too. */
+/** A linearizable read that loads no record, and therefore also works on a corrupt database. */
 const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
-/** The keys of large-value-client.ts and faults/disk-corruption.ts. */
+/** The keys of large-value-client.ts and faults/disk-corruption.ts, which the serializability oracle does not check. */
 const UNCHECKED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
 const PROBE_TIMEOUT_MS = 1000;
 const PROBES_IN_FLIGHT_MAX = 12;
@@ -23,11 +26,11 @@ export class KvWorkload implements Actor {
   readonly #cluster: Cluster;
   readonly #history: History;
   readonly #space: KeySpace;
-  /** Reads where and when a stale answer is most likely. */
+  /** The client that reads at the members and times where a stale response is most likely. */
   readonly #prober: KvClient;
   readonly #clients: KvClient[];
   readonly #watchClients: WatchClient[] = [];
-  /** The members that were asked for a read since the faults have ended, and whether they have answered. */
+  /** The members that were sent a read since the faults healed, and whether each has responded. */
   readonly #probed = new Map<SimNode, boolean>();
 
   constructor(cluster: Cluster) {
@@ -36,7 +39,7 @@ export class KvWorkload implements Actor {
     const isAboutKeys = profile === "storage" || profile === "everything";
     this.#cluster = cluster;
     this.#history = new History(cluster.ledger, verdict);
-    // Compactions in tiny batches would take minutes over so many keys.
+    // No bulk writes with tiny compaction batches: compacting that many keys would take minutes.
     const mayBulk = isAboutKeys && config.settings.compactionBatchLimit! > 100;
     const bulkOneIn = mayBulk ? prngs.parameter("bulk", [0, 50, 100]) : 0;
     this.#space = {
@@ -103,7 +106,7 @@ export class KvWorkload implements Actor {
     this.#clients.push(client);
     cluster.sim.every(name, config.heartbeatMs * prngs.parameter("think", [0.5, 1, 3]), (rng) => {
       if (client.inFlight >= inFlightMax) return;
-      // A client that follows leaders stays with one for as long as that believes that it leads.
+      // A client that follows leaders stays with a member for as long as that member believes it is the leader.
       const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
       if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? rng.pickIfAny(cluster.runningNodes());
       if (at === null) return;
@@ -113,7 +116,10 @@ export class KvWorkload implements Actor {
     });
   }
 
-  /** Reads without a round, but no older than some time or revision. It seeks out whoever lags most. */
+  /**
+   * Adds a client that makes bounded-staleness reads (no ReadIndex, but a maximum age or minimum revision). It prefers
+   * the node that lags most.
+   */
   #addBoundedReader(): void {
     const cluster = this.#cluster;
     const { sim, ledger } = cluster;
@@ -142,7 +148,10 @@ export class KvWorkload implements Actor {
     sim.every(name, everyMs, (rng) => client.step(rng, this.#generator(rng)));
   }
 
-  /** Empties the store now and then, but for the keys of leases and locks. A store without keys is hashed by a rule of its own. */
+  /**
+   * Adds a client that periodically deletes all keys except those of leases and locks. The hash of an empty store is a
+   * special case.
+   */
   #addWiper(maintenance: MaintenanceClient): void {
     const cluster = this.#cluster;
     const { sim, ledger, calls } = cluster;
@@ -169,7 +178,10 @@ export class KvWorkload implements Actor {
     });
   }
 
-  /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */
+  /**
+   * Reads from members that are still in an older term when another member applies a write, and from members that were
+   * just elected or started.
+   */
   #probeForStaleReads(): void {
     const cluster = this.#cluster;
     const { sim } = cluster;

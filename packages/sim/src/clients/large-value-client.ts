@@ -1,7 +1,7 @@
 /**
- * A client with large values. They make saves of many sectors, which a power failure can tear, fill segments and files, and leave
- * memory, so that its reads go to the disk and meet rot. In some worlds they also fill a tiny quota, or a tiny history,
- * which the leader compacts in a few of them.
+ * A client that writes large values. These cause multi-sector WAL writes that a power failure can tear, fill WAL
+ * segments and database files, and are evicted from the cache, so that reads go to disk and hit injected corruption. In
+ * some runs they also exhaust a tiny quota, or a tiny history limit, which in a few runs makes the leader compact.
  */
 import { AlarmType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
@@ -15,12 +15,15 @@ const PREFIX = "d/";
 const ALL = { key: Buffer.from(PREFIX), rangeEnd: Buffer.from("d0") };
 const KEY_COUNT = 6;
 const TIMEOUT_MS = 3000;
-/** Later the client only reads and deletes, or hashes and starts would take most of the time of a long world. */
+/**
+ * After this time the client only reads and deletes. Otherwise hashing and restarts would dominate the CPU time of a
+ * long run.
+ */
 const WRITES_FOR_MS = 15_000;
-/** An empty database counts as 20 kB. */
+/** The quotas to choose from; 0 keeps the default. An empty database counts as 20 kB. */
 const QUOTAS_BYTES = [0, 0, 0, 45_000];
 const HISTORY_LIMIT_BYTES = 20_000;
-/** So small that the leader mostly comes before the client that compacts. */
+/** A history limit so small that the leader usually compacts before the maintenance client does. */
 const SHORT_HISTORY_BYTES = 2000;
 const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
 
@@ -119,7 +122,10 @@ export class LargeValueClient implements Actor {
   }
 }
 
-/** Repeats a run of random letters, so that values compress from very well to not at all. */
+/**
+ * Returns a value that repeats a random sequence of letters, so that values range from highly compressible to
+ * incompressible.
+ */
 function randomValue(rng: Prng): Buffer {
   const sizeBytes = 200 + rng.below(rng.pick([600, 600, 6000]));
   const run = Uint8Array.from({ length: rng.pick([5, 60, 800]) }, () => 97 + rng.below(26));

@@ -1,4 +1,7 @@
-/** One client's calls of the Lease service. Each answer is told in the story and handed to the oracles before the client gets it. */
+/**
+ * One client's calls to the Lease service. Each response is written to the trace and passed to the oracles before the
+ * client sees it.
+ */
 import { ERRORS } from "@quorate/api";
 import {
   type Init,
@@ -33,15 +36,15 @@ export interface LeaseOracles {
   readonly history: History;
 }
 
-/** A keep-alive stream. */
+/** The client's side of a LeaseKeepAlive stream. */
 interface KeepAliveStream {
   readonly at: SimNode;
   readonly process: SimProcess;
-  /** Null until the member has been reached. */
+  /** Null until the call has reached the member. */
   stream: FakeStream | null;
-  /** When the client asked for something and has heard nothing since; infinite if it has. */
+  /** The send time of the first request since the last response. Infinite if no request was sent since. */
   silentSinceMs: number;
-  /** The renewals that have not been answered, in order. */
+  /** The renewals that await a response, in request order. */
   readonly waiting: { readonly id: bigint; readonly sentMs: number; readonly ended: () => void }[];
 }
 
@@ -50,7 +53,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 const LEASE = "/etcdserverpb.Lease/";
 
 export class LeaseCalls {
-  /** Is called when a member says that a lease does not exist. */
+  /** Called when a member reports that a lease does not exist. */
   onNotFound: (id: bigint) => void = () => {};
   readonly #name: string;
   readonly #cluster: Cluster;
@@ -65,7 +68,10 @@ export class LeaseCalls {
     this.#keys = new KvClient(name, cluster, oracles.history);
   }
 
-  /** With the id 0 the member chooses one. `done` gets the id, or null if the grant was not acknowledged. */
+  /**
+   * Grants a lease. If `ID` is 0, the member chooses it. `done` receives the ID, or null if the grant was not
+   * acknowledged.
+   */
   grant(at: SimNode, ID: bigint, TTL: number, done: (id: bigint | null) => void): void {
     const what = `grant ${ID === 0n ? "a lease" : `lease ${ID}`} of ${TTL} s`;
     this.#call(at, what, `${LEASE}LeaseGrant`, LeaseGrantRequest, { ID, TTL }, ({ bytes }, sentMs) => {
@@ -85,7 +91,7 @@ export class LeaseCalls {
     });
   }
 
-  /** Changes keys of the lease clients. `lease` is the only one that the operation attaches keys to. */
+  /** Writes keys of the lease clients. The operation may attach keys only to `lease`. */
   write(at: SimNode, operation: KvOperation, lease: bigint): void {
     const { sim } = this.#cluster;
     const sentMs = sim.time.nowMs;
@@ -118,7 +124,10 @@ export class LeaseCalls {
     });
   }
 
-  /** Renews a lease on the client's stream. If it has none that is open and answers, it opens one at `otherwiseAt`. */
+  /**
+   * Renews a lease on the client's keep-alive stream. If there is no open, responsive stream, opens one to
+   * `otherwiseAt`.
+   */
   renew(id: bigint, otherwiseAt: SimNode): void {
     const { sim } = this.#cluster;
     if (sim.time.nowMs - (this.#keepAlive?.silentSinceMs ?? NEVER) > sim.config.electionMs) this.closeStream();
@@ -163,7 +172,8 @@ export class LeaseCalls {
       const { id, sentMs, ended } = waiting.shift()!;
       keepAlive.silentSinceMs = NEVER;
       ended();
-      // The member may be in the midst of applying an entry, and sends its answers after that.
+      // Handle the response in a later event: the member may be in the middle of applying an entry, and a real one
+      // responds afterwards.
       sim.time.after(0, () => {
         sim.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
         if (TTL === 0) return this.#notFound(id, sentMs);

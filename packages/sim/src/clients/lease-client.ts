@@ -1,4 +1,7 @@
-/** A client that holds a few leases. It renews some and neglects others, hangs keys on them, moves those, and asks what time they have. */
+/**
+ * A client that holds a few leases. It renews some and lets others expire, attaches keys to them, moves keys between
+ * them, and queries their remaining TTL.
+ */
 import { RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -11,16 +14,22 @@ import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 
 interface Held {
   readonly id: bigint;
-  /** The client renews it no more from this time on, but still asks about it. */
+  /** From this time on the client stops renewing the lease, but still queries it. */
   readonly abandonedMs: number;
 }
 
 const LEASES_MAX = 4;
-/** All lease clients share these, so that keys move from lease to lease. */
+/** All lease clients share these keys, so that keys move between leases. */
 const KEYS = ["a", "b", "c", "d"].map((name) => LEASED_PREFIX + name);
-/** Three times so many keys are more than a member revokes in one turn. A branch takes at most 128 operations. */
+/**
+ * Three batches of this size exceed the keys that a member deletes in one event-loop turn of a revocation. A
+ * transaction branch is limited to 128 operations.
+ */
 const BULK_KEYS = 90;
-/** TTLs below the least one are raised to it. The last three are beyond a 32-bit timer, at etcd's limit, and above it. */
+/**
+ * TTLs below the minimum are raised to it. The last three overflow a 32-bit timer, equal etcd's maximum, and exceed
+ * that maximum.
+ */
 const TTLS_SECONDS = [-1, 0, 1, 1, 2, 2, 2, 3, 3, 5, 5, AWAITED_TTL_SECONDS, 30, 30, 2_200_000, 9e9, 9e9 + 1];
 const LARGEST_ID = 2n ** 63n - 1n;
 
@@ -29,7 +38,7 @@ export class LeaseClient {
   readonly #cluster: Cluster;
   readonly #calls: LeaseCalls;
   #held: Held[] = [];
-  /** An id that was said to be gone, and may be granted again. */
+  /** A lease ID that a member reported as not found, and that may be granted again. */
   #notFoundId = 0n;
   #grantCount = 0;
   #writeCount = 0;
@@ -45,7 +54,7 @@ export class LeaseClient {
     };
     cluster.sim.every(`l${number}`, everyMs, (rng) => this.#step(rng));
     const { config, prngs } = cluster.sim;
-    // Compactions in tiny batches would take minutes over so many keys.
+    // No bulk writes with tiny compaction batches: compacting that many keys would take minutes.
     const mayBulk = number === 1 && config.settings.compactionBatchLimit! > 100 && config.applyBudget > 1;
     this.#bulksLeft = mayBulk ? 1 : 0;
     if (config.profile === "leases" && prngs.parameter("renewals meet checkpoints", [true, false, false, false])) {
@@ -62,7 +71,10 @@ export class LeaseClient {
     };
   }
 
-  /** The leader has just proposed checkpoints, and these renewals reach it before those are applied. */
+  /**
+   * Renews all leases just after the leader has proposed checkpoints, so that the renewals arrive before the
+   * checkpoints are applied.
+   */
   #renewAll(node: SimNode): void {
     const { sim } = this.#cluster;
     const rng = sim.phase === "faults" ? sim.step(`r${this.#number}`) : null;
@@ -90,7 +102,7 @@ export class LeaseClient {
     else calls.list(at);
   }
 
-  /** Every way in which a key comes to a lease, stays on it or leaves it. */
+  /** Returns a random write. The writes cover every way to attach a key to a lease, keep it attached, or detach it. */
   #operation(lease: bigint, rng: Prng): KvOperation {
     const tag = `l${this.#number}.${++this.#writeCount}`;
     const change = (key: string): KvOperation => {
@@ -128,7 +140,10 @@ export class LeaseClient {
     });
   }
 
-  /** A member that believes that it leads, although it has a successor. Clients seek it out, because its answers are the ones to doubt. */
+  /**
+   * Returns a deposed leader that still believes it leads, or null. Clients prefer such a member, because its responses
+   * are the most likely to be wrong.
+   */
   #replacedLeader(): SimNode | null {
     const leader = this.#cluster.leader();
     const replaced =

@@ -1,4 +1,7 @@
-/** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
+/**
+ * Creates the lease, lock and election clients and their oracles: many under the "leases" fault profile, and a few in
+ * some other runs.
+ */
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { writeIntervalMsOf } from "../engine/run-config.ts";
@@ -33,7 +36,7 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
   );
-  // Where the others wait for the lock, it has the election to itself.
+  // If the other clients contend for the lock, add one client that is the only candidate in the election.
   if (isAboutLeases && queue === LOCK) {
     const options = { name: "s4", queue: ELECTION, everyMs: 2 * everyMs, isFlighty: true } as const;
     lockClients.push(new LockClient(cluster, oracles, queues, options));
@@ -49,7 +52,10 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   ];
 }
 
-/** Revokes the long leases when the world has stopped. Their checkpoints would keep the cluster from coming to rest. */
+/**
+ * Revokes the long leases after the clients have stopped. Their checkpoints would keep the cluster from becoming
+ * quiescent.
+ */
 class LongLeaseRevoker implements Actor {
   readonly #cluster: Cluster;
   readonly #calls: LeaseCalls;
@@ -75,11 +81,11 @@ class LongLeaseRevoker implements Actor {
   }
 }
 
-/** Once in some worlds, many leases are granted together and never renewed. */
+/** In some runs, grants many leases at the same time, once, and never renews them. */
 function addLeaseBurst(cluster: Cluster, oracles: LeaseOracles): void {
   const { sim } = cluster;
   const { prngs, config } = sim;
-  // Members that send or apply one entry at a time would be busy with a thousand for the rest of the world.
+  // Members that replicate or apply one entry at a time would spend the rest of the run on a thousand leases.
   const hasLargeBatches = config.applyBudget > 100 && Object.keys(config.raftLimits).length === 0;
   const size = prngs.parameter("crowd", hasLargeBatches ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);

@@ -1,9 +1,9 @@
-/** Calls that find out whether a member serves, or give its consensus something to do. They change no key. */
+/** Probe requests that test whether a member serves, or generate Raft traffic. They change no key. */
 import { DeleteRangeRequest, RangeRequest } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** Deleting a key that nobody writes goes through the log like any write, and adds no revision. */
+/** A delete of a key that is never written goes through the Raft log like any write, but creates no revision. */
 const REQUEST = { key: Buffer.from("probe") };
 const TIMEOUT_MS = 1000;
 
@@ -12,7 +12,9 @@ export function probe(cluster: Cluster, node: SimNode, done: (isAccepted: boolea
   cluster.calls.call(node, path, DeleteRangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) => done(bytes !== null));
 }
 
-/** Makes the member ask for a read index, which oracles/leader-rules.ts judges. */
+/**
+ * Sends a linearizable read, which makes the member request a read index. oracles/leader-rules.ts checks that index.
+ */
 export function probeRead(cluster: Cluster, node: SimNode, done?: (isAnswered: boolean) => void): void {
   cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) =>
     done?.(bytes !== null),

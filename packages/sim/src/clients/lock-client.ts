@@ -1,6 +1,7 @@
 /**
- * A client that takes a lock or campaigns in an election, through the members' services and with a lease of its own. It gives up
- * waiting now and then. As a holder it makes fenced writes, also after a pause in which it has neither renewed nor noticed anything.
+ * A client that acquires a lock or campaigns in an election, using the server's Lock and Election services and its own
+ * lease. It sometimes stops waiting. While it holds the lock it makes fenced writes, even after a pause in which it
+ * neither renewed its lease nor noticed losing the lock.
  *
  *   no lease ─▶ idle ── Lock, Campaign ──▶ waiting ──▶ holding ── Unlock, Resign ──▶ idle
  */
@@ -34,7 +35,10 @@ export interface LockClientOptions {
   readonly name: string;
   readonly queue: typeof LOCK | typeof ELECTION;
   readonly everyMs: number;
-  /** It resigns soon, campaigns again with the same session, and then repeats the resignation, as a retry that comes late. */
+  /**
+   * If true, the client resigns quickly, campaigns again with the same session, and then repeats the old resignation
+   * like a delayed retry.
+   */
   readonly resignsEarly?: boolean;
 }
 
@@ -45,7 +49,7 @@ interface Holding {
 }
 
 const TIMEOUT_MS = 8000;
-/** Longer than any world lasts. */
+/** A timeout that is longer than any run. */
 const NO_TIMEOUT_MS = 1e9;
 const ELECTIONS = "/v3electionpb.Election/";
 
@@ -59,7 +63,7 @@ export class LockClient implements Actor {
   #lease: bigint | null = null;
   #isGranting = false;
   #isWaiting = false;
-  /** What the client believes that it holds, and what it held before. */
+  /** The lock or leadership that the client believes it holds. `#former` is the previous one. */
   #holding: Holding | null = null;
   #former: Holding | null = null;
   #keepsUntilMs = 0;
@@ -122,7 +126,8 @@ export class LockClient implements Actor {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
       if (bytes === null) {
-        // A paused member may have answered before it learns that the client is gone.
+        // A paused member may grant the lock before it notices the client's cancellation, so that case counts as
+        // failed.
         wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
         if (wait.outcome === "gave up") this.#cluster.sim.count("waitersGaveUp");
         if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onNotFound(lease);
@@ -132,7 +137,7 @@ export class LockClient implements Actor {
       wait.outcome = "holds";
       const { key, rev } =
         this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
-      // The answer of Lock has no token. A program would read the key for it.
+      // The Lock response has no fencing token. A real program would read the key to get it.
       const token = this.#queues.checkHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
       this.#keepsUntilMs = time.nowMs + keepMs;
@@ -190,7 +195,7 @@ export class LockClient implements Actor {
     else this.#call(at, what, `${ELECTIONS}Resign`, ResignRequest, { leader: leaderKeyOf(holding) });
   }
 
-  /** Asks who leads the election, or observes it from here on. */
+  /** Queries the election's current leader, or starts to observe the election. */
   #queryLeader(at: SimNode, rng: Prng): void {
     const { sim, calls, ledger } = this.#cluster;
     const request = { name: Buffer.from(ELECTION) };

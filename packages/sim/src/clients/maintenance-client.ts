@@ -1,4 +1,7 @@
-/** A client that compacts without regard for readers and watchers, defragments, and compares the members' hashes. It judges the answers. */
+/**
+ * A client that compacts regardless of readers and watchers, defragments, and compares the members' KV hashes. It
+ * validates the responses.
+ */
 import { ERRORS } from "@quorate/api";
 import { CompactionRequest, DefragmentRequest, HashKVRequest, HashKVResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -11,9 +14,9 @@ const TIMEOUT_MS = 4000;
 
 export class MaintenanceClient {
   readonly #cluster: Cluster;
-  /** The first hash that was told, by era, hashed revision and compacted revision. */
+  /** The first hash that any member returned, keyed by ledger era, hashed revision and compacted revision. */
   readonly #hashes = new Map<string, { hash: number; name: string }>();
-  /** The newest revision that deletes a key. A compaction there has to keep the tombstone. */
+  /** The newest revision that deletes a key. A compaction at that revision must keep the tombstone. */
   #lastDelete = 1;
 
   constructor(cluster: Cluster) {
@@ -24,7 +27,10 @@ export class MaintenanceClient {
     });
   }
 
-  /** A member that takes a compaction up again must arrive at the hash of the others, or at none. */
+  /**
+   * Checks that a member which resumes a compaction after a restart returns the same hash as the other members, or no
+   * hash.
+   */
   started(node: SimNode): void {
     const { sim, ledger } = this.#cluster;
     const { pendingCompactions, compactRevision } = node.member.state.store;
@@ -53,7 +59,7 @@ export class MaintenanceClient {
     else this.#compact(at, revision, rng.oneIn(3));
   }
 
-  /** Compares the hashes of a revision before and after a compaction there. */
+  /** Compares the hashes of a revision before and after a compaction at that revision. */
   hashAroundCompaction(at: SimNode, revision: number): void {
     this.#hash(at, revision);
     this.#compact(at, revision, true, () => {

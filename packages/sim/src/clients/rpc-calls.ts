@@ -1,6 +1,7 @@
 /**
- * How simulated clients call members. A call reaches its member once the process is not suspended. It ends with the answer, when the
- * client gives up, or with the member's process; in the last two cases the client does not know whether it took effect.
+ * The RPC layer of the simulated clients. A call reaches its member once the member's process is not suspended. It
+ * completes with the response, with a client timeout, or when the process exits. In the last two cases the client does
+ * not know whether the call took effect.
  */
 import type { Init, MessageType } from "@quorate/api/messages";
 import { FakeCall } from "@quorate/member/testing";
@@ -8,24 +9,30 @@ import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 
-/** An answer's bytes (with all messages, if it is a stream), or an error. If both are null, the client gave up or the member's process ended. */
+/**
+ * The response bytes (with all messages, for a stream) or an error. If both are null, the client timed out or the
+ * member's process exited.
+ */
 export type CallResult =
   | { readonly bytes: Buffer; readonly messages: readonly Buffer[]; readonly error: null }
   | { readonly bytes: null; readonly error: { readonly code: number; readonly message: string } | null };
 
 export type Metadata = Readonly<Record<string, string>>;
 
-/** A member has to end these calls by itself. So half of the clients that give one up do not tell it, and resource-leaks.ts waits for the end. */
+/**
+ * Matches the RPCs that a member must complete even if the client never cancels them. To check that, half of the
+ * clients that time out do not cancel, and oracles/resource-leaks.ts waits for the call to complete.
+ */
 export const SELF_TERMINATING: RegExp =
   /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
 
 const NO_RESPONSE: CallResult = { bytes: null, error: null };
 
 export class Calls {
-  /** The token that calls carry to each member unless they name another. auth-workload.ts keeps it fresh while authentication is on. */
+  /** The default auth token for calls to each member. auth-workload.ts refreshes it while authentication is enabled. */
   readonly rootTokens: Map<SimNode, string> = new Map();
   readonly #cluster: ClusterView;
-  /** For each process, the functions that end its calls, with the calls' paths. */
+  /** The calls in flight for each process: maps the function that completes a call to the call's RPC path. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
   #abandonedCount = 0;
   readonly #created = new WeakMap<SimProcess, FakeCall[]>();
@@ -35,7 +42,7 @@ export class Calls {
     cluster.listen(this);
   }
 
-  /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
+  /** Creates a call to this member without sending it. All client calls, including streams, are created here. */
   newCall(
     at: SimNode,
     path: string,
@@ -48,12 +55,12 @@ export class Calls {
     return call;
   }
 
-  /** The calls to this member, streams included, that neither side has ended. */
+  /** Returns the calls to this member, including streams, that neither side has closed. */
   openAt(node: SimNode): FakeCall[] {
     return this.#created.get(node.process)?.filter((call) => call.isOpen) ?? [];
   }
 
-  /** Calls a member. `done` is called once, never synchronously. */
+  /** Sends a request to a member. `done` is called once, never synchronously. */
   call<Request extends object>(
     at: SimNode,
     path: string,
@@ -98,7 +105,7 @@ export class Calls {
     });
   }
 
-  /** The paths of the calls that wait at this member. */
+  /** Returns the RPC paths of the calls in flight at this member. */
   methodsAt(node: SimNode): string[] {
     return [...(this.#waiting.get(node.process)?.values() ?? [])];
   }

@@ -1,6 +1,7 @@
 /**
- * A client with a few watchers on one stream. It adds and cancels them, asks for progress, stops reading for a while, and moves to
- * other members. When its stream breaks, or a compaction cancels a watcher, it resumes where it was. watch-history.ts judges each watcher.
+ * A client with a few watchers on one stream. It creates and cancels watchers, requests progress notifications, stops
+ * reading for a while, and switches members. When the stream breaks or a compaction cancels a watcher, it resumes from
+ * the last revision received. oracles/watch-history.ts checks each watcher.
  */
 import { EventType, FilterType, MAX_AGE } from "@quorate/api";
 import { type Event, type Init, WatchRequest, WatchResponse } from "@quorate/api/messages";
@@ -16,7 +17,7 @@ import type { KvOperationGenerator } from "./kv-operation-generator.ts";
 import { bytesOfRange } from "./kv-request-codec.ts";
 
 const WATCHERS_MAX = 4;
-/** The id in a refusal, and in progress that concerns the whole stream. */
+/** The watch ID in a rejected create request, and in a progress notification for the whole stream. */
 const NO_WATCH_ID = -1n;
 
 interface Connection {
@@ -25,9 +26,9 @@ interface Connection {
   readonly call: FakeCall;
   /** Null until the call has reached the member. */
   stream: FakeStream | null;
-  /** The watchers whose creation is not answered yet, in the order of the requests. */
+  /** The watchers whose create requests await a response, in request order. */
   readonly creating: WatchHistory[];
-  /** The watchers that the member has created, by their ids. */
+  /** The watchers that the member has created, by watch ID. */
   readonly created: Map<bigint, WatchHistory>;
 }
 
@@ -55,7 +56,7 @@ export class WatchClient {
     else this.#send(connection, { progressRequest: {} });
   }
 
-  /** Waits until each watcher has all its events, and then hangs up. */
+  /** Waits until every watcher has received all its events, and then closes the stream. */
   pendingForQuiescence(): PendingCondition | null {
     const { revision } = this.#cluster.ledger;
     const lagging = this.#watchers.find((each) => each.next > 0 && each.expectedUpTo(revision).length > 0);
@@ -75,16 +76,16 @@ export class WatchClient {
     if (this.#connection?.at === node) this.#onDisconnect(this.#connection);
   }
 
-  /** A restored cluster has another history, in which no watcher can resume. */
+  /** Drops all watchers after a restore. A restored cluster has a different history, in which no watcher can resume. */
   #noticeRestore(): void {
     if (this.#era !== this.#cluster.ledger.era) this.#forgetAll();
     this.#era = this.#cluster.ledger.era;
   }
 
-  /** A member that has no work left for its watchers must have sent everything to a client that reads. */
+  /** Checks that a member with no pending watch work has sent all events to a client that is reading. */
   #checkDelivered({ at, call, created }: Connection): void {
     const { state, options } = at.member;
-    // A review of permissions holds events back.
+    // A member that rechecks watch permissions may hold events back, so it is not checked.
     if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era)
       return;
     for (const watcher of created.values()) {
@@ -122,7 +123,7 @@ export class WatchClient {
     this.#send(connection, { createRequest: { ...wish, ...bytesOfRange(wish), filters, startRevision: watcher.next } });
   }
 
-  /** The watcher is judged until the member has confirmed its end. */
+  /** Cancels a watcher. Its events are still checked until the member confirms the cancellation. */
   #cancel(watcher: WatchHistory): void {
     this.#watchers = this.#watchers.filter((each) => each !== watcher);
     for (const [watchId, each] of this.#connection?.created ?? []) {
@@ -148,7 +149,7 @@ export class WatchClient {
     if (at === null) return this.#connectLater();
     const { process } = at;
     const { calls, sim } = this.#cluster;
-    // A stream with a greatest age is ended when its member falls behind, and the client moves on.
+    // A member closes a stream with a staleness bound when it lags too far, and the client then switches members.
     const metadata = sim.hasObservers && rng.oneIn(2) ? { [MAX_AGE]: `${sim.config.electionMs}ms` } : {};
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", undefined, metadata);
     const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };
@@ -226,7 +227,7 @@ export class WatchClient {
       connection.created.set(watchId, watcher);
       if (!this.#watchers.includes(watcher)) this.#cancel(watcher);
     } else if (watcher.next < 0) this.#cancel(watcher);
-    // Authentication was switched on, or the stream's token has ended. A new stream has a new one.
+    // Authentication was enabled, or the stream's token is invalid. Reconnect, which uses a new token.
     else this.#onDisconnect(connection);
   }
 
@@ -241,7 +242,7 @@ export class WatchClient {
     const { sim } = this.#cluster;
     connection.created.delete(watchId);
     if (!this.#watchers.includes(watcher)) return;
-    // Only authentication gives a reason.
+    // Only cancellations for authentication reasons have a cancel reason.
     if (cancelReason !== "") return this.#onDisconnect(connection);
     sim.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
     sim.count("watchersCompacted");
