@@ -1,6 +1,6 @@
 /**
- * One simulated cluster: its machines, the network between them, and the way in for clients. Actors and oracles are built from it,
- * and learn what happens in it through hooks.
+ * One simulated cluster: its machines, the network between them, and the RPC layer for clients. Actors and oracles are
+ * constructed with it, and receive its events through hooks.
  */
 import type { Exit } from "@quorate/lifecycle";
 import { type Bootstrap, identityOf, type MemberResources, type ProcessPlatform } from "@quorate/member/testing";
@@ -23,7 +23,7 @@ import { SimHost } from "./supervisor-host.ts";
 export class Cluster implements ClusterView, SimNodeListener {
   readonly sim: SimRun;
   readonly nodes: SimNode[] = [];
-  /** Every machine of an observer there has been. */
+  /** All observer machines, including retired ones. */
   readonly observers: SimNode[] = [];
   readonly on: Listeners = noListeners();
   readonly network: SimNetwork;
@@ -36,7 +36,10 @@ export class Cluster implements ClusterView, SimNodeListener {
   readonly ledger: Ledger = new Ledger();
   readonly repairs: SimRepairs = new SimRepairs(this);
 
-  /** `initialMembers` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
+  /**
+   * `initialMembers` maps the names of the first members to their identities. The default is a new cluster of the
+   * configured size.
+   */
   constructor(sim: SimRun, initialMembers: ReadonlyMap<string, Bootstrap> = initialMembersOf(sim.config.memberCount)) {
     this.sim = sim;
     this.network = new SimNetwork(this);
@@ -59,7 +62,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     for (const listener of this.on.trigger) listener(node, name);
   }
 
-  /** Makes a machine, whose member the caller starts. */
+  /** Creates a machine. The caller starts its member. */
   addNode(name: string, identity: Bootstrap): SimNode {
     const node = new SimNode(this, name, identity);
     (node.isObserver ? this.observers : this.nodes).push(node);
@@ -70,27 +73,30 @@ export class Cluster implements ClusterView, SimNodeListener {
     return this.observers.length === 0 ? this.nodes : [...this.nodes, ...this.observers];
   }
 
-  /** The members whose machines are not scrapped. */
+  /** Returns the members whose machines are not retired, whether or not they are running. */
   live(): SimNode[] {
     return this.nodes.filter((node) => node.state !== "retired");
   }
 
-  /** The members that take calls now. */
+  /** Returns the members that are up and accept calls. */
   runningMembers(): SimNode[] {
     return this.nodes.filter((node) => node.state === "up");
   }
 
-  /** The observers whose machines are not scrapped. */
+  /** Returns the observers whose machines are not retired. */
   liveObservers(): SimNode[] {
     return this.observers.filter((node) => node.state !== "retired");
   }
 
-  /** The members and observers that take calls now. Clients choose among these. */
+  /** Returns the members and observers that are up and accept calls. Clients choose among these. */
   runningNodes(): SimNode[] {
     return this.machines.filter((node) => node.state === "up");
   }
 
-  /** The running member that believes that it leads, in the highest term if there are several. */
+  /**
+   * Returns the running member that believes it is the leader. If there are several, returns the one with the highest
+   * term.
+   */
   leader(): SimNode | null {
     let found: SimNode | null = null;
     for (const node of this.nodes) {
@@ -100,7 +106,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     return found;
   }
 
-  /** The other members that run, and that this one can reach. */
+  /** Returns the other running members that this node can reach. */
   reachedBy(node: SimNode): SimNode[] {
     return this.runningMembers().filter((other) => other !== node && this.network.isConnected(node.id, other.id));
   }
@@ -109,7 +115,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     return this.machines.find((node) => node.id === id)?.name ?? id.toString(16);
   }
 
-  /** Says in one line how every member and observer stands. */
+  /** Returns a one-line summary of the state of every member and observer. */
   describe(): string {
     const describeNode = (node: SimNode): string => {
       if (node.state !== "up") return `${node.name} ${node.state}`;
@@ -172,7 +178,7 @@ export class Cluster implements ClusterView, SimNodeListener {
   }
 
   afterEvent(node: SimNode): void {
-    // A member that has failed may hold a part of an entry, so no later hook looks at it.
+    // A member that has failed may have applied only part of an entry, so the remaining hooks are skipped.
     for (const listener of this.on.afterEvent) if (!node.process.isEnded && !node.host.isInterrupted) listener(node);
   }
 
@@ -180,7 +186,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     for (const listener of this.on.ended) listener(node, node.process);
   }
 
-  /** Asks members for their versions. Never calls `done` synchronously. */
+  /** Queries the members' server versions. Never calls `done` synchronously. */
   #askVersions(from: SimNode, ids: readonly NodeId[], done: (versions: readonly (string | null)[]) => void): void {
     const versionOf = (id: NodeId): string | null => {
       const asked = this.runningMembers().find((node) => node.id === id);
@@ -190,7 +196,7 @@ export class Cluster implements ClusterView, SimNodeListener {
   }
 }
 
-/** Makes a machine of which no hook of the cluster hears. */
+/** Creates a machine on the cluster's network whose events do not reach the cluster's hooks. */
 export function createDetachedNode(
   cluster: Cluster,
   name: string,
@@ -209,7 +215,7 @@ export function createDetachedNode(
   return new SimNode(owner, name, identity);
 }
 
-/** The members m1, m2 and so on of a new cluster with this --initial-cluster-token. */
+/** Returns the identities of the members m1, m2, … of a new cluster with this --initial-cluster-token. */
 export function initialMembersOf(count: number, token?: string): Map<string, Bootstrap> {
   const names = Array.from({ length: count }, (_each, at) => `m${at + 1}`);
   const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));

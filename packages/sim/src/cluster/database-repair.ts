@@ -1,4 +1,4 @@
-/** Runs the product's repair of a database (member/src/startup/database-repair.ts) over the simulated network, for the hosts of a cluster. */
+/** Runs the production database repair (member/src/opening/mending.ts) over the simulated network. */
 import {
   type DatabaseOffer,
   type DatabaseOutcome,
@@ -13,7 +13,7 @@ import type { Durability } from "../oracles/durability.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
 
-/** A donor's answer. It has the snapshot if that was asked for. */
+/** A donor's response. It includes the snapshot if one was requested. */
 type Answer = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
 
 interface RepairedCluster {
@@ -86,7 +86,7 @@ export class SimRepairs implements Repairs {
     };
   }
 
-  /** `done` is called once, in an event of the asking process. */
+  /** Sends a request to a donor. `done` is called once, in an event of the requesting process. */
   #ask(from: SimNode, to: SimNode, request: DatabaseRequest, done: (answer: Answer) => void): void {
     const { network, sim } = this.#cluster;
     const { process } = from;

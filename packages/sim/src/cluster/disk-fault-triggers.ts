@@ -1,6 +1,7 @@
 /**
- * Tells from a member's calls of its disk what log and storage are doing. That gives faults their moments and the search its
- * situations, and a test can tell by the counts that its worlds get as far as rewritten files and torn manifests.
+ * Infers from a member's disk calls what its WAL and storage engine are doing. The results serve as triggers for faults
+ * and as coverage for the search. Tests check the counters to confirm that runs reach rare cases such as rewritten
+ * files and torn manifests.
  */
 import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -17,7 +18,7 @@ export class DiskFaultTriggers implements Actor {
 
   opening(node: SimNode): void {
     const { sim } = this.#cluster;
-    /** The size of the manifest that the start has just cut at its last whole edit; 0 if there is none. */
+    /** The manifest's size before startup truncated it to its last complete edit, or 0 if no truncation is pending. */
     let uncutBytes = 0;
     node.diskCalls.watch((call, path, error) => {
       if (error !== null) return;
@@ -35,7 +36,7 @@ export class DiskFaultTriggers implements Actor {
     const { wal } = node.machine.resources;
     const save = wal.save.bind(wal);
     wal.save = (entries, ...rest) => {
-      // A disk writes one sector whole, so only a longer save can be torn.
+      // A disk writes a single sector atomically, so only a longer WAL write can be torn.
       const sizeBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
       if (sizeBytes > SECTOR_BYTES) this.#cluster.trigger(node, "long save begins");
       save(entries, ...rest);
@@ -55,7 +56,7 @@ export class DiskFaultTriggers implements Actor {
     });
   }
 
-  /** A file is created or renamed. */
+  /** Called when a file is created or renamed. */
   #fileNamed(node: SimNode, call: SimDiskCall, path: string): void {
     const isCollectingGarbage = node.machine.databases.workAt(path) === "tidying";
     if (path.endsWith(".rev")) {

@@ -1,11 +1,11 @@
-/** A copy of everything that a member has on its disk, made and put back past the faults that the disk has. */
+/** Copies and restores everything that a member has on its disk, bypassing the injected disk faults. */
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { SimDisk } from "@quorate/wal/testing";
 
-/** The contents by path, parents before their children; null for a directory. */
+/** File contents by path, with parents before their children. A directory's value is null. */
 export type DiskImage = ReadonlyMap<string, Uint8Array | null>;
 
-/** The disk as a killed process would leave it. */
+/** Returns the disk's contents as a killed process would leave them. */
 export function imageOf(disk: SimDisk): DiskImage {
   const image = new Map<string, Uint8Array | null>();
   const copy = (directory: string): void => {
@@ -20,7 +20,7 @@ export function imageOf(disk: SimDisk): DiskImage {
   return image;
 }
 
-/** Durably replaces what the disk has. No process may run on it. */
+/** Durably replaces the disk's contents with an image. No process may be running on the disk. */
 export function restoreImage(disk: SimDisk, image: DiskImage): void {
   const present = [...imageOf(disk).keys()];
   withoutFaults(disk, () => {
@@ -37,7 +37,7 @@ export function restoreImage(disk: SimDisk, image: DiskImage): void {
   });
 }
 
-/** The first path at which the two differ; null if they are the same. */
+/** Returns the first path at which two images differ, or null if they are equal. */
 export function differenceOf(a: DiskImage, b: DiskImage): string | null {
   const isSame = (x: Uint8Array | null | undefined, y: Uint8Array | null | undefined): boolean =>
     x && y ? Buffer.compare(x, y) === 0 : x === y;

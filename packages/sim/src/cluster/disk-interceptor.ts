@@ -1,15 +1,18 @@
 /**
- * Stands between a member's process and its disk. Faults answer the calls that change something in the member's directory, and
- * watchers see them. Both last as long as the process.
+ * Intercepts a member's disk calls. Faults can fail the calls that modify the member directory, and watchers observe
+ * those calls. Faults and watchers are removed when the process exits.
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { ProcessEnded } from "./process.ts";
 
-/** Sees a call before it happens, and may return an error for it to fail with. An "open" creates its file. */
+/**
+ * Runs before a disk call, and may return an error to fail the call with. An intercepted "open" is one that creates its
+ * file.
+ */
 export type CallFault = (call: SimDiskCall, path: string) => Error | null;
-/** `error` is what the call is about to fail with. */
+/** Observes a disk call. `error` is the error that the call is about to fail with, or null. */
 export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
 export class DiskInterceptor {
@@ -33,7 +36,7 @@ export class DiskInterceptor {
     };
   }
 
-  /** Returns the function that takes the fault away. */
+  /** Installs a fault, and returns a function that removes it. */
   intercept(fault: CallFault): () => void {
     this.#faults.add(fault);
     return () => this.#faults.delete(fault);
@@ -43,7 +46,9 @@ export class DiskInterceptor {
     this.#watchers.push(watcher);
   }
 
-  /** Lets somebody other than the member use the disk. No fault strikes these calls. */
+  /**
+   * Runs `work` without interception, for disk access by anything other than the member. No fault affects these calls.
+   */
   unwatched<Result>(work: () => Result): Result {
     this.#isUnwatched = true;
     try {
@@ -53,13 +58,16 @@ export class DiskInterceptor {
     }
   }
 
-  /** Called when the process has ended. */
+  /** Called when the process has exited. */
   ended(): void {
     this.#faults.clear();
     this.#watchers = [];
   }
 
-  /** The process ends in the midst of its work. Whatever its code still asks of the disk in this event fails with the returned error. */
+  /**
+   * Simulates a crash in the middle of an event: all further disk calls in this event fail with ProcessEnded. Returns
+   * such an error.
+   */
   abortProcess(): ProcessEnded {
     this.#isAborted = true;
     this.#sim.time.after(0, () => {

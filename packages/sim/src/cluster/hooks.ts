@@ -1,25 +1,28 @@
-/** How the parts of a cluster, its actors and its oracles learn what happens in it. */
+/** The hooks through which a cluster's components, actors and oracles receive its events. */
 import type { Entry, Message, NodeId } from "@quorate/raft";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /**
- * Hooks hear of members and of observers. `afterEvent`, `sent` and `applying` are called very often. None of these may end a process: it may
- * be in the midst of its work.
+ * Callbacks for the events of members and observers. `afterEvent`, `sent` and `applying` are called very often. A hook
+ * must not terminate a process, because the process may be in the middle of an operation.
  */
 export interface ClusterHooks {
-  /** The member is about to be opened. */
+  /** Called before the member is opened. */
   opening?(node: SimNode): void;
-  /** The member is built and about to start. */
+  /** Called when the member is constructed and about to start. */
   started?(node: SimNode): void;
-  /** An event of the started member is over. */
+  /** Called after each simulated event of a started member. */
   afterEvent?(node: SimNode): void;
-  /** The message, which is borrowed, leaves its member. */
+  /** Called when a member sends a Raft message. The message is borrowed. */
   sent?(node: SimNode, message: Message): void;
-  /** The member is handed a committed entry, which it applies in this or a later turn. If `isFirst`, no member was before. */
+  /**
+   * Called when the member receives a committed entry to apply in this or a later event-loop turn. `isFirst` is true if
+   * no other member has received it yet.
+   */
   applying?(node: SimNode, entry: Entry, isFirst: boolean): void;
-  /** Something has just happened at which a fault may hurt most; see {@link ClusterView.trigger}. */
+  /** Called at a point where a fault is likely to expose a bug; see {@link ClusterView.trigger}. */
   trigger?(node: SimNode, name: string): void;
   ended?(node: SimNode, process: SimProcess): void;
 }
@@ -30,7 +33,7 @@ export function noListeners(): Listeners {
   return { opening: [], started: [], afterEvent: [], sent: [], applying: [], trigger: [], ended: [] };
 }
 
-/** Returns the function that takes the hooks away. */
+/** Registers the hooks, and returns a function that removes them. */
 export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
   const ends = (Object.keys(on) as (keyof ClusterHooks)[]).map((name) => {
     const listeners: unknown[] = on[name];
@@ -44,18 +47,21 @@ export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
   };
 }
 
-/** What the cluster's own parts know of it. */
+/** The view of a cluster that its own components depend on. */
 export interface ClusterView {
   readonly sim: SimRun;
-  /** Every machine of a member there has been, in the order of their making. */
+  /** All member machines, including retired ones, in creation order. */
   readonly nodes: readonly SimNode[];
-  /** Those, and then the observers'. */
+  /** All member machines, followed by all observer machines. */
   readonly machines: readonly SimNode[];
   readonly on: Listeners;
   readonly ledger: { readonly inheritedIndex: number };
-  /** Returns the function that takes the hooks away. */
+  /** Registers the hooks, and returns a function that removes them. */
   listen(hooks: ClusterHooks): () => void;
-  /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */
+  /**
+   * Reports that something has just happened at this member, under a constant name such as "elected". Faults can wait
+   * for these triggers.
+   */
   trigger(node: SimNode, name: string): void;
   nameOf(id: NodeId): string;
 }

@@ -1,4 +1,7 @@
-/** The product's join service at a simulated member. Certificates play no part: every member has the secret that proves a join token. */
+/**
+ * Runs the production join service on a simulated member. Certificates are not simulated: every member has the secret
+ * that verifies join tokens.
+ */
 import { hostOf, JoinService, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { silentLog } from "@quorate/platform";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -6,16 +9,19 @@ import type { SimNode } from "./node.ts";
 
 export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's voters");
 
-/** What a machine answers that has no member yet. */
+/** The response of a machine that does not run a member yet. */
 export const NOT_STARTED = { kind: "unreachable", message: "has not started", isOtherService: true } as const;
 
-/** A join service keeps nothing between two requests. Without `client`, every new machine answers that it has not started. */
+/**
+ * Creates a join service for one request; the service is stateless. Without `client`, every new machine responds that
+ * it has not started.
+ */
 export function joinServiceAt(
   { member, process }: SimNode,
   { time, config }: SimRun,
   client?: JoinServiceOptions["client"],
 ): JoinService {
-  // The join service is an asynchronous function, which goes on in the microtasks after an event.
+  // The join service is asynchronous, so microtasks must run after the event that completes one of its calls.
   const thenContinue =
     <Outcome>(done: (outcome: Outcome) => void) =>
     (outcome: Outcome): void => {

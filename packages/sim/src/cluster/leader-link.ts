@@ -1,7 +1,7 @@
 /**
- * Carries the requests that members send to the leader besides raft's messages: renewals of leases, times to live, promotions. Request
- * and answer each suffer what the network does to messages, except that neither is doubled. A request without an answer fails when a
- * client's would.
+ * Simulates the requests that members forward to the leader outside of Raft: lease renewals, TTL queries and learner
+ * promotions. Requests and responses are subject to the same network faults as Raft messages, except duplication. A
+ * request without a response fails after the client request timeout.
  */
 import { type LeaderLink, type PeerRequests, renewInOrder } from "@quorate/member/testing";
 import type { ClusterView } from "./hooks.ts";
@@ -13,7 +13,7 @@ interface Failed {
   readonly message: string;
 }
 
-/** The link to the leader for the node's present process. */
+/** Creates the link to the leader for the node's current process. */
 export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: SimNetwork): LeaderLink {
   const { process } = asker;
   const ask = <Outcome>(

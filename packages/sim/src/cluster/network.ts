@@ -1,13 +1,13 @@
 /**
- * The network between simulated members. Each member gets an endpoint of it as its PeerNetwork. Every message is
- * encoded and decoded, so members share no objects. It may be delayed, overtaken, doubled or lost, and links may be cut
- * one way or both. Snapshots are copied from disk to disk as files, which takes time and may break off.
+ * The simulated network between members. Each member gets an endpoint as its PeerNetwork. Every message is encoded and
+ * decoded, so members share no objects. Messages may be delayed, reordered, duplicated or lost, and links may be cut in
+ * one or both directions. Snapshots are copied from disk to disk as files, which takes time and may fail.
  *
- *   endpoint ── flush: encode ──▶ link: lost? cut? how long? ──▶ arrival: decode ──▶ owner.step
- *                                    └── sometimes, and always if nobody listens there: reportUnreachable
+ *   endpoint ── flush: encode ──▶ link: lost? cut? how long? ──▶ arrival: decode ──▶ the receiver's step()
+ *                                    └── sometimes, and always if the receiver is down: reportUnreachable
  *
- * Messages keep their order on a link unless the seed says otherwise. Forwarded proposals are never doubled: members would apply
- * both copies, so a transport must not repeat them.
+ * A link preserves message order unless the run's configuration enables reordering. Forwarded proposals are never
+ * duplicated: members would apply both copies, so a real transport must not repeat them either.
  */
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
@@ -20,29 +20,29 @@ import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import { type MessageCarrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
 import { ProcessEnded } from "./process.ts";
 
-/** The state of the way from one member to another. */
+/** The state of the one-way link from one member to another. */
 interface Link {
   readonly rng: Prng;
-  /** The numbers of faults that cut it and that stall it. */
+  /** The number of active faults that cut this link. `stalls` counts those that stall it. */
   cuts: number;
-  /** The numbers of faults that make it lose all messages, and all with entries, without the sender noticing. */
+  /** The numbers of active faults that silently drop all messages, and all messages with entries. */
   swallowsAll: number;
   swallowsEntries: number;
   stalls: number;
-  /** The arrivals that a stall holds back. */
+  /** The deliveries that a stall is holding back. */
   held: (() => void)[];
   lastArrivalMs: number;
-  /** Each of these sends the last message of one kind again. */
+  /** For each message kind, a function that resends the last message of that kind. */
   readonly replays: Map<number, () => void>;
 }
 
-/** How soon the sender of a snapshot notices that the receiver's process has ended. */
+/** The time after which a snapshot's sender notices that the receiver's process has exited. */
 const BROKEN_CONNECTION_MS = 50;
 export const SNAPSHOT_BYTES_PER_MS = 10_000;
 
 export class SimNetwork implements MessageCarrier {
   readonly conditions: NetworkConditions;
-  /** No message that was made late arrives after this time. */
+  /** The time by which all messages that were given an extra delay have arrived. */
   lastLateArrivalMs = 0;
   readonly #cluster: ClusterView;
   readonly #sim: SimRun;
@@ -59,7 +59,7 @@ export class SimNetwork implements MessageCarrier {
     cluster.listen(this);
   }
 
-  /** The endpoint for the node's present process. */
+  /** Creates the endpoint for the node's current process. */
   endpoint(node: SimNode, owner: PeerNetworkCallbacks, routing: Routing | null = null): PeerNetwork {
     const endpoint = new SimEndpoint(this, node, owner, routing);
     this.#endpoints.set(node.id, endpoint);
@@ -70,13 +70,13 @@ export class SimNetwork implements MessageCarrier {
     return this.#link(from, to).cuts > 0;
   }
 
-  /** Whether a fault keeps what `from` sends from `to`, so that a connection between them waits or breaks. */
+  /** True if a fault blocks traffic from `from` to `to`, so that a connection between them stalls or breaks. */
   isBlocked(from: NodeId, to: NodeId, hasEntries: boolean): boolean {
     const { cuts, stalls, swallowsAll, swallowsEntries } = this.#link(from, to);
     return cuts + stalls + swallowsAll + (hasEntries ? swallowsEntries : 0) > 0;
   }
 
-  /** Whether `to` listens, and the link is open both ways. */
+  /** True if `to` is listening and the link is open in both directions. */
   isConnected(from: NodeId, to: NodeId): boolean {
     return this.#listening(to) !== null && !this.isCut(from, to) && !this.isCut(to, from);
   }
@@ -92,7 +92,10 @@ export class SimNetwork implements MessageCarrier {
     };
   }
 
-  /** Loses messages from `from` to `to`, although the connection seems to stand, until the returned function is called. */
+  /**
+   * Silently drops messages from `from` to `to`, while the connection appears intact, until the returned function is
+   * called.
+   */
   blackHole(from: NodeId, to: NodeId, what: "swallowsAll" | "swallowsEntries"): () => void {
     const link = this.#link(from, to);
     link[what]++;
@@ -101,7 +104,7 @@ export class SimNetwork implements MessageCarrier {
     };
   }
 
-  /** Holds back everything from `from` to `to`, messages under way included, until the returned function is called. */
+  /** Holds back all messages from `from` to `to`, including those in transit, until the returned function is called. */
   stall(from: NodeId, to: NodeId): () => void {
     const link = this.#link(from, to);
     link.stalls++;
@@ -110,26 +113,28 @@ export class SimNetwork implements MessageCarrier {
     };
   }
 
-  /** The connection breaks, `to` notices, and some of the last messages of `from` come once more, however old they are. */
+  /**
+   * Breaks the connection, notifies `to`, and redelivers some of the last messages from `from`, however old they are.
+   */
   replayOldMessages(from: NodeId, to: NodeId): void {
     const { replays, rng } = this.#link(from, to);
     this.#listening(to)?.unreachable(from);
     for (const travel of replays.values()) if (rng.oneIn(2)) travel();
   }
 
-  /** The member dials all that it can reach. */
+  /** Makes the member dial every peer that it can reach. */
   redial({ id }: SimNode): void {
     for (const [other, target] of this.#endpoints) if (this.isConnected(id, other)) this.#listening(id)?.dial(target);
   }
 
-  /** No more messages are lost or late, and no snapshot breaks off. */
+  /** Stops the random loss and delay of messages, and the random failure of snapshot transfers. */
   heal(): void {
     Object.assign(this.conditions, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });
   }
 
   /**
-   * Called when a member's process has ended. Each member connected with it notices at once, or not at all. Now and
-   * then they take another member for the one that ended, although it still runs.
+   * Called when a member's process has exited. Each connected member notices immediately or not at all. Occasionally
+   * the members are instead notified about a different member, which is still running.
    */
   ended({ id, isObserver }: SimNode): void {
     if (isObserver) return;
@@ -141,7 +146,7 @@ export class SimNetwork implements MessageCarrier {
     }
   }
 
-  /** Carries a message that an endpoint sends. */
+  /** Transmits a Raft message from an endpoint. */
   carry(from: SimEndpoint, message: Message): void {
     for (const listener of this.#cluster.on.sent) listener(from.node, message);
     const to = from.machineOf(message.to);
@@ -162,7 +167,10 @@ export class SimNetwork implements MessageCarrier {
     if (link.rng.oneIn(conditions.duplicatedOneIn)) travel();
   }
 
-  /** Carries a request or an answer that is no message of raft. If it is lost, `broken` is sometimes called instead of `arrive`. */
+  /**
+   * Transmits a request or response that is not a Raft message. If it is lost, `broken` is sometimes called instead of
+   * `arrive`.
+   */
   carryRequest(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
     const { conditions } = this;
     const link = this.#link(from, to);
@@ -176,14 +184,14 @@ export class SimNetwork implements MessageCarrier {
     this.#sim.time.after(conditions.delayMs * rng.between(0.5, 1.5) + lateMs, end);
   }
 
-  /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
+  /** Draws the format of the next snapshot: etcd accepts only bbolt, while Quorate members request the native files. */
   snapshotForm(): "bbolt" | "files" {
     const form = this.#rng.oneIn(2) ? "bbolt" : "files";
     this.#sim.count(form === "bbolt" ? "snapshotsAsBbolt" : "snapshotsAsFiles");
     return form;
   }
 
-  /** Carries a file in place of a MsgSnap. */
+  /** Transfers the snapshot file of a MsgSnap. */
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void {
     const { time, trace } = this.#sim;
     const to = from.machineOf(snapshot.message.to);
@@ -193,7 +201,7 @@ export class SimNetwork implements MessageCarrier {
     const tookMs = this.conditions.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
     const bytes = encodeMessage(snapshot.message);
     time.after(tookMs, () => {
-      // The file is read as late as possible, which shows whether its owner removes it too early.
+      // Read the file as late as possible, to detect a sender that deletes it too early.
       const target = this.#listening(to);
       if (from.process.isEnded) return;
       const file = from.node.disk.contents(snapshot.path);
@@ -215,7 +223,7 @@ export class SimNetwork implements MessageCarrier {
         trace.line(target.node.name, () => `takes the snapshot: ${error?.message ?? "done"}`);
         answer(error === null ? "finished" : "failed");
       });
-      // A leader whose connection breaks while the receiver is at work sends the same file again.
+      // If the connection breaks while the receiver is installing the snapshot, the leader sends the same file again.
       if (this.conditions.snapshotBrokenOneIn > 0 && this.#rng.oneIn(2)) {
         time.after(this.#rng.between(0, 2 * target.node.timing.storageMs), () => {
           const again = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
@@ -223,7 +231,7 @@ export class SimNetwork implements MessageCarrier {
           target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), again, () => {});
         });
       }
-      // If either process ends meanwhile, the connection breaks.
+      // If either process exits in the meantime, the connection breaks.
       const watch = (): void => {
         if (isAnswered) return;
         if (target.isStopped || target.process.isEnded) answer("failed");
@@ -249,7 +257,7 @@ export class SimNetwork implements MessageCarrier {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
       link.lastArrivalMs = arrivalMs;
     }
-    // If the link is cut while the message is under way, it may have passed already.
+    // A message that is in transit when the link is cut may already have passed the cut.
     const isPastCuts = rng.oneIn(2);
     const arrive = (): void => {
       const target = this.#listening(to);
@@ -288,7 +296,7 @@ export class SimNetwork implements MessageCarrier {
     return link;
   }
 
-  /** `MsgApp to m2, term 3, after 3/40, 3/41 3/42, commit 39`. */
+  /** Formats a message for the trace, such as `MsgApp to m2, term 3, after 3/40, 3/41 3/42, commit 39`. */
   #describe(message: Message): string {
     const { type, to, term, logTerm, index, entries, commit, reject, rejectHint, context, snapshot } = message;
     const parts = [`${messageTypeName(type)} to ${this.#cluster.nameOf(to)}, term ${term}`];
@@ -303,7 +311,7 @@ export class SimNetwork implements MessageCarrier {
   }
 }
 
-/** Writes a file. False if the disk fails. */
+/** Writes and fsyncs a file. Returns false if the disk fails. */
 export function writeDurably(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
   try {
     const file = disk.open(path, "create");
@@ -318,7 +326,7 @@ export function writeDurably(disk: SimDisk, path: string, bytes: Uint8Array): bo
     try {
       if (disk.exists(path)) disk.remove(path);
     } catch (second) {
-      // The sender must hear of the failure even if the receiver's process ends while it clears up.
+      // The sender must be notified of the failure even if the receiver's process crashes during this cleanup.
       if (!(second instanceof ProcessEnded)) throw second;
     }
     return false;

@@ -1,11 +1,11 @@
 /**
- * One member and its machine, which lasts over all the times that the member's process ends and starts again.
+ * One member and its machine. The node outlives the exits and restarts of the member's process.
  *
  *   down ──start──▶ opening ──opened──▶ up ──stop──▶ stopping ──▶ down        any ──crash, kill, failure──▶ down
- *                      ▲                                 │                    any ──retire──▶ retired, for good
+ *                      ▲                                 │                    any ──retire──▶ retired (final)
  *                      └──── closed by its supervisor ───┘
  *
- * The product's supervisor decides what happens between a start and the exit (supervisor-host.ts).
+ * The production supervisor decides what happens between a start and the exit (supervisor-host.ts).
  */
 import type { Exit, Interruption } from "@quorate/lifecycle";
 import type { DatabaseOffer } from "@quorate/member";
@@ -30,42 +30,51 @@ import { type MachineClock, SimProcess } from "./process.ts";
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
 export const CHECKPOINT_PATH: string = `${MEMBER_DIRECTORY}/index`;
 
-/** The time that the server gives a leader to hand over before it stops. */
+/** The time that the server gives a leader to transfer leadership before it stops. */
 const HAND_OVER_MS = 1000;
 
-/** What carries out the actions of one process's supervisor (supervisor-host.ts). */
+/** Executes the supervisor's actions for one process (supervisor-host.ts). */
 export interface NodeHost {
-  /** The supervisor has been told of an interruption, and has not acted on it yet. */
+  /** True if the supervisor has been notified of an interruption, and has not acted on it yet. */
   readonly isInterrupted: boolean;
   run(): void;
-  /** As Supervisor.stop. */
+  /** Asks the supervisor to stop; see Supervisor.stop. */
   stop(): void;
-  /** Call after each event of the member. Tells the supervisor if the member has failed or was removed. */
+  /** Call after each event of the member. Notifies the supervisor if the member has failed or was removed. */
   poll(): void;
-  /** False if the member is not serving, so that nothing follows. */
+  /** Interrupts the serving member. Returns false, and does nothing, if the member is not serving. */
   interrupt(interruption: Interruption): boolean;
 }
 
-/** How a node gets the database of another member. */
+/** The operations with which a node replaces its corrupt database by another member's. */
 export interface Repairs {
   offer(node: SimNode, from: bigint, leastIndex: number): Promise<DatabaseOffer>;
-  /** Resolves with whether the database was replaced. With `fetch` null it only takes the steps that a crash has left. */
+  /**
+   * Resolves with whether the database was replaced. If `fetch` is null, only completes a repair that a crash
+   * interrupted.
+   */
   repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean>;
 }
 
 export interface SimNodeListener {
   readonly sim: SimRun;
-  /** The owner starts each member after {@link started}, when it sees fit. Default: the node does, in the next event. */
+  /**
+   * If set, the listener starts each member itself, some time after {@link started}. By default the node starts it in
+   * the next event.
+   */
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
-  /** How the node's present process reaches the other members. */
+  /** Returns the links through which the node's current process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
   opening(node: SimNode): void;
-  /** The parts are open and nothing has been done with them. */
+  /** Called when the member's WAL, database and Raft node are open, before any of them is used. */
   opened(node: SimNode, parts: MemberResources): void;
-  /** The member, or an action of its supervisor, has failed. Throws if that breaks the `rule`; otherwise the supervisor goes on. */
+  /**
+   * Called when the member or a supervisor action has failed. Throws if the failure violates `rule`; otherwise the
+   * supervisor continues.
+   */
   failed(node: SimNode, rule: string, error: unknown): void;
-  /** The supervisor wants the process to exit. */
+  /** Called when the supervisor wants the process to exit. */
   exited(node: SimNode, exit: Exit): void;
   started(node: SimNode): void;
   afterEvent(node: SimNode): void;
@@ -81,18 +90,21 @@ export class SimNode {
   readonly timing: MachineTiming;
   readonly clock: MachineClock;
   state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
-  /** Answers what other members ask the running member; null until it is up for the first time. */
+  /** Handles other members' requests to the running member. Null until the member is up for the first time. */
   requests: PeerRequests | null = null;
   process: SimProcess;
-  /** The version of the server that the next start runs. */
+  /** The server version that the next start runs. */
   serverVersion: string = VERSIONS.etcd;
-  /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
+  /** Discovers the member's identity while its WAL is empty. If null, the identity given to the constructor is used. */
   discover: NonNullable<ProcessPlatform["discover"]> | null = null;
-  /** Called when the supervisor has staged this member of a new cluster; null: the node goes on as that member itself. */
+  /**
+   * Called when the supervisor has staged a member of a new cluster with this ID. If null, this node itself continues
+   * as that member.
+   */
   follow: ((memberId: bigint) => void) | null = null;
-  /** The history that its data belongs to; null until it is opened. */
+  /** The history ID of the node's data. Null until the member is first opened. */
   historyId: bigint | null = null;
-  /** Of the latest start. */
+  /** The supervisor host of the latest start. */
   host: NodeHost;
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
@@ -127,7 +139,7 @@ export class SimNode {
     return this.machine.disk;
   }
 
-  /** The member of the latest process that got as far as having one. */
+  /** The member of the latest process that opened one. */
   get member(): Member {
     return this.machine.member;
   }
@@ -142,7 +154,10 @@ export class SimNode {
     this.host.run();
   }
 
-  /** Drops the member's timers, connections and open files, as closing it does. The supervisor goes on, with another SimProcess. */
+  /**
+   * Drops the member's timers, connections and open files, as closing it does. The supervisor continues with a new
+   * SimProcess.
+   */
   release(): void {
     this.kill();
     this.#begin();
@@ -158,26 +173,32 @@ export class SimNode {
     listener.sim.time.wantMicrotasks();
   }
 
-  /** A crash may have lost the directory if it was not synced yet, and a quarantine takes it along. */
+  /**
+   * Recreates the snapshot directory if it is missing. A crash loses it if it was not fsynced, and a quarantine moves
+   * it away.
+   */
   #makeSnapshotDirectory(): void {
     if (this.disk.exists(SNAPSHOT_DIRECTORY) || !this.disk.exists(MEMBER_DIRECTORY)) return;
     this.disk.makeDirectory(SNAPSHOT_DIRECTORY);
     this.disk.syncDirectory(MEMBER_DIRECTORY);
   }
 
-  /** Power fails. */
+  /** Simulates a power failure. */
   crash(): void {
     this.machine.crash();
     this.#end();
   }
 
-  /** kill -9. */
+  /** Simulates kill -9. */
   kill(): void {
     this.machine.kill();
     this.#end();
   }
 
-  /** Stops the member cleanly. `done` is called when the process has ended by that, and never if something else ends it first. */
+  /**
+   * Stops the member gracefully. `done` is called after the process has exited, and never if something else terminates
+   * the process first.
+   */
   stop(done: (error: Error | null) => void): void {
     this.host.stop();
     this.close((error) => {
@@ -186,7 +207,7 @@ export class SimNode {
     });
   }
 
-  /** Has the member hand over and put its files in order. `done` is called in an event of the process. */
+  /** Makes the member transfer leadership and close its files. `done` is called in an event of the process. */
   close(done: (error: Error | null) => void): void {
     const { process } = this;
     const stopped = (error: Error | null): void => process.deliver(() => done(error));
@@ -196,13 +217,16 @@ export class SimNode {
     });
   }
 
-  /** Ends the member for good; its machine is scrapped. */
+  /** Stops the member permanently and decommissions its machine. */
   retire(): void {
     if (!this.process.isEnded) this.kill();
     this.state = "retired";
   }
 
-  /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
+  /**
+   * Opens the member, and starts it in the next event. `memberOwner` is notified of corruption. Rejects if the member
+   * cannot be opened.
+   */
   async open(memberOwner: NonNullable<ProcessPlatform["callbacks"]>): Promise<void> {
     const listener = this.#listener;
     const { process } = this;
@@ -256,7 +280,7 @@ export function peerUrlOf(name: string): string {
   return `http://${name}:2380`;
 }
 
-/** Whether rot has touched a file that one of the node's databases still has. */
+/** True if corruption was injected into a file that still belongs to one of the node's databases. */
 export function hasCorruptDatabase(node: SimNode): boolean {
   return node.disk.paths("damaged").some((path) => path.startsWith(`${MEMBER_DIRECTORY}/db`));
 }

@@ -1,8 +1,10 @@
 /**
- * A member's end of the simulated network, in place of the transport over sockets. As there, a removed member that sends something is
- * told that it was removed, and messages for an unknown member are dropped.
+ * A member's endpoint on the simulated network, which replaces the peer transport over sockets. Like the real
+ * transport, it notifies a removed member of its removal when that member sends a message, and drops messages to
+ * unknown members.
  *
- * The network knows machines, and the member knows members. A machine has the id of its member unless there is a {@link Routing}.
+ * The network addresses machines, while Raft addresses members. A machine has its member's ID unless a {@link Routing}
+ * maps between them.
  */
 
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
@@ -22,7 +24,7 @@ import {
 import { peerUrlOf, type SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-/** What an endpoint needs of the network. */
+/** The network operations that an endpoint uses. */
 export interface MessageCarrier {
   carry(from: SimEndpoint, message: Message): void;
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void;
@@ -30,35 +32,40 @@ export interface MessageCarrier {
   isConnected(from: NodeId, to: NodeId): boolean;
 }
 
-/** The part of the server's transport that matters where a machine may run any member of any cluster. */
+/**
+ * Maps members to machines, as the server's transport does. Needed in runs where a machine may run any member of any
+ * cluster.
+ */
 export interface Routing {
   readonly memberId: NodeId;
-  /** The machine to which messages for a member go. `urls`: as the member list has them. */
+  /** Returns the machine that receives a member's messages. `urls` are the member's peer URLs from the member list. */
   machineOf(memberId: NodeId, urls: readonly string[]): NodeId;
-  /** Whether a message or a snapshot from this sender of the same cluster may reach Raft. */
+  /** True if messages and snapshots from this sender, which is in the same cluster, may be passed to Raft. */
   admits(sender: Routing): boolean;
-  /** Whether the process at this member's address has accepted a stream, and that still stands. */
+  /** True if the process at this member's address has accepted a stream that is still open. */
   hasStream(memberId: NodeId): boolean;
-  /** As the transport's option of this name. */
+  /**
+   * Called when a follower's log turns out to be ahead of the leader's, like the real transport's option of this name.
+   */
   followerAhead(memberId: NodeId): void;
 }
 
 const CONNECT_EVERY_MS = 500;
 
-/** The side of one member, for one of its processes. */
+/** The peer transport of one member, for the lifetime of one process. */
 export class SimEndpoint implements PeerNetwork {
-  /** The id of the machine. */
+  /** The ID of the machine. */
   readonly id: NodeId;
   readonly node: SimNode;
   readonly process: SimProcess;
   isStopped = false;
   readonly #network: MessageCarrier;
   readonly #listener: PeerNetworkCallbacks;
-  /** The members this one sends to, and since when the link is active; null while nothing has come through. */
+  /** For each peer, the time since which its link has been active, or null if no message has arrived on the link. */
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
   readonly #routing: Routing | null;
-  /** By member. */
+  /** Peer URLs by member ID. */
   readonly #urls: Map<NodeId, readonly string[]> = new Map();
   #outbox: Message[] = [];
   #connectsAtMs = 0;
@@ -120,7 +127,9 @@ export class SimEndpoint implements PeerNetwork {
     this.#outbox = [];
   }
 
-  /** Whether the server's check of a request's headers lets the other member in. It is spared within one cluster. */
+  /**
+   * True if the server's check of the peer request headers admits the sender. The check is skipped within one cluster.
+   */
   accepts(from: SimEndpoint): boolean {
     if (from.#clusterId === this.#clusterId) return this.#routing?.admits(from.#routing!) ?? true;
     return incompatibilityOf(this.#identity(), lowerCased(requestHeaders(from.#identity())), silentLog) === null;
@@ -140,7 +149,7 @@ export class SimEndpoint implements PeerNetwork {
     return this.#network.isConnected(this.id, this.machineOf(memberId)) && this.#routing?.hasStream(memberId) !== false;
   }
 
-  /** The member that this one expects at a machine. */
+  /** Returns the ID of the member that this endpoint expects at a machine. */
   #memberAt(machine: NodeId): NodeId {
     for (const id of this.#peers.keys()) if (this.machineOf(id) === machine) return id;
     return machine;
@@ -156,12 +165,13 @@ export class SimEndpoint implements PeerNetwork {
     if (message.to !== this.memberId) return from.unreachable(this.id);
     const sender = from.memberId;
     this.#deliver(() => {
-      // What counts is the member that sent this, not `message.from`: it may have forwarded the message for another.
+      // Check the member that transmitted the message, not `message.from`: the message may have been forwarded.
       if (this.#listener.isRemoved(sender)) {
         from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
         return;
       }
-      // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
+      // A peer request carries its sender's address, so a member can respond to a new member before it has applied the
+      // addition.
       if (!this.#peers.has(sender)) this.addRemote(sender, [peerUrlOf(from.node.name)]);
       this.#connectAll();
       if (this.#peers.get(sender) === null) this.#peers.set(sender, this.process.monotonicMs());
@@ -178,12 +188,16 @@ export class SimEndpoint implements PeerNetwork {
     this.#deliver(() => {
       if (this.#listener.isRemoved(from.memberId))
         from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
-      // The file is on the disk already, as when the sender is removed during a transfer. The member rejects and deletes it.
+      // The file is already on disk, as when the sender is removed during a transfer. The member rejects and deletes
+      // the file.
       this.#listener.receiveSnapshot(message, path, done);
     });
   }
 
-  /** The transport dials each peer again and again, and so hears of its own removal without having sent a message. */
+  /**
+   * Models the transport's periodic redial of a peer, through which a member learns of its own removal without sending
+   * a message.
+   */
   dial(target: SimEndpoint): void {
     if (!this.#peers.has(target.memberId) || !target.accepts(this)) return;
     target.#deliver(() => {
@@ -212,7 +226,10 @@ export class SimEndpoint implements PeerNetwork {
     });
   }
 
-  /** The transport keeps a connection with every peer, also with one that it has nothing to say to, as two followers have not. */
+  /**
+   * Refreshes the state of all links. The real transport keeps a connection to every peer, even between two followers
+   * that exchange no messages.
+   */
   #connectAll(): void {
     const nowMs = this.process.monotonicMs();
     if (nowMs < this.#connectsAtMs) return;
@@ -238,12 +255,12 @@ export class SimEndpoint implements PeerNetwork {
   }
 }
 
-/** The headers as their receiver reads them. */
+/** Returns the headers with lowercase names, as the receiver sees them. */
 function lowerCased(headers: Record<string, string>): Record<string, string> {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
 }
 
-/** Whether the error is one with which a PeerNetworkOwner may refuse a message. */
+/** True if the error is one of those with which a member may reject a peer message. */
 function isRejection(error: unknown): boolean {
   return (
     error instanceof MalformedMessage ||

@@ -1,7 +1,7 @@
 /**
- * One process of a member, from start to end: its clock, timers and turns, and when its disk and storage answer. It can
- * be suspended: then nothing happens to it for a while, and afterwards its clock has jumped and everything that waited
- * comes at once. The next start is another SimProcess.
+ * One simulated process of a member: its clock, timers, event-loop turns, and disk and storage latency. A suspended
+ * process runs no events. When it resumes, its clock has jumped and all waiting events run immediately. A restart
+ * creates a new SimProcess.
  *
  *   running ──suspend──▶ suspended ──resume──▶ running        any ──end──▶ ended
  */
@@ -10,13 +10,16 @@ import type { MachineTiming } from "../engine/run-config.ts";
 import type { SimEvent, SimTime, Suspendable } from "../engine/simulated-time.ts";
 
 export interface MachineClock {
-  /** Seconds on this machine for each second of the world. */
+  /** The clock's speed: seconds on this machine per second of simulated time. */
   readonly rate: number;
-  /** How far the wall clock is set ahead; negative if behind. */
+  /** The offset of the wall clock from simulated time. Negative if the clock is behind. */
   wallAheadMs: number;
 }
 
-/** Unwinds the code of a process that has ended between two calls of its disk. Members catch no broken invariant. */
+/**
+ * Unwinds the stack of a process that crashed between two disk calls. It extends BrokenInvariant because members never
+ * catch that.
+ */
 export class ProcessEnded extends BrokenInvariant {
   constructor() {
     super("a process that has ended does nothing");
@@ -25,7 +28,7 @@ export class ProcessEnded extends BrokenInvariant {
 
 /** The wall clock at the start of every simulation. */
 const EPOCH_MS = 1_700_000_000_000;
-/** No write takes longer, unless the disk hangs. */
+/** The maximum duration of a write, unless the disk hangs. */
 export const LONGEST_WRITE_MS = 3000;
 
 export class SimProcess implements Clock, Timers, Suspendable {
@@ -39,9 +42,9 @@ export class SimProcess implements Clock, Timers, Suspendable {
   #held: SimEvent[] = [];
   #hungWrites: (() => void)[] | null = null;
   #hungSteps: (() => void)[] | null = null;
-  /** The world's time at which the monotonic clock was stopped; null while it runs. */
+  /** The simulated time at which the monotonic clock was stopped, or null while the clock runs. */
   #clockStoppedMs: number | null = null;
-  /** The world's time that the monotonic clock has missed. */
+  /** The total simulated time for which the monotonic clock has been stopped. */
   #missedMs = 0;
 
   /** `afterEvent` is called after each event of the process. */
@@ -76,7 +79,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
 
   after(delayMs: number, fire: () => void): Timer {
     let missedMs = this.#missedMs;
-    // A timer does not count the time in which its clock stood still.
+    // A timer does not count the time during which the monotonic clock was stopped.
     const due = (): void => {
       if (missedMs === this.#missedMs || dueMs <= this.monotonicMs()) return fire();
       event = this.#time.after((dueMs - this.monotonicMs()) / this.#clock.rate, due, this);
@@ -95,13 +98,15 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#time.after((this.#random.below(1000) / 1000) * this.#timing.turnMs, run, this);
   }
 
-  /** Calls `run` when a durable write that begins now would end. Writes to different files may end in any order. */
+  /**
+   * Calls `run` after the simulated latency of a durable write. Writes to different files may complete in any order.
+   */
   diskDone(run: () => void): void {
     if (this.#hungWrites !== null) this.#hungWrites.push(run);
     else this.#time.after(this.#drawDurationMs(this.#timing.diskMs), run, this);
   }
 
-  /** No durable write that begins from here on ends before the returned function is called. */
+  /** Blocks all durable writes that begin after this call, until the returned function is called. */
   hangDisk(): () => void {
     const writes = this.#hungWrites ?? [];
     this.#hungWrites = writes;
@@ -111,13 +116,16 @@ export class SimProcess implements Clock, Timers, Suspendable {
     };
   }
 
-  /** Calls `run` when a step of the storage that begins now would end. Its threads may overtake each other. */
+  /**
+   * Calls `run` after the simulated latency of a storage engine step. Steps of different storage threads may complete
+   * in any order.
+   */
   storageDone(run: () => void): void {
     if (this.#hungSteps !== null) this.#hungSteps.push(run);
     else this.#time.after(this.#drawDurationMs(this.#timing.storageMs), run, this);
   }
 
-  /** As {@link hangDisk}, for the steps of the storage. */
+  /** Like {@link hangDisk}, but blocks the steps of the storage engine. */
   hangStorage(): () => void {
     const steps = this.#hungSteps ?? [];
     this.#hungSteps = steps;
@@ -127,7 +135,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
     };
   }
 
-  /** Lets something from outside reach the process: a message, a call, or its start. */
+  /** Schedules an external input to the process: a message, a client call, or its start. */
   deliver(run: () => void, source: SimEvent["source"] = "clients"): void {
     this.#time.after(0, run, this).source = source;
   }
@@ -150,12 +158,12 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#isSuspended = false;
     this.#missedMs += this.#time.nowMs - (this.#clockStoppedMs ?? this.#time.nowMs);
     this.#clockStoppedMs = null;
-    // A process reads its sockets in any order, and each of them from its beginning.
+    // A resumed process reads its sockets in any order, but the data of each socket in order.
     const ranks = new Map(this.#held.map(({ source }) => [source, this.#random.below(100)]));
     const held = this.#held.sort((a, b) => ranks.get(a.source)! - ranks.get(b.source)!);
     this.#held = [];
     for (const event of held) {
-      // The flag is read again because a timer may be cancelled before its held event runs.
+      // Check the flag again, because a timer may be canceled before its held event runs.
       this.#time.after(
         0,
         () => {
@@ -166,7 +174,10 @@ export class SimProcess implements Clock, Timers, Suspendable {
     }
   }
 
-  /** Draws a duration between a third of `middleMs` and three times as much, mostly below it, or a stall. */
+  /**
+   * Draws a duration between a third of `middleMs` and three times `middleMs`, skewed low. Occasionally draws a much
+   * longer stall.
+   */
   #drawDurationMs(middleMs: number): number {
     const { stallOneIn } = this.#timing;
     const isStalled = stallOneIn > 0 && this.#random.below(stallOneIn) === 0;

@@ -1,10 +1,11 @@
 /**
- * Carries the lines between observers and members, and the databases that observers fetch. A line behaves as a TCP connection over the
- * links of network.ts: what a link loses or a fault holds up comes late, and in order, until the connection breaks.
+ * Simulates the replication streams between observers and members, and the database transfers to observers. A stream
+ * behaves like a TCP connection over the links of network.ts: lost or blocked data arrives late and in order, until the
+ * connection breaks.
  *
- *   flush ─▶ the way's queue ─▶ delay; while the link is blocked, wait or break ─▶ the receiver's process
+ *   flush ─▶ send queue ─▶ delay; while the link is blocked, wait or break ─▶ the receiver's process
  *
- * Each end of a line that has broken is told at once, later, or never.
+ * Each side of a broken stream is notified immediately, later, or never.
  */
 import {
   type FetchedDatabase,
@@ -29,9 +30,9 @@ interface End {
 interface Direction {
   readonly from: End;
   readonly to: End;
-  /** These deliveries are still on the network, the oldest first. */
+  /** The deliveries that are still in transit, oldest first. */
   readonly sent: { readonly dueMs: number; readonly arrive: () => void }[];
-  /** These have arrived, and wait for the receiver's process. */
+  /** The deliveries that have arrived and wait for the receiver's process. */
   readonly arrived: (() => void)[];
 }
 
@@ -42,22 +43,25 @@ interface Connection {
   readonly memberSide: MemoryReplicationStream;
 }
 
-/** A path that takes only small packets blocks a line that has more than this to send. */
+/** A link that passes only small packets blocks a stream with more than this many bytes to send. */
 const SMALL_BYTES = 100;
-/** A blocked connection breaks at one in so many tries to get through, which are half a heartbeat apart. Each world has one of these. */
+/**
+ * A blocked connection retries every half heartbeat, and breaks on one in this many retries. Each run picks one of
+ * these values.
+ */
 const BREAKS_ONE_IN = [20, 200, 2000];
-/** The server's limit for the answer to a request for a database is minutes, which no world waits for. */
+/** The timeout of a database transfer. The server's real timeout is minutes, which is longer than a run. */
 const FETCH_MS = 15_000;
 const UNKNOWN_HOST: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 export class SimReplicationStreams {
-  /** The peer URLs that each observer's flags name: those of the members at its last start. */
+  /** The peer URLs in each observer's flags: those of the members at the time of the observer's last start. */
   readonly #seeds = new Map<SimNode, readonly string[]>();
   readonly #memberUrls: () => readonly string[];
   readonly #cluster: ClusterView;
   readonly #network: SimNetwork;
   readonly #rng: Prng;
-  /** Those that have not broken. */
+  /** The connections that have not broken. */
   readonly #connections = new Set<Connection>();
   readonly #breaksOneIn: number;
   #fetchCount = 0;
@@ -71,7 +75,7 @@ export class SimReplicationStreams {
     cluster.listen(this);
   }
 
-  /** The link for the observer's present process. */
+  /** Creates the upstream link for the observer's current process. */
   linkOf(node: SimNode): UpstreamLink {
     const observer = { node, process: node.process };
     const seeds = this.#memberUrls();
@@ -83,20 +87,23 @@ export class SimReplicationStreams {
     };
   }
 
-  /** Whether the running observer knows no address of a present member. Nobody dials it, so it needs new flags then. */
+  /**
+   * True if the running observer knows no address of any current member. Members never dial observers, so it then needs
+   * new flags.
+   */
   isStranded(node: SimNode): boolean {
     const known = [...this.#seeds.get(node)!, ...node.member.upstream!.connections.flatMap(({ urls }) => urls)];
     return !this.#memberUrls().some((url) => known.includes(url));
   }
 
-  /** Breaks the lines between these two, as a router does that forgets its connections. */
+  /** Breaks the streams between an observer and a member, like a router that drops its connection state. */
   cut(observer: SimNode, member: SimNode): void {
     for (const each of this.#connections) {
       if (each.outbound.from.node === observer && each.outbound.to.node === member) this.#break(each);
     }
   }
 
-  /** What the process has sent may still arrive. */
+  /** Breaks the streams of an exited process after a short delay, so data that it has sent may still arrive. */
   ended(_node: SimNode, process: SimProcess): void {
     for (const each of this.#connections) {
       if (each.outbound.from.process !== process && each.outbound.to.process !== process) continue;
@@ -129,7 +136,10 @@ export class SimReplicationStreams {
     return observerSide;
   }
 
-  /** A machine without the process refuses the connection, and one without power says nothing. */
+  /**
+   * Simulates a failed dial. A machine without the process refuses the connection, and a machine without power never
+   * responds.
+   */
   #refused({ process }: End, owner: ReplicationStreamListener): ReplicationStream {
     if (this.#rng.oneIn(4)) return UNKNOWN_HOST;
     const refusal = process.after(2 * this.#network.conditions.delayMs, () => owner.closed("connection refused"));
@@ -148,7 +158,7 @@ export class SimReplicationStreams {
       time.after(delayMs, () => this.#pass(connection, direction));
   }
 
-  /** The oldest of what is on this way is due. */
+  /** Called when the oldest delivery in this direction is due. */
   #pass(connection: Connection, direction: Direction): void {
     if (!this.#connections.has(connection)) return;
     const { time, config } = this.#cluster.sim;
@@ -228,7 +238,7 @@ export class SimReplicationStreams {
           return network.carryRequest(donor.node.id, node.id, () => fail(outcome.kind), broken);
         const snapshot = outcome.snapshot!;
         donor.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
-          // The file is read as late as possible, which shows whether its owner removes it too early.
+          // Read the file as late as possible, to detect a donor that deletes it too early.
           const bytes = donor.node.disk.contents(snapshot.path);
           snapshot.release();
           const save = (): FetchedDatabase | Error => {

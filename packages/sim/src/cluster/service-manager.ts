@@ -1,6 +1,6 @@
 /**
- * Does for all machines what a service manager does: it starts a member again some time after its process has ended. It is also the
- * oracle that a member ends by itself only if it was removed, or if a fault has given it a reason.
+ * Acts as the service manager (like systemd) of all machines: it restarts a member some time after its process exits.
+ * It also checks that a member exits on its own only if it was removed, or if an injected fault explains the failure.
  */
 import type { Exit } from "@quorate/lifecycle";
 import type { Actor } from "../actor.ts";
@@ -11,7 +11,10 @@ import type { SimProcess } from "./process.ts";
 export class ServiceManager implements Actor {
   readonly #cluster: ClusterView;
   readonly #allowedFailures = new WeakMap<SimProcess, (error: unknown) => boolean>();
-  /** Errors that have been excused. A supervisor may exit with one after it has tried a remedy. */
+  /**
+   * The errors that were already accepted as expected. A supervisor may exit with the same error after it has tried to
+   * recover.
+   */
   readonly #accepted = new Set<unknown>();
 
   constructor(cluster: ClusterView) {
@@ -19,7 +22,7 @@ export class ServiceManager implements Actor {
     cluster.listen(this);
   }
 
-  /** Ends the member by a power failure or by kill -9, and starts it again after `downMs`. */
+  /** Terminates the member by a power failure or kill -9, and restarts it after `downMs`. */
   end(node: SimNode, how: "crash" | "kill", downMs: number): void {
     if (node.process.isEnded) return;
     this.#cluster.sim.trace.line(node.name, () => (how === "crash" ? "POWER FAILS" : "IS KILLED"));
@@ -28,7 +31,10 @@ export class ServiceManager implements Actor {
     this.startLater(node, downMs);
   }
 
-  /** Stops the member cleanly, and starts it again `downMs` after it has ended. `stopped` is called if all went well. */
+  /**
+   * Stops the member gracefully, and restarts it `downMs` after it exits. `stopped` is called if the shutdown
+   * succeeded.
+   */
   stop(node: SimNode, downMs: number, stopped?: () => void): void {
     if (node.state !== "up") return;
     this.#cluster.sim.trace.line(node.name, () => "IS STOPPED");
@@ -40,7 +46,7 @@ export class ServiceManager implements Actor {
     });
   }
 
-  /** Starts a member that is down after this time, or at once when the faults are over. */
+  /** Starts a stopped member after `downMs`, or almost immediately if the fault phase is over. */
   startLater(node: SimNode, downMs: number): void {
     const { time, phase } = this.#cluster.sim;
     const { process } = node;
@@ -49,14 +55,14 @@ export class ServiceManager implements Actor {
     });
   }
 
-  /** Allows the node's present process to fail, or to refuse its start, with an error that `isExpected` accepts. */
+  /** Allows the node's current process to fail, during startup or later, with an error that `isExpected` accepts. */
   allowFailure(node: SimNode, isExpected: (error: unknown) => boolean): void {
     const before = this.#allowedFailures.get(node.process);
     this.#allowedFailures.set(node.process, (error) => isExpected(error) || before?.(error) === true);
   }
 
   heal(): void {
-    // Other actors mend the machines in this same event.
+    // Start the members in the next event, because other actors undo their machine faults in this one.
     this.#cluster.sim.time.after(0, () => {
       for (const node of this.#cluster.machines) this.#start(node);
     });
@@ -66,7 +72,7 @@ export class ServiceManager implements Actor {
     node.host.poll();
   }
 
-  /** Throws a Violation if the supervisor exits with an error that is not excused. */
+  /** Handles a supervisor's exit. Throws a Violation if it exits with an error that no fault allows. */
   exited(node: SimNode, exit: Exit): void {
     if ("error" in exit) return this.#failed(node, "members start over what they stored", exit.error);
     const { isRemoved } = node.machine;
@@ -75,7 +81,9 @@ export class ServiceManager implements Actor {
     if (!isRemoved) this.startLater(node, 0);
   }
 
-  /** The node's process has failed, or could not open its member. Throws a Violation unless that is excused. */
+  /**
+   * Handles a process that has failed or could not open its member. Throws a Violation unless a fault allows the error.
+   */
   #failed(node: SimNode, rule: string, error: unknown): void {
     const { trace, prngs, config } = this.#cluster.sim;
     this.checkFailure(node, rule, error);
@@ -84,14 +92,16 @@ export class ServiceManager implements Actor {
     this.startLater(node, prngs.get("supervisor").between(0.1, 3) * config.electionMs);
   }
 
-  /** An event has thrown, which ends the process that it belongs to. Throws the error on unless that is excused. */
+  /**
+   * Handles an exception from an event by terminating the event's process. Rethrows the error unless a fault allows it.
+   */
   uncaught(error: unknown): void {
     const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.sim.time.process);
     if (node === undefined || this.#allowedFailures.get(node.process)?.(error) !== true) throw error;
     this.#failed(node, "nothing is thrown", error);
   }
 
-  /** Throws a Violation unless the error is excused. */
+  /** Throws a Violation unless the error was allowed with {@link allowFailure}. */
   checkFailure(node: SimNode, rule: string, error: unknown, process: SimProcess = node.process): void {
     if (this.#accepted.has(error) || this.#allowedFailures.get(process)?.(error) === true)
       return void this.#accepted.add(error);

@@ -1,9 +1,9 @@
 /**
- * Carries out the actions of the product's Supervisor for one simulated process, from its start to its exit, as
- * server/src/process/supervised-server.ts does for a real one.
+ * Executes the actions of the production Supervisor for one simulated process, from start to exit, as
+ * server/src/running/supervised-server.ts does for a real process.
  *
- * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a fault has ended
- * the present one, no action settles, and the supervisor never runs again.
+ * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a
+ * fault has terminated the current SimProcess, no action's promise settles, and the supervisor never runs again.
  */
 import {
   type Action,
@@ -37,18 +37,27 @@ import { filesOn, makeDurably, writeFile } from "../recovery/file-operations.ts"
 import { type NodeHost, type Repairs, type SimNode, type SimNodeListener, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-/** What a host needs beyond its node where machines change their identity (lifecycle/machine.ts). */
+/** The additional dependencies of a host in runs where machines change their identity (lifecycle/machine.ts). */
 export interface HostEnvironment {
   readonly admission: Admission;
-  /** Writes a member's files into a directory, in place of the server's reading of etcd's formats; null without --import-etcd. */
+  /**
+   * Writes a member's files into a directory, replacing the server's conversion of etcd's files. Null without
+   * --import-etcd.
+   */
   readonly buildFromEtcd: ((directory: string) => void) | null;
-  /** Runs `work`. The process may end before any of its calls of the disk, which then throw ProcessEnded. */
+  /** Runs file operations. The process may crash before any of their disk calls, which then throw ProcessEnded. */
   onFiles(work: (files: Files) => void): void;
-  /** How the machine gets a join token. */
+  /** The operations through which the machine obtains a join token. */
   readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
-  /** Takes the request to switch clusters. Null if it is rejected; otherwise call the result once the files are quarantined. */
+  /**
+   * Consumes the request to switch clusters. Returns null if the request is rejected, or else a function to call once
+   * the files are quarantined.
+   */
   switchCluster(): (() => void) | null;
-  /** Resolves with whether the cluster still has this member. */
+  /**
+   * Notifies the other members of this member's divergence, and resolves with whether the cluster still lists this
+   * member.
+   */
   announce(isMerged: boolean): Promise<boolean>;
 }
 
@@ -65,12 +74,15 @@ export class SimHost implements Host, NodeHost {
   readonly #environment: HostEnvironment;
   readonly #supervisor: Supervisor;
   #process: SimProcess;
-  /** Null unless the action under way is "serve". */
+  /** The state of the "serve" action, or null if another action is in progress. */
   #serving: { readonly monitor: RepairMonitor; readonly end: (outcome: Outcome) => void; isChecking: boolean } | null =
     null;
-  /** Ends the action "close" at once; null unless that is under way. */
+  /** Completes the "close" action immediately. Null unless that action is in progress. */
   #abortClose: (() => void) | null = null;
-  /** The member has failed, or could not be opened. It writes nothing more, so releasing its files is all that is left. */
+  /**
+   * True if the member has failed or could not be opened. It writes nothing more, so only its files remain to be
+   * released.
+   */
   #hasFailed = false;
 
   constructor(
@@ -124,7 +136,7 @@ export class SimHost implements Host, NodeHost {
       return;
     }
     const serving = this.#serving;
-    // A timer for every member would make each world slower.
+    // Start the check timer only for a corrupt member. A timer for every member would slow down all runs.
     if (serving === null || serving.isChecking || node.member.state.corruption.text === null) return;
     serving.isChecking = true;
     this.#process.after(CHECK_EVERY_MS, () => {
@@ -231,7 +243,7 @@ export class SimHost implements Host, NodeHost {
     return { kind: outcome === "admitted" ? "done" : outcome };
   }
 
-  /** The error is judged in an event of the process. A repair that has failed counts as declined, as in the server. */
+  /** Reports a failed action in an event of the process. A failed repair counts as declined, as in the server. */
   #failed({ kind }: Action, error: Error): Promise<Outcome> {
     const process = this.#process;
     return new Promise((resolve) => {
@@ -250,7 +262,8 @@ export class SimHost implements Host, NodeHost {
     const node = this.#node;
     if (this.#hasFailed) this.#release();
     const process = this.#process;
-    // An oracle may read the database of a member that has been closed.
+    // Write markers only while the member is open: an oracle may find corruption when it reads a closed member's
+    // database.
     const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));
     await node.open({
       corruptionFound: (error) =>
@@ -306,7 +319,10 @@ export class SimHost implements Host, NodeHost {
     this.#process = this.#node.process;
   }
 
-  /** No fault strikes here: corruption may be found in an oracle's hook, in which a process must not end. */
+  /**
+   * Updates marker files without fault injection. Corruption may be detected inside an oracle's hook, where a process
+   * must not crash.
+   */
   #onMarkers(work: (platform: MarkerDeps) => void): void {
     this.#node.diskCalls.unwatched(() => work({ disk: this.disk, log: silentLog }));
   }
@@ -320,7 +336,10 @@ export class SimHost implements Host, NodeHost {
   }
 }
 
-/** The operator gives each new member another machine, so no cluster expects one at this address. No fault strikes these steps. */
+/**
+ * Returns the environment of a machine whose identity never changes. The operator gives each new member a new machine,
+ * so no cluster expects a new member at this address. No faults are injected into these file operations.
+ */
 function fixedIdentity(node: SimNode): HostEnvironment {
   return {
     admission: "flags",
