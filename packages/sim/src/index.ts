@@ -1,2 +1,2 @@
-/** What tests of real processes take from the simulator: the checkers for the answers that clients got. */
+/** Exports the history checkers, which the fault tests with real processes use to validate client responses. */
 export * from "./linearizability/index.ts";

@@ -1,6 +1,7 @@
 /**
- * Ends processes between two calls of their disks. The nemesis aims at running members. {@link CrashPoints} aims at what is over before a
- * blind fault could come: starts, the very first included, long saves, rewrites, mendings, and the installation of a snapshot.
+ * Crashes processes between two disk calls. The nemesis targets running members. {@link CrashPoints} targets operations
+ * that are too short for a randomly timed fault: startups (including the first), long WAL writes, file rewrites,
+ * repairs and snapshot installation.
  */
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -9,7 +10,10 @@ import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** Where a process ends: `later` calls after the next one that fits the pattern, which is matched with {@link describeCall}. */
+/**
+ * The point at which a process crashes: `later` disk calls after the next call whose {@link describeCall} text matches
+ * `pattern`.
+ */
 interface CrashPoint {
   readonly pattern: RegExp;
   readonly later: number;
@@ -17,7 +21,10 @@ interface CrashPoint {
   readonly downMs: number;
 }
 
-/** The log's writes are most of all calls, so the rare ones are asked for by name. Most can be lost just before a sync. */
+/**
+ * The disk calls to crash at. Most calls are WAL writes, so the rare calls have patterns of their own. A crash just
+ * before an fsync loses the most data.
+ */
 const PATTERNS: readonly RegExp[] = [
   /./,
   /\/db/,
@@ -32,14 +39,17 @@ const PATTERNS: readonly RegExp[] = [
   /\/snap\//,
 ];
 
-/** These are hit so many times less often than starts, within so many calls. */
+/**
+ * Triggers for short operations. Each is hit `rarity` times less often than a startup, within the next `calls` disk
+ * calls.
+ */
 const BRIEF_TRIGGERS = new Map([
   ["long save begins", { rarity: 10, calls: 1 }],
   ["file is deleted", { rarity: 4, calls: 2 }],
   ["file is rewritten", { rarity: 2, calls: 10 }],
 ]);
 
-/** A fault that waits for a call gives up after this time. */
+/** A fault that waits for a matching disk call is canceled after this time. */
 export const AWAITS_CALL_MS = 10_000;
 
 export const CRASH_POINT_FAULTS: readonly Fault[] = [
@@ -55,7 +65,8 @@ export const CRASH_POINT_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // What a killed process has not synced is there for the next one, which must not rely on it.
+    // A killed process's unsynced writes are still visible to the next process, which must not assume that they are
+    // durable.
     name: "killThenCrash",
     profiles: ["storage"],
     inject(context) {
@@ -72,7 +83,10 @@ export const CRASH_POINT_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** The victim's next process loses power: while it starts, or before a sync would have made up for what the start left out. */
+/**
+ * Cuts the power of the victim's next process, either during startup or before a later fsync could cover for one that
+ * the startup omitted.
+ */
 export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLater }: FaultContext): void {
   const [when, pattern, later] = rng.pick<["opening" | "started", RegExp, number]>([
     ["opening", /./, rng.below(15)],
@@ -96,7 +110,7 @@ export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLat
 
 export class CrashPoints implements Actor {
   readonly #cluster: Cluster;
-  /** One in so many starts and installations is hit; 0: none. */
+  /** One in this many first starts, restarts and snapshot installations (respectively) is crashed. 0 means never. */
   readonly #firstStartsOneIn: number;
   readonly #startsOneIn: number;
   readonly #installationsOneIn: number;
@@ -115,7 +129,7 @@ export class CrashPoints implements Actor {
   opening(node: SimNode): void {
     const isFirst = node.requests === null;
     const rng = this.#step("starts", isFirst ? this.#firstStartsOneIn : this.#startsOneIn);
-    // A first start takes some thirty calls, of which the first make the log. A later start takes a few.
+    // A first start makes about thirty disk calls, the first of which create the WAL. A restart makes only a few.
     if (rng !== null) this.#arm(node, rng, rng.below(isFirst ? rng.pick([8, 35]) : 10));
   }
 
@@ -128,14 +142,14 @@ export class CrashPoints implements Actor {
     }
     const isRepair = name === "whole database is fetched";
     if (!isRepair && name !== "snapshot is installed" && name !== "snapshot arrives") return;
-    // The last step of an installation is the rarest and the most delicate.
+    // Prefer the last step of a snapshot installation, which is the rarest and the most error-prone.
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
     const rng = this.#step("installations", isRepair ? 2 : oneIn);
     if (rng === null) return;
     const { sim, serviceManager } = this.#cluster;
     const { electionMs } = sim.config;
     if (isRepair || rng.oneIn(2)) this.#arm(node, rng, rng.pick([1, rng.below(4), rng.below(30)]));
-    // The leader's log goes on meanwhile.
+    // Hang the receiver's storage while the leader's log keeps growing.
     else if (name === "snapshot arrives") sim.time.after(rng.between(0, electionMs), node.process.hangStorage());
     else {
       sim.count("stopsInInstallations");
@@ -155,12 +169,15 @@ export class CrashPoints implements Actor {
   }
 }
 
-/** `sync /data/member/db/manifest`, followed by ", tidying" while that database gives space back. */
+/**
+ * Formats a disk call for pattern matching, such as `sync /data/member/db/manifest`. Appends ", tidying" while that
+ * database is collecting garbage.
+ */
 export function describeCall(node: SimNode, call: SimDiskCall, path: string): string {
   return `${call} ${path}${node.machine.databases.workAt(path) === "tidying" ? ", tidying" : ""}`;
 }
 
-/** Lays the cut for the node's present process, and returns the function that takes it away. */
+/** Installs a crash point in the node's current process, and returns a function that removes it. */
 function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: CrashPoint): () => void {
   const { process } = node;
   let left: number | null = null;
@@ -173,7 +190,8 @@ function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, 
     sim.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
     sim.trace.line(node.name, () => `does not get through: ${text}`);
     if (call === "writeDurably") {
-      // The bytes are in memory by now, and the write ends in a later event.
+      // Crash in the next event: the bytes are already in the page cache, and the write would complete in a later
+      // event.
       process.deliver(() => serviceManager.end(node, how, downMs));
       return null;
     }

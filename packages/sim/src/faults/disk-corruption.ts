@@ -1,7 +1,8 @@
 /**
- * Bytes change on a disk, under a running member or a stopped one. A cluster promises to outlive that on a minority, so a member is
- * written off first. A damaged database is repaired (cluster/database-repair.ts), and a member with a damaged log is replaced. Files that are not
- * what a start expects are here too.
+ * Corrupts bytes on the disk of a running or stopped member. A cluster must survive corruption on a minority, so the
+ * victim is first counted as lost (Operator.writeOff). A corrupt database is repaired (cluster/database-repair.ts), and
+ * a member with a corrupt WAL is replaced. This file also has the faults that show unexpected files to a starting
+ * member.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { TxnRequest } from "@quorate/api/messages";
@@ -10,7 +11,7 @@ import { SECTOR_BYTES } from "@quorate/wal/testing";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** A byte of a file, and what it is changed to. */
+/** A change of one byte in a file. */
 interface Flip {
   readonly path: string;
   readonly at: number;
@@ -20,7 +21,9 @@ interface Flip {
 
 const REVISION_FILE = /^db[^/]*\/\w+\.rev$/;
 const MANIFEST = /^db[^/]*\/manifest$/;
-/** No start can do without a manifest's first edit, which begins here (mvcc/src/storage/manifest.ts). */
+/**
+ * The offset of a manifest's first edit, without which the database cannot be opened (mvcc/src/storage/manifest.ts).
+ */
 const FIRST_EDIT_AT = 4100;
 const STAMP_BYTES = 12;
 const WAL_ERRORS = ["WalCorrupt", "WalVersion"];
@@ -43,7 +46,7 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
     profiles: ["storage"],
     inject(context) {
       const { cluster, victim, rng } = context;
-      // A replacement keeps the operator busy for long.
+      // Inject this fault less often, because the resulting member replacement blocks the operator for a long time.
       if (!rng.oneIn(3) || !writeOff(context)) return false;
       const isReplaced = (error: unknown): boolean => {
         if (!WAL_ERRORS.includes((error as { kind: string }).kind)) return false;
@@ -60,13 +63,13 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The file is a cache, so this may strike any member.
+    // The index checkpoint is only a cache, so it may be corrupted on any member.
     name: "rottenCheckpoint",
     profiles: ["storage"],
     inject: (context) => corruptFiles(context, /^index$/),
   },
   {
-    // The start is refused, or the log has all that it had: durability.ts sees to that.
+    // Either the start fails or the WAL has lost nothing. oracles/durability.ts checks that.
     name: "misreadLog",
     profiles: ["storage"],
     inject(context) {
@@ -108,7 +111,10 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Writes the victim off for as long as it has rot in its log or database. False if the cluster cannot do without it. */
+/**
+ * Counts the victim as lost for as long as its WAL or database is corrupt. Returns false if the cluster cannot tolerate
+ * losing it.
+ */
 function writeOff({ cluster, victim }: FaultContext): boolean {
   const { sim, operator } = cluster;
   const { profile, electionMs } = sim.config;
@@ -123,7 +129,10 @@ function writeOff({ cluster, victim }: FaultContext): boolean {
   return true;
 }
 
-/** Rots files whose paths fit, and may end the member as well, so that its next start meets the rot. False if there are none. */
+/**
+ * Corrupts files whose paths match, and may also crash the member so that its restart reads them. Returns false if no
+ * file matches.
+ */
 function corruptFiles(context: FaultContext, pattern: RegExp): boolean {
   const { cluster, victim, rng, lastsMs } = context;
   if (pathsOf(victim, pattern).length === 0) return false;
@@ -135,14 +144,20 @@ function corruptFiles(context: FaultContext, pattern: RegExp): boolean {
   return true;
 }
 
-/** Needs a leader, and a member whose older records have left its memory. The nemesis strikes with it in worlds that are otherwise calm. */
+/**
+ * Corrupts a member's database just before it applies an entry. Needs a leader, and a member whose older records are
+ * not cached. The nemesis injects it in runs with few other faults.
+ */
 export const CORRUPTION_DURING_APPLY: Fault = {
   name: "rotUnderEntry",
   profiles: ["storage"],
   inject: (context) => context.cluster.leader() !== null && writeOff(context) && corruptDuringApply(context),
 };
 
-/** Rots every revision file, and writes by a transaction that reads all values. The victim meets the rot while it applies that entry. */
+/**
+ * Corrupts every revision file, and sends a transaction that compares all values. The victim hits the corruption while
+ * it applies that entry.
+ */
 function corruptDuringApply(context: FaultContext): boolean {
   const { cluster, victim } = context;
   const paths = pathsOf(victim, REVISION_FILE);
@@ -166,7 +181,10 @@ function corruptDuringApply(context: FaultContext): boolean {
   return paths.length > 0;
 }
 
-/** The victim loses power, and its database rots so that it cannot be opened. False if the cluster cannot do without it. */
+/**
+ * Cuts the victim's power and corrupts its database so that it cannot be opened. Returns false if the cluster cannot
+ * tolerate losing it.
+ */
 export function destroyDatabase(context: FaultContext): boolean {
   const { cluster, victim } = context;
   if (!writeOff(context)) return false;
@@ -179,8 +197,9 @@ export function destroyDatabase(context: FaultContext): boolean {
 }
 
 /**
- * Kills the victim, and shows its next start a changed byte, for which that may be refused with an error of these kinds. Otherwise
- * `accepted` is called. Then the byte is as before, as when a cable was loose, so the start after it shows that a refusal breaks nothing.
+ * Kills the victim, and changes one byte for its next start only, like a transient read error. That start may fail with
+ * an error of one of these `kinds`; if it succeeds, `accepted` is called. The byte is then restored, so the following
+ * start shows that the failed start did no harm.
  */
 function forNextStart(
   context: FaultContext,
@@ -206,7 +225,7 @@ function forNextStart(
       if (node !== victim || hasOpened) return;
       hasOpened = true;
       flip = disk.paths("damaged").length === 0 && node.disk === disk ? flipOf() : null;
-      // Putting the byte back would bring it onto the medium alone, ahead of the write that it belongs to.
+      // Skip files with unsynced writes: restoring the byte would persist it ahead of the write that it belongs to.
       if (flip !== null && !disk.isSynced(flip.path)) flip = null;
       if (flip === null) return;
       change(context, flip);
@@ -232,15 +251,15 @@ function forNextStart(
   }, lastsMs + 10_000);
 }
 
-/** The pattern is matched with the path below the member's directory. */
+/** Returns the files whose paths, relative to the member directory, match the pattern. */
 function pathsOf({ disk }: SimNode, pattern: RegExp): string[] {
   const prefix = `${MEMBER_DIRECTORY}/`;
   return disk.paths().filter((path) => path.startsWith(prefix) && pattern.test(path.slice(prefix.length)));
 }
 
 /**
- * Files have holes and unused ends, so it takes a byte that is not zero, or one just behind it. Half of the time that is one of the
- * last written, where damage looks most like the trace of a crash.
+ * Chooses a byte to corrupt. Files have holes and unused tails, so it picks a nonzero byte or the byte after one. Half
+ * of the time it picks among the last bytes written, where corruption looks most like a torn write.
  */
 function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | null {
   if (path === null) return null;
@@ -255,7 +274,10 @@ function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | 
   return { path, at, from: bytes[at]!, to: bytes[at]! ^ mask };
 }
 
-/** How far the sectors of a segment bear its own number in their stamps (wal/src/format.ts). */
+/**
+ * Returns the number of bytes written to a WAL segment: the leading sectors whose trailers carry the segment's sequence
+ * number (wal/src/format.ts).
+ */
 function writtenBytesOf({ disk }: SimNode, path: string): number {
   const bytes = Buffer.from(disk.contents(path).buffer);
   const sequence = Number.parseInt(path.slice(path.lastIndexOf("/") + 1), 16);
@@ -265,7 +287,7 @@ function writtenBytesOf({ disk }: SimNode, path: string): number {
   return end;
 }
 
-/** Mostly the segment that is being written, and otherwise any, spares included. */
+/** Returns a random WAL segment: usually the active one, otherwise any, including spares. */
 function randomSegment({ victim, rng }: FaultContext): string | null {
   const paths = pathsOf(victim, /\.wal$/);
   return rng.oneIn(3) ? rng.pickIfAny(paths) : (paths.findLast((path) => writtenBytesOf(victim, path) > 0) ?? null);

@@ -1,10 +1,16 @@
-/** Faults of disks: they are slow, hang, fail to write or sync, and fill up. crash-points.ts and disk-corruption.ts have the others. */
+/**
+ * Disk faults: slow disks, hangs, failed writes and fsyncs, and full disks. crash-points.ts and disk-corruption.ts have
+ * the other disk faults.
+ */
 import { systemError } from "@quorate/wal/testing";
 import { AWAITS_CALL_MS, CRASH_POINT_FAULTS, describeCall, failPowerAfterNextStart } from "./crash-points.ts";
 import { CORRUPTION_FAULTS } from "./disk-corruption.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** The call with which a disk begins to fail. The log is written far more often than the rest, and would nearly always be first. */
+/**
+ * Patterns for the first disk call that fails. Without them it would nearly always be a WAL write, by far the most
+ * frequent call.
+ */
 const FIRST_FAILURES: readonly RegExp[] = [
   /./,
   /^writeDurably /,
@@ -34,7 +40,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Log and database may lie on different disks.
+    // The WAL and the database may be on different disks, so sometimes only the WAL hangs.
     name: "hungDisk",
     profiles: ["storage"],
     inject({ cluster, victim, rng, lastsMs, undoLater }) {
@@ -74,7 +80,8 @@ export const DISK_FAULTS: readonly Fault[] = [
           return error;
         }),
       );
-      // The bytes of a failed sync are read from memory, until the power fails.
+      // After a failed fsync the bytes are still readable from the page cache, so only a power failure reveals the
+      // loss.
       if (!rng.oneIn(3)) failPowerAfterNextStart(context);
     },
   },
@@ -86,7 +93,7 @@ export const DISK_FAULTS: readonly Fault[] = [
       const { sim, serviceManager } = cluster;
       const { disk } = victim;
       if (Number.isFinite(disk.capacityBytes)) return false;
-      // A revision file begins with a hole of 128 kB, which this disk counts.
+      // A revision file begins with a 128 kB hole, which the simulated disk counts as used space.
       const leftBytes = rng.below(rng.pick([1, 2000, 200_000, 1_000_000]));
       sim.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
@@ -100,7 +107,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // A member can do without each of these files, so nothing excuses its end.
+    // A member can work without each of these files, so it is not allowed to exit because of this fault.
     name: "noRoomForCopy",
     profiles: ["storage"],
     inject({ cluster, victim, undoLater }) {
@@ -116,7 +123,10 @@ export const DISK_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Calls `arm` for the victim's present process and for each that starts within this time. What it returns is called afterwards. */
+/**
+ * Calls `arm` for the victim's current process and for each process that starts within `forMs`. Afterwards calls the
+ * function that `arm` last returned, if any.
+ */
 function inEveryProcess({ cluster, victim, undoLater }: FaultContext, forMs: number, arm: () => unknown): void {
   let disarm = arm();
   const end = cluster.listen({
@@ -130,7 +140,10 @@ function inEveryProcess({ cluster, victim, undoLater }: FaultContext, forMs: num
   }, forMs);
 }
 
-/** Whether the error or one of its causes has this text. An error that comes from another thread keeps nothing else. */
+/**
+ * True if the message of the error or of one of its causes contains the text. An error from another thread keeps only
+ * its message.
+ */
 function mentions(error: unknown, text: string): boolean {
   return error instanceof Error && (error.message.includes(text) || mentions(error.cause, text));
 }

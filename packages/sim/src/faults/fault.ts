@@ -1,36 +1,45 @@
-/** What a kind of fault is, and what it is given when it strikes. nemesis.ts chooses when, where and which. */
+/**
+ * The interface of a fault type, and the context in which a fault is injected. nemesis.ts chooses the time, the victim
+ * and the fault.
+ */
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { FaultProfile } from "../engine/run-config.ts";
 
 export interface Fault {
-  /** One word, under which it is counted. */
+  /**
+   * A single word that names the fault's counter. It also seeds the fault's weight, so changing it changes what seeds
+   * do.
+   */
   readonly name: string;
-  /** The worlds of these themes have it often. Others have it seldom or never. */
+  /** The fault profiles under which this fault is frequent. Under other profiles it is rare or absent. */
   readonly profiles: readonly FaultProfile[];
-  /** Every world of those themes has it. */
+  /** If set, the fault is enabled in every run of those profiles. */
   readonly isAlwaysEnabled?: true;
-  /** Returns false if it could not strike here and now. */
+  /** Injects the fault. Returns false if the fault is not applicable in the current state. */
   inject(inject: FaultContext): unknown;
 }
 
 export interface FaultContext {
   readonly cluster: Cluster;
   /**
-   * A member that is up or opening: the leader, the one at which something has just happened, or any. For the faults of
-   * observer-faults.ts, an observer.
+   * The fault's target, which is up or opening: the leader, the member at which a trigger fired, or a random member.
+   * For the faults of observer-faults.ts it is an observer.
    */
   readonly victim: SimNode;
   readonly rng: Prng;
   /** How long the fault should last. */
   readonly lastsMs: number;
-  /** Calls `undo` once: after `afterMs`, by default `lastsMs`, or when everything heals if that is earlier. */
+  /** Calls `undo` once: after `afterMs` (default `lastsMs`), or when all faults heal if that is earlier. */
   undoLater(undo: () => void, afterMs?: number): void;
-  /** Calls `run` after this time, unless everything has healed or a truce has begun by then. */
+  /** Calls `run` after `afterMs`, unless all faults have been healed or suspended by then. */
   later(afterMs: number, run: () => void): void;
-  /** Keeps the nemesis from striking for so long. */
+  /** Keeps the nemesis from injecting new faults for this long. */
   blockNewFaults(forMs: number): void;
-  /** Undoes all faults and calms network and disks. Nothing strikes, and nothing heals, until the returned function is called. */
+  /**
+   * Undoes all faults, and stops random message loss and disk stalls. Until the returned function is called, no fault
+   * is injected and the fault phase does not end.
+   */
   suspendFaults(): () => void;
 }

@@ -1,6 +1,7 @@
 /**
- * In some worlds one machine has a bad disk and a loose plug. It meets one fault of its disk after the other and is mostly soon back,
- * while the others go on serving. That tries far more points of failure than the nemesis could, which has to leave a cluster alive.
+ * In some runs, one machine has an unreliable disk and power supply. It gets one disk fault after another and usually
+ * restarts quickly, while the other members keep serving. This tests far more failure points than the nemesis can,
+ * because the nemesis must leave the cluster able to make progress.
  */
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -9,7 +10,10 @@ import type { Prng } from "../engine/prng.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";
 import type { FaultContext } from "./fault.ts";
 
-/** No fault here holds up the log of a running member, which a siege would take for a failure of the majority. */
+/**
+ * The relative frequency of each fault. None blocks the WAL of a running member, which the check in
+ * majority-liveness.ts would report as a failure of the majority.
+ */
 const WEIGHTS: Readonly<Record<string, number>> = {
   cutShort: 6,
   killThenCrash: 3,
@@ -23,7 +27,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   foreignFile: 0.3,
 };
 
-/** Each start reads the whole database, which grows, so a long world has a bad machine only at first. */
+/** The machine is flaky only for this long, because each restart reads the whole database, which keeps growing. */
 const FLAKY_FOR_MS = 20_000;
 
 export class FlakyMachine implements Actor {

@@ -1,6 +1,6 @@
 /**
- * Faults that deceive a leader, which alone keeps the time of leases. A pause lasts for seconds rather than election timeouts,
- * since that is what leases are counted in.
+ * Faults that mislead the leader, which is the only member that tracks lease expiry. Pauses are measured in seconds
+ * rather than election timeouts, because lease TTLs are.
  */
 import { MoveLeaderRequest } from "@quorate/api/messages";
 import type { SimNode } from "../cluster/node.ts";
@@ -8,7 +8,8 @@ import type { Fault, FaultContext } from "./fault.ts";
 
 export const LEADER_FAULTS: readonly Fault[] = [
   {
-    // The others elect a successor without waiting for a timeout, while the leader's clients still reach it.
+    // The followers see the leader's connections close and elect a successor immediately, while clients still reach the
+    // old leader.
     name: "seemsGone",
     profiles: ["leases"],
     inject(context) {
@@ -34,7 +35,8 @@ export const LEADER_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The leader drops all proposals, its own too, until it gives the transfer up.
+    // A leadership transfer that never completes. The leader drops all proposals, including its own, until it aborts
+    // the transfer.
     name: "vainTransfer",
     profiles: ["leases"],
     inject(context) {
@@ -52,7 +54,10 @@ export const LEADER_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** A leader that is not paused, and the other members if they can do without it. */
+/**
+ * Returns the leader and the other members. The leader is null if it is paused or if fewer than two other members
+ * exist.
+ */
 export function leaderOf({ cluster }: FaultContext): [SimNode | null, SimNode[]] {
   const leader = cluster.leader();
   const others = cluster.live().filter((node) => node !== leader);

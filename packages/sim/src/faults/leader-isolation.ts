@@ -1,18 +1,18 @@
 /**
- * Takes the leader away from its followers, and makes the most of the time in which it does not know. Most faults of raft need such a
- * story, in which several things happen in the right order. Each turn of it is left to chance:
+ * Isolates the leader from its followers, and exploits the time before it notices. Most Raft bugs need such a sequence
+ * of several events in the right order. Each branch is chosen at random:
  *
- *   a read is under way ─▶ the leader is cut off ─▶ it takes writes, and may be paused or get a slow disk ─▶ the others elect
- *     ─┬─ the votes get lost a few times, and a siege shuts the last candidate out
- *      ├─ the new leader is cut off at once, too
- *      └─ the new leader works for a while ─▶ the old one is asked to read and write, and comes back ─▶ perhaps the next coup
+ *   a read is in flight ─▶ the leader is partitioned ─▶ it gets writes, and may be paused or get a slow disk ─▶ the others hold an election
+ *     ─┬─ votes are lost a few times, and a majority liveness check excludes the last candidate
+ *      ├─ the new leader is immediately isolated too
+ *      └─ the new leader works for a while ─▶ the old leader gets a read and a write, and reconnects ─▶ possibly another isolation
  */
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 import { MAJORITY_LIVENESS } from "./majority-liveness.ts";
 
-/** A coup is given up if the others have elected nobody within so many election timeouts. */
+/** The scenario is abandoned if the other members elect no leader within this many election timeouts. */
 const DEADLINE_TIMEOUTS = 8;
 
 export const LEADER_ISOLATION: Fault = {
@@ -27,14 +27,14 @@ export const LEADER_ISOLATION: Fault = {
   },
 };
 
-/** `left` is how many more coups may follow from this one. */
+/** Runs the scenario against `leader`. `left` is the number of further isolations that may follow. */
 function isolateLeader(context: FaultContext, leader: SimNode, left: number): void {
   const { cluster, rng, later } = context;
   const { network, electionMs } = cluster.sim.config;
   const ending = rng.pick(["siege", "next", "return", "return"] as const);
-  // Other faults would mostly cut the story short.
+  // Usually block other faults, which would disrupt the scenario.
   if (!rng.oneIn(4)) context.blockNewFaults((ending === "siege" ? 8 : 4) * electionMs);
-  // Before a siege the leader is to step down by itself, without having heard of a later term.
+  // Before a majority liveness check, the leader must step down on its own, without seeing a later term.
   const hasRead = ending !== "siege" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(context);
@@ -101,7 +101,7 @@ function loseVotes({ cluster, undoLater }: FaultContext, candidate: SimNode, for
   for (const { id } of cluster.live()) undoLater(cluster.network.blackHole(id, candidate.id, "swallowsAll"), forMs);
 }
 
-/** Sends the writes a little apart, so that they reach the log one by one. */
+/** Sends writes a few milliseconds apart, so that they are appended to the log one by one. */
 function write({ cluster, later }: FaultContext, node: SimNode, count: number): void {
   if (count > 0) cluster.sim.trace.line(node.name, () => `is sent ${count} writes that change no key`);
   for (let i = 0; i < count; i++) later(3 * i, () => probe(cluster, node, () => {}));
@@ -121,7 +121,7 @@ function slowDown({ cluster, rng, undoLater }: FaultContext, { name, timing }: S
   undoLater(() => Object.assign(timing, { diskMs: machine.diskMs }), DEADLINE_TIMEOUTS * electionMs);
 }
 
-/** Things to undo together, and at the latest when everything heals. */
+/** A group of undo functions that run together, at the latest when all faults heal. */
 class Undos {
   hasRun = false;
   readonly #undos: (() => void)[] = [];
@@ -135,7 +135,7 @@ class Undos {
     else this.#undos.push(undo);
   }
 
-  /** False if they were undone before. */
+  /** Runs the undo functions. Returns false if they have already run. */
   run(): boolean {
     if (this.hasRun) return false;
     this.hasRun = true;

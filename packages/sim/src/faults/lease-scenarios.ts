@@ -1,12 +1,12 @@
 /**
- * Faults that are timed by a lease of their own. Blind faults seldom meet a lease in the few hundred milliseconds in which its
- * leader is wrong about it, and seldom leave that leader in office for long enough to show that it has forgotten one. Each plot
- * takes place in a truce.
+ * Fault scenarios that are timed against a lease that they grant themselves. Random faults seldom hit the few hundred
+ * milliseconds in which a leader is wrong about a lease, and seldom leave that leader in place long enough to show that
+ * it has forgotten one. All other faults are suspended during a scenario.
  *
- *   late founder    a founder is cut off ─▶ the lease is due for a checkpoint ─▶ the others start again ─▶ it is renewed
- *   deaf handover   a client renews at the leader ─▶ the leader hands over, and hears nothing from then on ─▶ it may be paused
- *                     ─▶ the client goes on renewing there, and asks it about a lease that the successor has granted
- *   last fault      the lease expires while the leader hands over in vain ─▶ all heals, and the leader stays
+ *   lateFounder    an initial member is partitioned ─▶ the lease is due for a checkpoint ─▶ the others restart ─▶ the lease is renewed
+ *   deafHandover   a client renews at the leader ─▶ the leader transfers leadership and receives nothing more ─▶ it may be paused
+ *                    ─▶ the client keeps renewing there, and queries a lease that the new leader has granted
+ *   lastFault      the lease expires during a failing leadership transfer ─▶ all faults heal, and the leader stays
  */
 import { MoveLeaderRequest } from "@quorate/api/messages";
 import { MessageType } from "@quorate/raft";
@@ -20,28 +20,31 @@ import type { FaultContext } from "./fault.ts";
 import { leaderOf } from "./leader-faults.ts";
 import type { Nemesis } from "./nemesis.ts";
 
-/** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `resumeActors`. */
+/**
+ * The context of a scenario whose lease has just been granted. Other faults are suspended until `end`, and all actors
+ * are paused until `resumeActors`.
+ */
 interface LeaseScenario extends FaultContext {
   readonly leader: SimNode;
-  /** The leader is asked to hand over to this member. */
+  /** The target of the leadership transfer. */
   readonly follower: SimNode;
   readonly leaseId: bigint;
   resumeActors(): void;
   end(): void;
 }
 
-/** A plot is given up if it has waited for a leader, or for members to catch up, for so many election timeouts. */
+/** A scenario is abandoned after waiting this many election timeouts for a leader, or for members to catch up. */
 const DEADLINE_TIMEOUTS = 8;
-/** Other faults have so many election timeouts between two handovers. */
+/** The minimum time between two handover scenarios, in election timeouts, which leaves time for other faults. */
 const GAP_TIMEOUTS = 4;
-/** A leader notices within this time that a lease has expired, or that a checkpoint is due. */
+/** A leader notices within this time that a lease has expired or that a checkpoint is due. */
 const NOTICED_WITHIN_MS = 600;
 
 export class LeaseScenarios implements Actor {
   readonly #cluster: Cluster;
   readonly #nemesis: Nemesis;
   readonly #calls: LeaseCalls;
-  /** The choices of the last fault; null if the world has none, or has had it. */
+  /** The PRNG of the "lastFault" scenario. Null if this run has no such scenario, or has already started it. */
   #lastRng: Prng | null = null;
   #nextHandoverMs = 0;
 
@@ -67,7 +70,10 @@ export class LeaseScenarios implements Actor {
     });
   }
 
-  /** The first question tells this actor that the time of the faults is over. The last fault's truce delays the healing from then on. */
+  /**
+   * The first call signals that the fault phase's time is over, and starts the "lastFault" scenario. That scenario then
+   * delays the healing by suspending faults.
+   */
   delaysHealing(): boolean {
     if (this.#lastRng === null) return false;
     const context = (it: FaultContext): void => {
@@ -78,7 +84,10 @@ export class LeaseScenarios implements Actor {
     return true;
   }
 
-  /** A new cluster runs at version 3.0.0 until its leader has heard from every founder. */
+  /**
+   * Restarts the other members while one initial member is partitioned. A new cluster stays at version 3.0.0 until its
+   * leader has reached every initial member.
+   */
   #restartWithoutFounder({ cluster, victim, later, suspendFaults }: FaultContext): void {
     const { time, trace, config } = cluster.sim;
     const { electionMs, heartbeatMs, settings } = config;
@@ -112,7 +121,7 @@ export class LeaseScenarios implements Actor {
     withLeader((leader) =>
       this.#calls.grant(leader, 0n, 5, (id) => {
         if (id === null) return end();
-        // A member that lags would apply the checkpoint only after its start.
+        // Pause the clients, because a lagging member would apply the checkpoint only after its restart.
         ends.push(cluster.sim.pauseActors());
         later(settings.leaseCheckpointMs! + NOTICED_WITHIN_MS, () => restart(id));
       }),
@@ -122,7 +131,8 @@ export class LeaseScenarios implements Actor {
   #prepare(context: FaultContext, proceed: (scenario: LeaseScenario) => void): void {
     const { sim } = this.#cluster;
     const { electionMs } = sim.config;
-    // The truce also keeps wall clocks from being set back: a member cannot notice a pause that neither of its clocks shows.
+    // Suspending faults also keeps wall clocks from being set back: a member cannot notice a pause that neither of its
+    // clocks shows.
     const resumeFaults = context.suspendFaults();
     const resumeActors = sim.pauseActors();
     const end = (): void => {
@@ -135,7 +145,7 @@ export class LeaseScenarios implements Actor {
     const grant = (): void => {
       const [leader, others] = leaderOf(context);
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
-      // The follower answers the grant before the leader has applied it.
+      // Hang the leader's disk, so that the follower responds to the grant before the leader has applied it.
       const follower = context.rng.pick(others);
       sim.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
       context.undoLater(leader.process.hangDisk(), electionMs / 2);
@@ -177,7 +187,7 @@ export class LeaseScenarios implements Actor {
     });
   }
 
-  /** Returns for how long the leader hears nothing (ms). */
+  /** Holds back all messages to the leader, and returns the duration of that stall in milliseconds. */
   #stallInbound({ cluster, rng, later, undoLater, leader, resumeActors }: LeaseScenario): number {
     const { trace, config } = cluster.sim;
     const { process } = leader;
@@ -201,11 +211,14 @@ export class LeaseScenarios implements Actor {
   }
 }
 
-/** A leader drops all proposals, its own too, until it gives a transfer up. It is asked again until it has noticed the expiry. */
+/**
+ * Makes the leader drop the revocation of an expired lease. A leader drops all proposals, including its own, during a
+ * leadership transfer, so the transfer is requested repeatedly until the leader has noticed the expiry.
+ */
 function dropRevocation(scenario: LeaseScenario): void {
   const { cluster, later, undoLater, leader, follower, leaseId, end } = scenario;
   const { electionMs, heartbeatMs } = cluster.sim.config;
-  // The leader has begun to count at some time before its disk came back.
+  // The leader started the lease's countdown at some point during its disk hang, so cover that whole interval.
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
   const lastsMs = asksMs + 1.2 * electionMs;
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;

@@ -1,13 +1,15 @@
 /**
- * A fault that is an oracle too: a majority that can talk elects a leader, serves, and keeps that leader, whatever the rest does.
+ * A fault that is also an oracle: a connected majority must elect a leader, serve, and keep that leader, whatever the
+ * minority does.
  *
- * A siege begins in whatever state the other faults have left. They all end, and a minority is cut off instead, wholly or in any
- * pattern, or the leader's disk hangs. That lasts until the majority has taken a write. Half of the sieges go on from there:
+ * The check begins in whatever state the other faults have left. It undoes them all, and instead partitions a minority,
+ * fully or in a random pattern, or hangs the leader's disk. That lasts until the majority has accepted a write. Half of
+ * the checks then continue:
  *
- *   a write is taken ─▶ a leader that is cut off has stepped down ─▶ the cuts end, and all follow one leader ─▶ a minority of its
- *   followers is cut off, and comes back ─▶ it has led all the time
+ *   a write succeeds ─▶ a partitioned leader has stepped down ─▶ the partition heals, and all follow one leader ─▶ a minority of
+ *   followers is partitioned, and reconnects ─▶ the leader must not have changed
  *
- * If meanwhile a process ends, the members change or the leadership is handed over, the siege ends without a judgement.
+ * If a process exits, the membership changes or leadership is transferred in the meantime, the check is abandoned.
  */
 import { type Message, MessageType, Role } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
@@ -18,9 +20,14 @@ import type { Prng } from "../engine/prng.ts";
 import type { Oracle } from "../oracles/verdict.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** A majority takes a write within so many election timeouts and the time that an earlier write to its disks may still take. */
+/**
+ * A majority must accept a write within this many election timeouts, plus the time that earlier disk writes may still
+ * take.
+ */
 const SERVES_WITHIN_TIMEOUTS = 40;
-/** The leader is watched for so many election timeouts before the minority comes back, and for as many after it. */
+/**
+ * The leader is monitored for this many election timeouts before the minority reconnects, and for as many afterwards.
+ */
 const HOLDS_TIMEOUTS = 3;
 
 export const MAJORITY_LIVENESS: Fault = {
@@ -33,7 +40,7 @@ export const MAJORITY_LIVENESS: Fault = {
     if (voters === null) return false;
     const running = voters.filter((node) => node.state === "up");
     const majority = new Set<SimNode>();
-    // The victim and the leader are the last to be chosen.
+    // The victim and the leader are the least likely to be chosen for the majority.
     const ranks = new Map(
       running.map((node) => [node, rng.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
     );
@@ -57,9 +64,9 @@ class MajorityLivenessCheck {
   readonly #probing = new Set<SimNode>();
   #hasServed = false;
   #isDisturbed = false;
-  /** The leader whose disk hangs, if that is the kind of this siege. */
+  /** The leader whose disk hangs, or null if this check uses a partition. */
   #hung: SimNode | null = null;
-  /** Whether the minority can neither send nor receive. */
+  /** True if the minority can neither send nor receive. */
   #isFullyPartitioned = false;
 
   constructor({ cluster, rng, suspendFaults }: FaultContext, majority: readonly SimNode[]) {
@@ -70,7 +77,8 @@ class MajorityLivenessCheck {
     this.#config = configOf(majority[0]!);
     this.#sinceMs = cluster.sim.time.nowMs;
     this.#ends = [suspendFaults(), cluster.listen(this)];
-    // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
+    // Usually pause all actors: new entries would even out the logs that the faults left uneven, and the operator would
+    // interfere.
     if (!rng.oneIn(4)) this.#ends.push(cluster.sim.pauseActors());
   }
 
@@ -85,7 +93,8 @@ class MajorityLivenessCheck {
       this.#hung = leader;
       this.#undos.push(leader.process.hangDisk());
     } else {
-      // Without pre-votes a member that is half cut off may depose one leader after the other.
+      // Without pre-vote, a partially partitioned member can depose one leader after another, so the partition must be
+      // complete.
       this.#isFullyPartitioned = sim.config.settings.preVote === false || rng.oneIn(2);
       this.#partition(this.#minority, this.#isFullyPartitioned);
     }
@@ -93,7 +102,7 @@ class MajorityLivenessCheck {
   }
 
   opening(): void {
-    // No link of a new machine is cut.
+    // A newly added machine is not covered by the partition, which invalidates the check.
     this.#isDisturbed ||= this.#cluster.live().length !== this.#majority.length + this.#minority.length;
   }
 
@@ -105,7 +114,7 @@ class MajorityLivenessCheck {
     if (type === MessageType.TimeoutNow) this.#isDisturbed = true;
   }
 
-  /** Calls `poll` once a heartbeat until it returns true, unless the siege is disturbed first. */
+  /** Calls `poll` once per heartbeat until it returns true. Abandons the check if the cluster is disturbed first. */
   #everyHeartbeat(poll: () => boolean): void {
     const { time, config } = this.#cluster.sim;
     time.after(config.heartbeatMs, () => {
@@ -161,7 +170,7 @@ class MajorityLivenessCheck {
   #settle(): boolean {
     const { network, sim } = this.#cluster;
     if (!this.#passed(3) || network.lastLateArrivalMs + 3 * sim.config.electionMs > sim.time.nowMs) return false;
-    // A member that has another configuration may be the only voter that it knows of.
+    // Ignore members with a different configuration: such a member may be the only voter that it knows of.
     const leads = (node: SimNode): boolean =>
       node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
     if (this.#isFullyPartitioned && this.#minority.some(leads))
@@ -210,7 +219,10 @@ class MajorityLivenessCheck {
     });
   }
 
-  /** Whether writes from before the siege must be over, and so many election timeouts have passed since. */
+  /**
+   * True if all disk writes from before the check must have completed, and this many election timeouts have passed
+   * since.
+   */
   #passed(timeouts: number): boolean {
     const { time, config } = this.#cluster.sim;
     return time.nowMs > this.#sinceMs + LONGEST_WRITE_MS + timeouts * config.electionMs;
@@ -233,7 +245,7 @@ class MajorityLivenessCheck {
 
 const CUTS = { both: "from", out: "cannot reach", in: "does not hear" };
 
-/** The machines of the voters; null unless all running members agree on who votes. */
+/** Returns the voters' machines, or null unless all running members agree on the set of voters. */
 function votersOf(cluster: Cluster): SimNode[] | null {
   const [first, ...others] = cluster.runningMembers();
   if (first === undefined || others.some((node) => configOf(node) !== configOf(first))) return null;

@@ -1,19 +1,23 @@
 /**
- * Faults that meet a request of the operator halfway. A change of members or of the leader is in doubt for a few milliseconds only,
- * so these faults make the request themselves, and cut the leader off while it is under way.
+ * Faults that hit a membership change or leadership transfer in progress. The outcome of such a request is in doubt for
+ * only a few milliseconds, so these faults send the request themselves and partition the leader while it is in flight.
  */
 import type { SimNode } from "../cluster/node.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** The strict check counts no connection that is younger, and so refuses nearly everything before. */
+/**
+ * The strict reconfiguration check ignores connections younger than this, so it rejects nearly every change before
+ * then.
+ */
 const HEALTHY_AFTER_MS = 5000;
 
 export const CHANGE_FAULTS: readonly Fault[] = [
   { name: "changeInDoubt", profiles: ["members"], isAlwaysEnabled: true, inject: changeInDoubt },
   { name: "changeWhileDown", profiles: ["members", "elections", "storage"], inject: changeWhileDown },
   {
-    // The successor lacks the leader's last entries, and the request is repeated until the leader misses its quorum.
+    // A leadership transfer to a member that lacks the leader's last entries. It is retried until the partitioned
+    // leader notices that it has no quorum.
     name: "moveInDoubt",
     profiles: ["members", "elections"],
     inject(context) {
@@ -49,7 +53,8 @@ function changeInDoubt(context: FaultContext): boolean {
     operator.requests.remove(leader, rng.oneIn(2) ? leader.id : rng.pick(members).id);
     if (rng.oneIn(3)) return partition(context, leader);
   }
-  // The leader is the first to know of the commit, and may stay the only one.
+  // Crash or partition the first member that learns of the commit (the leader), so that it may remain the only one that
+  // knows.
   const stopListening = cluster.listen({
     trigger: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;
@@ -63,7 +68,10 @@ function changeInDoubt(context: FaultContext): boolean {
   return true;
 }
 
-/** While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement. */
+/**
+ * Changes the membership while one of three voters is down. The strict reconfiguration check must reject a fourth voter
+ * and allow a replacement.
+ */
 function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext): boolean {
   const { operator, serviceManager, sim } = cluster;
   const { settings, profile, electionMs } = sim.config;

@@ -1,8 +1,10 @@
 /**
- * Plots with which some worlds about members open, before any other fault or call. They need a state that a storm seldom leaves: one or
- * two voters, each of which the other depends on, or connections so old that the strict check counts them.
+ * Scripted scenarios that start some runs of the "members" fault profile, before any other fault or client call. They
+ * need states that random faults seldom produce: one or two voters that depend on each other, or connections old enough
+ * for the strict reconfiguration check to count them.
  *
- * A plot judges nothing. If the cluster gets stuck, the plot is given up, and the oracles speak when everything has healed.
+ * A scenario checks nothing itself. If the cluster gets stuck, the scenario is abandoned, and the oracles report the
+ * problem after all faults heal.
  */
 import { EntryType } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
@@ -11,22 +13,28 @@ import type { SimNode } from "../cluster/node.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** A plot yields what it waits for. */
+/** A scenario is a generator that yields each condition that it waits for. */
 type MembershipScenario = Generator<() => boolean, void>;
 
-/** A plot is given up when it has waited this long for one thing. */
+/** A scenario is abandoned after waiting this long for one condition. */
 const TIMEOUT_MS = 15_000;
-/** The strict check counts a connection after 5 s, by a clock that may be slow. */
+/** The strict reconfiguration check counts a connection once it is 5 s old, measured by a clock that may run slow. */
 const STEADY_AFTER_MS = 6200;
-/** A removed member ends a second after it has learnt of its removal, and a leader misses its quorum within two election timeouts. */
+/**
+ * The duration of a fault in these scenarios. A removed member exits one second after it learns of its removal, and a
+ * leader notices a lost quorum within two election timeouts.
+ */
 const MISHAP_TIMEOUTS = 3;
 const MISHAP_MS_MIN = 1500;
-/** So many rounds take the smallest cluster through each way of growing and of shrinking. */
+/** This many rounds take the smallest cluster through every variant of growing and shrinking. */
 const ROUNDS = 13;
 
-/** The learner is promoted, or a voter is added while the learner lags or has no log. */
+/** The ways to grow to two voters: promote the learner, or add a voter while the learner lags or has an empty log. */
 const GROWTHS = ["promoted", "lagging", "empty"] as const;
-/** The follower does not get the removal, or does not hear of its commit, or the voter that stays forgets the commit in a power failure. */
+/**
+ * The ways to remove one of two voters. "unsent": the follower does not receive the entry. "untold": the follower does
+ * not learn of the commit. "forgotten": the remaining voter loses the commit in a power failure.
+ */
 const REMOVALS = [
   { of: "leader", mishap: "unsent" },
   { of: "leader", mishap: "forgotten" },
@@ -35,7 +43,7 @@ const REMOVALS = [
   { of: "follower", mishap: "forgotten" },
 ] as const;
 
-/** The fault that strikes when this world begins; null if it has none. */
+/** Returns the scenario that runs at the start of this run, or null if there is none. */
 export function initialScenarioOf({ prngs, config }: SimRun): Fault | null {
   if (config.profile !== "members") return null;
   if (config.settings.strictReconfigCheck !== true) {
@@ -66,7 +74,10 @@ function faultOf(scenarioOf: (context: FaultContext) => MembershipScenario): Fau
   return { name: `${scenarioOf.name}Opening`, profiles: [], inject: context };
 }
 
-/** One of three voters fails after a quiet time. The strict check has to refuse a fourth, and to allow a replacement. */
+/**
+ * Crashes one of three voters after a quiet period. The strict reconfiguration check must reject a fourth voter and
+ * allow a replacement.
+ */
 function* steady({ cluster, rng, lastsMs }: FaultContext): MembershipScenario {
   const { operator, serviceManager, sim } = cluster;
   yield () => isSettled(cluster);
@@ -80,7 +91,9 @@ function* steady({ cluster, rng, lastsMs }: FaultContext): MembershipScenario {
   if (rng.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
 }
 
-/** The cluster shrinks to one voter, and then goes back and forth between one and two, with a mishap at each of those changes. */
+/**
+ * Shrinks the cluster to one voter, and then alternates between one and two voters, with a fault during each change.
+ */
 function* smallest(context: FaultContext): MembershipScenario {
   const { cluster, rng } = context;
   const { history, requests } = cluster.operator;
@@ -101,11 +114,15 @@ function* smallest(context: FaultContext): MembershipScenario {
   }
 }
 
-/** The only voter gets a learner, and then a second voter, of which the learner is not told. */
+/**
+ * Adds a learner to a single-voter cluster, and then a second voter, while the leader's messages to the learner are
+ * dropped.
+ */
 function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): MembershipScenario {
   const { operator } = cluster;
   const { history, requests } = operator;
-  // A member that joins asks the others in the order of their URLs. These names put the youngest first, which knows least.
+  // A joining member queries the others in URL order. These names sort the newest member first, which has the oldest
+  // state.
   const newName = (): string => `l${100 - ++operator.nameCount}`;
   const isLeftEmpty = growth === "empty";
   const undos: (() => void)[] = [];
@@ -129,7 +146,7 @@ function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWT
   }
 }
 
-/** One of two voters is removed. */
+/** Removes one of two voters. */
 function* shrink(
   { cluster, rng, later, undoLater }: FaultContext,
   leader: SimNode,
@@ -148,7 +165,7 @@ function* shrink(
       later(0, () => {
         if (isOver || undos.length > 0) return;
         undos.push(dropOutbound(cluster, leader));
-        // A write that overtakes the follower's answer makes the leader's log the longer one.
+        // A write that arrives before the follower's acknowledgment makes the leader's log longer than the follower's.
         undoLater(network.stall(follower.id, leader.id), sim.config.heartbeatMs);
         if (leader.state === "up") probe(cluster, leader, () => {});
       });
@@ -170,7 +187,7 @@ function* shrink(
   }
 }
 
-/** Loses all that the node sends to the present members, until the returned function is called. */
+/** Drops all messages from the node to the current members, until the returned function is called. */
 function dropOutbound({ network, operator, sim }: Cluster, node: SimNode): () => void {
   sim.trace.line("", () => `LOST: all that ${node.name} sends`);
   const undos = operator.history.latest.members.map(({ id }) => network.blackHole(node.id, id, "swallowsAll"));
@@ -180,7 +197,7 @@ function dropOutbound({ network, operator, sim }: Cluster, node: SimNode): () =>
   };
 }
 
-/** Whether all members serve, follow one of them, and have applied its whole log. */
+/** True if all members are serving, follow the same leader, and have applied its whole log. */
 function isSettled(cluster: Cluster): boolean {
   const { history, requests } = cluster.operator;
   const leader = cluster.leader();

@@ -1,8 +1,9 @@
 /**
- * The source of faults. Each world has a few kinds often, a few seldom, and the rest not at all. Faults last for a while, so several
- * overlap. Some strike at once. Others lie in wait for a moment, such as an election or the arrival of a snapshot, and strike the
- * member at which it happens: blind chance would seldom hit those few milliseconds. A pursuit strikes at the same kind of moment
- * several times in a row, so that, say, one leader after the other falls before it has replicated anything.
+ * The fault injector. In each run a few fault types are frequent, a few are rare, and the rest are disabled. Faults
+ * last for a while, so several overlap. Some are injected immediately. Others wait for a trigger, such as an election
+ * or the arrival of a snapshot, and hit the member at which it fires: random timing would seldom hit those few
+ * milliseconds. A triggered fault may repeat at the same trigger several times, so that, for example, successive
+ * leaders fail before they have replicated anything.
  */
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -34,17 +35,20 @@ export const FAULTS: readonly Fault[] = [
   MAJORITY_LIVENESS,
 ];
 
-/** Faults that wait for a moment. */
+/** A pending fault injection that waits for a trigger. */
 interface TriggeredFault {
   readonly rng: Prng;
   untilMs: number;
-  /** How many times it still strikes. */
+  /** The number of injections that remain. */
   left: number;
-  /** The kind of moment at which it has struck, and when it may again (ms); null before the first time. */
+  /**
+   * The trigger at which the fault first fired, and the earliest time at which it may fire again. Null before the first
+   * injection.
+   */
   repeatsAt: { readonly name: string; readonly fromMs: number } | null;
 }
 
-/** An ambush is given up after so many election timeouts without a strike. */
+/** A triggered fault is discarded after this many election timeouts without firing. */
 const TRIGGER_TIMEOUTS = 6;
 
 export class Nemesis implements Actor {
@@ -52,13 +56,16 @@ export class Nemesis implements Actor {
   readonly #weights: ReadonlyMap<Fault, number>;
   readonly #undos = new Set<() => void>();
   #triggeredFaults: TriggeredFault[] = [];
-  /** Whether messages get lost and late, and disks stall, between the faults too. That is one step, which a recipe may leave out. */
+  /**
+   * True if random message loss, message delay and disk stalls also occur between faults. This noise is one step, which
+   * a run spec may omit.
+   */
   readonly #isNoisy: boolean;
   #areFaultsSuspended = false;
   #blockedUntilMs = 0;
-  /** Counts the times that all faults were undone. */
+  /** The number of times that all faults were undone. */
   #healings = 0;
-  /** When each kind of moment last came (ms). */
+  /** The time at which each trigger last fired. */
   readonly #triggersMs = new Map<string, number>();
 
   constructor(cluster: Cluster) {
@@ -77,7 +84,8 @@ export class Nemesis implements Actor {
     cluster.listen(this);
     const everyMs =
       config.electionMs * prngs.parameter("faults every", config.profile === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
-    // The faults of write-burst-faults.ts need a cluster that works, so the others come seldom beside them.
+    // The faults of write-burst-faults.ts need a working cluster, so other faults are rare in runs with extreme
+    // settings.
     sim.every("faults", config.isExtreme ? 8 * config.electionMs : everyMs, (rng) => this.#step(rng));
     if (sim.hasObservers) {
       const timeouts = prngs.parameter("observers fail every", [0.5, 1, 2, 4]);
@@ -113,7 +121,7 @@ export class Nemesis implements Actor {
     for (const node of this.#cluster.machines) node.timing.stallOneIn = 0;
   }
 
-  /** Strikes with another actor's fault, unless there is a truce, fire is held or no member runs. */
+  /** Injects another actor's fault, unless faults are suspended or blocked, or no member is running. */
   injectNow(fault: Fault, rng: Prng): void {
     this.#inject(fault, this.#anyVictim(rng), rng, "any time");
   }
@@ -127,7 +135,7 @@ export class Nemesis implements Actor {
     this.#triggeredFaults = this.#triggeredFaults.filter(({ untilMs, left }) => left > 0 && untilMs > time.nowMs);
     const triggered = this.#triggeredFaults.find(({ rng, repeatsAt }) => {
       if (repeatsAt !== null) return repeatsAt.name === name && repeatsAt.fromMs < time.nowMs;
-      // Frequent moments would take all ambushes from the rare ones.
+      // Favor triggers that have not fired recently. Otherwise the frequent triggers would consume all pending faults.
       return rng.between(0, 12 * electionMs) < Math.min(sinceMs, 8 * electionMs);
     });
     if (triggered === undefined) return;
@@ -144,7 +152,7 @@ export class Nemesis implements Actor {
     if (phase !== "faults") return;
     const left = rng.pick([0, 0, 0, 0, 1, 1, 1, 4]);
     if (left === 0) {
-      // Striking a cluster that is down already only keeps it down.
+      // Inject fewer faults while there is no leader: they would only keep the cluster down.
       if (this.#cluster.leader() !== null || rng.oneIn(4)) this.#injectRandom(this.#anyVictim(rng), rng, "any time");
     } else {
       this.#triggeredFaults.push({
@@ -156,7 +164,10 @@ export class Nemesis implements Actor {
     }
   }
 
-  /** Strikes the victim with one fault, and sometimes with a second: a leader that is cut off and paused meets cases of its own. */
+  /**
+   * Injects one random fault, and sometimes a second, because combinations such as a partitioned and paused leader
+   * reach cases of their own.
+   */
   #injectRandom(victim: SimNode | null, rng: Prng, triggerName: string): void {
     for (let left = rng.oneIn(3) ? 2 : 1; left > 0; left--) {
       const fault = victim?.isObserver

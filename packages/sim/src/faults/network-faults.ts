@@ -1,4 +1,4 @@
-/** Faults of the network: partitions of every shape, links that stall, and times in which many messages are lost or late. */
+/** Network faults: partitions of every shape, stalled links, and periods of heavy message loss or delay. */
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
@@ -30,7 +30,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // A path that takes only small packets carries heartbeats and votes, and no entries.
+    // Silently drops all messages, or only those with entries, like a path that passes only small packets such as
+    // heartbeats and votes.
     name: "blackHole",
     profiles: ["elections", "members"],
     inject(context) {
@@ -46,7 +47,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // A follower hears nothing, and the leader does not notice, until the entries that it lacks may be gone from the leader's log.
+    // A follower receives nothing, unnoticed by the leader, until the entries that it lacks may have been compacted
+    // from the leader's log.
     name: "straggler",
     profiles: ["elections", "storage"],
     isAlwaysEnabled: true,
@@ -77,7 +79,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Late answers may tell a leader that it leads when another has been elected, and must not confirm its reads.
+    // Delayed responses may convince a deposed leader that it still leads. They must not confirm its linearizable
+    // reads.
     name: "stall",
     profiles: ["reads", "leases"],
     inject(context) {
@@ -139,13 +142,16 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Some observers are spared, so that they still reach a member that is cut off from the others. */
+/**
+ * Returns all members except the victim, and a random subset of the observers. The remaining observers can still reach
+ * a partitioned member.
+ */
 function othersOf({ cluster, victim, rng }: FaultContext): SimNode[] {
   const observers = cluster.liveObservers().filter(() => rng.oneIn(2));
   return [...cluster.live(), ...observers].filter((node) => node !== victim);
 }
 
-/** Cuts links for as long as the fault lasts. False if there are none. */
+/** Cuts the links between two groups for the fault's duration. Returns false if either group is empty. */
 function cut(
   context: FaultContext,
   from: readonly SimNode[],

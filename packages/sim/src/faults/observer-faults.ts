@@ -1,4 +1,7 @@
-/** What strikes observers: those faults of members that need no vote and no place in the list, and three of their own. */
+/**
+ * Faults for observers: the member faults that do not depend on voting or membership, and three that are specific to
+ * observers.
+ */
 import { probe } from "../clients/liveness-probe.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
@@ -21,7 +24,8 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The observer makes its proposals again in the next term, and the first ones arrive after all.
+    // Delays the observer's proposals across a leader change. It repeats them in the next term, and then the originals
+    // arrive too.
     name: "lateProposals",
     profiles: [],
     inject({ cluster, victim, rng, undoLater }) {
@@ -37,7 +41,7 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The operator starts another with an empty disk (operator/observer-provisioning.ts).
+    // Destroys the observer. The operator starts a new one with an empty disk (operator/observer-provisioning.ts).
     name: "wipe",
     profiles: [],
     inject({ cluster, victim }) {

@@ -1,7 +1,7 @@
 /**
- * The oracle that an observer finds its way round one trouble that lasts. All other faults end, and the trouble stays until the observer
- * has taken a write and answered a linearizable read. A world that merely heals would never show an observer that waits for the one member
- * which cannot help it.
+ * Checks that an observer works around one lasting fault. All other faults are undone, and the fault stays until the
+ * observer has served a write and a linearizable read. Healing all faults would never expose an observer that keeps
+ * waiting for the one member that cannot help it.
  */
 import { systemError } from "@quorate/wal/testing";
 import { probe, probeRead } from "../clients/liveness-probe.ts";
@@ -10,21 +10,24 @@ import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * They are counted while a member that it reaches takes writes. A line that has broken without a word takes ten, and a pause
- * between two fetches up to 30.
+ * The observer's deadline in election timeouts, counted only while a member that it reaches accepts writes. Detecting a
+ * silently broken stream takes ten, and the backoff between two database fetches up to 30.
  */
 const SERVES_WITHIN_TIMEOUTS = 45;
-/** This is added for a request for a database that is never answered. */
+/** Extra time for a database request that never gets a response. */
 const SLACK_MS = 20_000;
-/** The observer is cut off for so many election timeouts first. After ten its source keeps no entries for it, and it may need a database. */
+/**
+ * The observer is first partitioned for one of these numbers of election timeouts. After ten, its upstream member stops
+ * retaining entries for it, so it may need a whole database.
+ */
 const PARTITIONED_TIMEOUTS = [0, 3, 14, 14];
 
 interface LastingFault {
-  /** Follows the name of the member in the story. */
+  /** Describes the fault in the trace, after the member's name. */
   readonly text: string;
-  /** The others have to be a majority without the member. */
+  /** True if the other members must form a majority without the affected member. */
   readonly costsVote: boolean;
-  /** Returns the functions that end it. */
+  /** Injects the fault, and returns the functions that undo it. */
   begin(cluster: Cluster, member: SimNode, observer: SimNode): (() => void)[];
 }
 
@@ -69,7 +72,7 @@ export const OBSERVER_LIVENESS: Fault = {
     const member = source === undefined || rng.oneIn(3) ? rng.pick(members) : source;
     const voterCount = members.filter((node) => !node.member.isLearner).length;
     const fault = rng.pick(LASTING_FAULTS.filter(({ costsVote }) => !costsVote || voterCount >= 3));
-    // A member that was added while the observer was away is one that it cannot know.
+    // Skip the check if the observer does not know all members, as when one was added while it was disconnected.
     const known = victim.member.upstream!.connections.map(({ memberId }) => memberId);
     if (!members.every(({ id }) => known.includes(id))) return false;
     checkObserverLiveness(context, member, fault);
@@ -93,7 +96,7 @@ function checkObserverLiveness(
   const away = backMs > time.nowMs ? partition(cluster, observer, null) : [];
   const limitMs = SERVES_WITHIN_TIMEOUTS * config.electionMs + SLACK_MS;
   const giveUpMs = backMs + 2 * limitMs;
-  /** How long the members have served in all. */
+  /** The total time for which the members have accepted writes. */
   let servedMs = 0;
   const has = { written: false, read: false };
   const everyMs = config.electionMs / 2;
@@ -111,7 +114,7 @@ function checkObserverLiveness(
       const detail = `${observer.name}, while ${member.name} ${fault.text}: ${cluster.describe()}`;
       throw sim.verdict.violate("observers", "an observer serves while it reaches a member that does", detail);
     }
-    // Time counts against the observer only while a member that it reaches takes writes.
+    // Time counts toward the observer's deadline only while a member that it reaches accepts writes.
     const helper = fault.costsVote ? rng.pick(cluster.live().filter((node) => node !== member)) : member;
     probe(cluster, helper, (isAccepted) => {
       if (isAccepted && away.length === 0) servedMs += everyMs;
@@ -129,7 +132,7 @@ function isIntact({ operator }: Cluster, node: SimNode): boolean {
   return node.state === "up" && operator.history.member(node.id) !== undefined && !hasCorruptDatabase(node);
 }
 
-/** Cuts the node off from all members but one. */
+/** Partitions the node from all members except `spared`. Returns the functions that undo the partition. */
 function partition(cluster: Cluster, node: SimNode, spared: SimNode | null): (() => void)[] {
   const { network } = cluster;
   const others = cluster.live().filter((other) => other !== spared);

@@ -1,4 +1,4 @@
-/** Faults of processes and machines: they lose power, are killed, stopped or paused, and their clocks are set. */
+/** Process and machine faults: power failures, kills, graceful stops, pauses and wall clock jumps. */
 import type { Fault } from "./fault.ts";
 
 const DAY_MS = 86_400_000;
@@ -34,7 +34,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
       const { process } = victim;
       if (process.isSuspended) return false;
       const forMs = rng.oneIn(20) ? 10 * lastsMs : lastsMs;
-      // The monotonic clock of a virtual machine stands still with it, so only the wall clock shows that it was away.
+      // A paused virtual machine's monotonic clock stops too, so only the wall clock reveals the pause.
       const stopsClock = rng.oneIn(4);
       cluster.sim.trace.line(
         victim.name,
@@ -49,7 +49,8 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     name: "clockJump",
     profiles: ["leases"],
     inject({ cluster, victim, rng }) {
-      // A member cannot notice a pause if one of its clocks stands still and the other is set back by as much.
+      // Skip paused members: a member cannot notice a pause if its monotonic clock stops and its wall clock is set back
+      // by the same amount.
       if (victim.process.isSuspended) return false;
       const byMs = rng.between(-1, 1) * rng.pick([1000, 60_000, 400 * DAY_MS]);
       cluster.sim.trace.line(victim.name, () => `WALL CLOCK JUMPS by ${(byMs / 1000).toFixed(1)} s`);

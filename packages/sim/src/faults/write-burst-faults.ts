@@ -1,6 +1,6 @@
 /**
- * The faults of the worlds that go to extremes (engine/run-config.ts). Each sends a burst of writes, and strikes a member that is half way
- * through it: a log, its commit index and the database are seldom far apart otherwise.
+ * Faults for the runs with extreme storage settings (engine/run-config.ts). Each sends a burst of writes and hits a
+ * member halfway through the burst. Otherwise the log's end, the commit index and the database are seldom far apart.
  */
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -11,7 +11,8 @@ const BURST_WRITES = 16;
 
 export const WRITE_BURST_FAULTS: readonly Fault[] = [
   {
-    // Consensus stands still while the member is mended, so it is given a database that ends amid its uncommitted entries.
+    // Raft is paused during the repair, so the member receives a database whose index lies among its own uncommitted
+    // entries.
     name: "rotAmidWrites",
     profiles: ["storage"],
     inject(context) {
@@ -33,7 +34,7 @@ export const WRITE_BURST_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The member's timers stay punctual, so it stands for election amid a batch of entries that it has to apply.
+    // The overloaded member's timers still fire on time, so it campaigns in the middle of applying a batch of entries.
     name: "overload",
     profiles: ["storage"],
     inject(context) {
@@ -53,7 +54,7 @@ export const WRITE_BURST_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Sends the leader a burst of writes within this time. False if there is no leader. */
+/** Sends the leader a burst of writes within `withinMs`. Returns false if there is no leader. */
 function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean {
   const leader = cluster.leader();
   if (leader === null) return false;
@@ -64,7 +65,10 @@ function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean
   return true;
 }
 
-/** Asks `victimAfter` after each event of a member, for two election timeouts. `fire` gets the first victim, in an event of its own. */
+/**
+ * Calls `victimAfter` after each event of any member, for two election timeouts. Passes the first victim that it
+ * returns to `fire`, in a separate event.
+ */
 function whenTriggered(
   { cluster, later, undoLater }: FaultContext,
   victimAfter: (node: SimNode) => SimNode | undefined,

@@ -1,6 +1,6 @@
 /**
- * Machines that start with the wrong data: with none, with an old copy of their own, or with that of another cluster. Each strikes
- * only where the cluster's promises hold without the member.
+ * Faults that start a machine with the wrong data: an empty disk, an old copy of its own disk, or another cluster's
+ * data. Each is injected only if the cluster's guarantees hold without the member.
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import { EntriesForgotten, NO_NODE } from "@quorate/raft";
@@ -12,9 +12,12 @@ import { discover, isRejectedStart, StartAborted } from "../operator/cluster-dis
 import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
-/** The operator lets a machine without its disk try to start for at least this long. */
+/** The minimum time for which a machine without its disk tries to start, before the operator replaces it. */
 const LOST_DISK_MS = 1500;
-/** An old copy is put back, and is found out or catches up, each within so many election timeouts, or the fault gives up. */
+/**
+ * The time limit, in election timeouts, for restoring an old disk copy, and again for the member to detect the rollback
+ * or catch up.
+ */
 const OLD_COPY_TIMEOUTS = 10;
 
 export const WRONG_DATA_FAULTS: readonly Fault[] = [
@@ -33,7 +36,7 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The member's own disk is back for the start after this one, so no cluster loses a member by it.
+    // The member's own disk is mounted again for the following start, so the cluster does not lose the member.
     name: "unmountedDisk",
     profiles: ["members", "storage", "elections"],
     inject({ cluster, victim, rng, lastsMs, undoLater }) {
@@ -58,7 +61,7 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
     inject(context) {
       const { cluster, victim, lastsMs, later } = context;
       const list = cluster.operator.history.latest;
-      // A copy with an earlier list of members might find a majority of that list.
+      // Copy only a disk with the latest member list. A member with an older list might find a majority of that list.
       if (victim.state !== "up" || victim.member.state.backend.flushedIndex < list.index) return false;
       if (victim.disk.paths("damaged").length > 0) return false;
       cluster.sim.trace.line(victim.name, () => "HAS ITS DISK COPIED");
@@ -75,18 +78,18 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Puts an old copy in the place of a member's disk. Nothing in the copy says that it is old, so the member takes part with forgotten
- * entries and votes until a leader that remembers them sends it a heartbeat. That is harmless only if all other voters have those
- * entries and are past those terms, and the fault waits for that.
+ * Replaces a member's disk with an old copy. Nothing in the copy shows that it is old, so the member participates
+ * without its newer entries and votes, until it gets a heartbeat from a leader that remembers them. That is safe only
+ * if all other voters have those entries and are past those terms, so the fault waits until they do.
  *
- *   down ── the others are past it ──▶ runs with the copy ──┬─ finds out, and ends ──▶ replaced
- *                                                           └─ a new leader brings it up to date ──▶ sound again
+ *   down ── the others have caught up ──▶ runs with the copy ──┬─ detects the rollback, and exits ──▶ replaced
+ *                                                              └─ a new leader brings it up to date ──▶ healthy again
  */
 class OldCopy {
   readonly #cluster: Cluster;
   readonly #node: SimNode;
   readonly #image: DiskImage;
-  /** What the member had when it ended. */
+  /** The member's last log index and term when it was killed. */
   readonly #lastIndex: number;
   readonly #term: number;
   #isDetected = false;
@@ -119,7 +122,7 @@ class OldCopy {
     this.#cluster.serviceManager.allowFailure(node, (error) => {
       this.#isDetected ||= error instanceof EntriesForgotten;
       if (this.#isDetected) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
-      // No cluster expects a new member at its address, so its supervisor exits.
+      // The cluster expects no new member at this address, so the supervisor cannot rejoin and exits.
       return error instanceof EntriesForgotten || (this.#isDetected && `${error}`.includes("as an old copy does"));
     });
   }
@@ -145,14 +148,16 @@ class OldCopy {
     );
   }
 
-  /** Whether this member has applied the log as far as the victim had it, and an entry of its term or a later one. */
+  /**
+   * True if this member has applied the victim's whole former log, and an entry of the victim's term or a later term.
+   */
   #isPast(node: SimNode): boolean {
     if (node.state !== "up") return false;
     const { appliedIndex, appliedTerm } = node.member.state.backend;
     return appliedIndex >= this.#lastIndex && appliedTerm >= this.#term;
   }
 
-  /** Calls back with true as soon as the condition holds, or with false when the time is up. */
+  /** Calls `done` with true as soon as the condition holds, or with false on timeout. */
   #when(condition: () => boolean, done: (isSo: boolean) => void): void {
     const { time, config } = this.#cluster.sim;
     const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * config.electionMs;
@@ -166,8 +171,9 @@ class OldCopy {
 }
 
 /**
- * For a while the victim's address and id belong to a member of another cluster, as when its machine is started with an empty disk
- * and an --initial-cluster that names it alone. The stranger is none of the cluster's nodes, and must hear nothing from them.
+ * Temporarily gives the victim's address and ID to a member of another cluster, as when the machine starts with an
+ * empty disk and an --initial-cluster that lists only itself. The foreign member is not one of the cluster's nodes, and
+ * must accept no message from them.
  */
 function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContext): void {
   const { sim, serviceManager } = cluster;
@@ -193,11 +199,15 @@ function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContex
   });
 }
 
-/** The first start of a member that has run before, with the flags of a founder or of one that joins. It never succeeds. */
+/**
+ * Returns the discovery function for a member that has run before but starts with an empty disk, with the flags of an
+ * initial or a joining member. The start never succeeds.
+ */
 function withOldFlags(cluster: Cluster, node: SimNode, rng: Prng): NonNullable<SimNode["discover"]> {
   const { sim, operator } = cluster;
   const initialMembers = operator.history.lists[0]!.members;
-  // The ids of a rescued or restored cluster need not follow from the flags of a first start.
+  // Use an initial member's flags only before any recovery: the IDs of a rescued or restored cluster may not derive
+  // from those flags.
   const isInitialMember = cluster.ledger.era === 0 && initialMembers.some(({ id }) => id === node.id) && rng.oneIn(2);
   return async (stored) => {
     const members = isInitialMember ? initialMembers : operator.history.latest.members;
