@@ -1,6 +1,7 @@
 /**
- * What a machine asks the others while it has no running member: it finds them by the shared secret, gets a join token, and joins with it.
- * The product's discovery and join service decide; this file carries their requests.
+ * The requests of a machine that has no running member: it discovers peers by the shared secret, obtains a join token,
+ * and joins with it. The production discovery and join service make the decisions; this file only transports their
+ * requests.
  */
 import { type Admission, readMarker, removeMarker, whenToRejoin } from "@quorate/lifecycle";
 import { type PeerStatus, statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
@@ -24,19 +25,19 @@ import type { MemberServer, ServerMachine } from "./member-server.ts";
 export interface JoiningMachine extends ServerMachine {
   readonly admission: Admission;
   readonly joiner: Joiner;
-  /** The server if it is open to clients. */
+  /** The server if it is open to clients, otherwise null. */
   readonly serving: MemberServer | null;
 }
 
 const TOKEN_TTL_MS = 24 * 60 * 60_000;
 
 export class Joiner {
-  /** The join token that an operator has given with --join, until it has been used. */
+  /** The join token that an operator has passed with --join. Null once it has been used. */
   flag: string | null = null;
   readonly #fleet: Fleet<JoiningMachine>;
   readonly #machine: JoiningMachine;
   readonly #initialMember: Bootstrap;
-  /** Answers handshakes while the machine looks for the others. */
+  /** Responds to discovery handshakes while the machine is looking for its peers. */
   #listening: { readonly process: SimProcess; readonly status: () => PeerStatus } | null = null;
 
   constructor(fleet: Fleet<JoiningMachine>, machine: JoiningMachine, initialMember: Bootstrap) {
@@ -45,7 +46,7 @@ export class Joiner {
     this.#initialMember = initialMember;
   }
 
-  /** Finds the IDs and the first peers of a member whose WAL has no entries. */
+  /** Determines the IDs and the initial peers of a member whose WAL has no entries. */
   async identify(stored: WalIdentity | null): Promise<Bootstrap> {
     const { directory, admission, url, name, sim } = this.#machine;
     if (admission === "secret" && directory.joinToken === null)
@@ -68,7 +69,7 @@ export class Joiner {
     return { kind: "join", ...placed, token: "", ...stored };
   }
 
-  /** A learner that has come by a join token asks for its vote. */
+  /** Requests promotion to voter, if the member is a learner that joined with a join token. */
   async untilVoter({ member }: MemberServer): Promise<void> {
     if (!member.isLearner) return;
     const promoters = (named: readonly string[]): string[] => promotersOf(named, member.state.membership.voters());
@@ -111,7 +112,7 @@ export class Joiner {
     return !(await Promise.all(others.map(({ peerUrls }) => this.#request(peerUrls, isLeftOut)))).includes(true);
   }
 
-  /** A new join token that names these members. */
+  /** Returns a new join token that lists these peer URLs. */
   issueToken(peerUrls: readonly string[]): string {
     const { sim, node } = this.#machine;
     const fields = { replaces: 0n, untilMs: node.process.wallMs() + TOKEN_TTL_MS, authority: Buffer.alloc(16) };
@@ -159,7 +160,7 @@ export class Joiner {
       },
     };
     const run = `${name} ${randomId(sim.prngs.get("ids"))}`;
-    // Fewer machines than there are may be enough, as with a --join-count that was left at its default.
+    // The count may be lower than the number of machines, as when --join-count is left at its default.
     const count = sim.prngs.parameter("join count", [all.length, 2, 1]);
     const options = { name, peerUrl: url, run, count, pod: null, knowsCluster, redeem: () => Promise.resolve() };
     const network = { addresses: () => Promise.resolve(all.map((each) => each.name)), handshake };
@@ -177,7 +178,10 @@ export class Joiner {
     return statusOfMember({ host: hostOf(running.member), authority, clock: node.process, isServing }, asker);
   }
 
-  /** Silence never ends the wait, as if a service manager started the process again. */
+  /**
+   * Sends a join request and retries without a deadline, as if a service manager restarted the process after each
+   * timeout.
+   */
   #ask<Step extends "place" | "vote">(
     code: string,
     wants: Step,
@@ -205,7 +209,7 @@ export class Joiner {
     return client.ask({ code, peerUrl: url, wants }, Number.POSITIVE_INFINITY, choosePeers);
   }
 
-  /** How the join service here finds out what runs at a new member's address. */
+  /** Returns the client with which this machine's join service probes a new member's address. */
   #peerClient(): JoinServiceOptions["client"] {
     const answer = ({ running }: JoiningMachine) => (running === null ? NOT_STARTED : ({ kind: "answered" } as const));
     return {

@@ -1,4 +1,7 @@
-/** `quorate cluster status`, by the members' own reports and the product's diagnosis, and the data directories that its findings point to. */
+/**
+ * Simulates `quorate cluster status` with the members' own reports and the production diagnosis, and reads the data
+ * directories that its findings point to.
+ */
 import { diagnose, type Finding, type ReportedMember } from "@quorate/health";
 import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import type { Member } from "@quorate/member/testing";
@@ -9,19 +12,19 @@ import { keysOf, openSnapshot } from "../recovery/snapshot-file.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 
-/** What a member's directory has, with all of its WAL applied. */
+/** The contents of a member directory, with its whole WAL applied. */
 export interface Copy extends CopyContents {
   readonly file: Buffer;
   readonly keys: ReadonlySet<string>;
 }
 
-/** A directory on a machine that a finding names as the holder of writes. */
+/** A member directory on a machine that a finding names as holding unmerged writes. */
 export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
   readonly finding: Finding;
 }
 
-/** `asked` gives the list of members. */
+/** Returns the findings of `cluster status`. The member list comes from `asked`. */
 export function status(deployment: Deployment, asked: Member): readonly Finding[] {
   const members = asked.state.membership
     .members()
@@ -48,14 +51,16 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
   return diagnose(report, deployment.outside.wallMs()).findings;
 }
 
-/** A finding names a machine by its member's id, or by its peer URL in the title. */
+/**
+ * Reads the member directories on the machines that the findings name, either by member ID or by peer URL in the title.
+ */
 export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
   const unmergedCopies: UnmergedCopy[] = [];
   for (const finding of findings.filter(({ kind }) => kind === "unmerged-writes")) {
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
     for (const machine of deployment.all.filter(isNamed)) {
-      // All are copied at one moment, since the machine may quarantine its member while one is read.
+      // Copy all directories at the same instant, because the machine may quarantine its member during a read.
       const reads = machine.directory
         .memberDirectories()
         .map((path) => readCopy(deployment, machine, path).catch(unreadable));
@@ -66,13 +71,13 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
   return unmergedCopies;
 }
 
-/** Reads the directory as it is at the call. */
+/** Reads a member directory in the state that it has at the time of the call. */
 export async function readCopy({ sim }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
   const copy = await new OfflineTools(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
   return { ...copy, keys: new Set(keysOf(openSnapshot(copy.file).store).map(({ key }) => key)) };
 }
 
-/** A quarantined directory may be corrupt, and a new member's may be empty. */
+/** Ignores a read error: a quarantined directory may be corrupt, and a new member's directory may be empty. */
 function unreadable(error: unknown): null {
   throwIfBroken(error);
   return null;

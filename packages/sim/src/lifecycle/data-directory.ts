@@ -1,4 +1,4 @@
-/** The data directory of a machine: its mount point, the small files that the server keeps in it, and copies of the whole. */
+/** A machine's data directory: its mount point, the server's small state files, and copies of the whole directory. */
 import type { UnmergedWrites } from "@quorate/health";
 import type { Files, MemberPaths } from "@quorate/lifecycle";
 import { decodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
@@ -12,16 +12,16 @@ import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
 const MEMBER_CACHE = `${MEMBER_DIRECTORY}/roster.json`;
 const UNMERGED = `${DATA}/unmerged.json`;
-/** Stands for the directory of the CA. It is empty on the machine that has bootstrapped the cluster. */
+/** This file replaces the real server's CA directory. It is empty on the machine that bootstrapped the cluster. */
 const JOIN_TOKEN = `${DATA}/join-token`;
 
 export class DataDirectory {
   readonly paths: MemberPaths = { dataDirectory: DATA, walDirectory: WAL_DIRECTORY };
   readonly #node: SimNode;
   readonly #sim: SimRun;
-  /** A mount point or a symbolic link; null if there is neither. */
+  /** The mount point or symbolic link inside the data directory, or null if there is neither. */
   readonly #mount: { readonly path: string; readonly kind: "mount" | "link" } | null;
-  /** The mount point is not enforced while somebody replaces the whole disk. */
+  /** False while the whole disk is being replaced, during which the mount point's restrictions are not enforced. */
   #isMounted = true;
 
   constructor(node: SimNode, sim: SimRun) {
@@ -60,7 +60,7 @@ export class DataDirectory {
     this.#write(UNMERGED, JSON.stringify(records));
   }
 
-  /** Null if the machine has never been admitted; "" if it has bootstrapped the cluster. */
+  /** The machine's join token. Null if the machine was never admitted, and "" if it bootstrapped the cluster. */
   get joinToken(): string | null {
     return this.#read(JOIN_TOKEN);
   }
@@ -69,13 +69,13 @@ export class DataDirectory {
     this.#write(JOIN_TOKEN, token);
   }
 
-  /** The member's directory and the quarantined ones, if they have a WAL. */
+  /** Returns the current and the quarantined member directories that contain a WAL. */
   memberDirectories(): string[] {
     const found = this.#node.disk.paths().flatMap((path) => /^(.*\/member)\/wal\/[^/]+\.wal$/.exec(path)?.[1] ?? []);
     return [...new Set(found)];
   }
 
-  /** A snapshot of the VM's disk, as a killed process would leave it. */
+  /** Returns a snapshot of the VM's disk, as a killed process would leave it. */
   copy(): SimDisk {
     const copy = new SimDisk({ random: this.#sim.prngs.get("copies of disks") });
     makeDurably(copy, DATA);
@@ -83,7 +83,7 @@ export class DataDirectory {
     return copy;
   }
 
-  /** No process may run on the disk. */
+  /** Replaces the data directory with a copy. No process may be running on the disk. */
   revertTo(copy: SimDisk): void {
     const { disk } = this.#node;
     this.#isMounted = false;
@@ -92,14 +92,17 @@ export class DataDirectory {
     this.#isMounted = true;
   }
 
-  /** Leaves nothing but the mount point. No process may run on the disk. */
+  /** Deletes everything except the mount point. No process may be running on the disk. */
   wipe(): void {
     const empty = new SimDisk({ random: this.#sim.prngs.get("copies of disks") });
     makeDurably(empty, this.#mount?.path ?? DATA);
     this.revertTo(empty);
   }
 
-  /** The kernel neither removes a mount point nor renames across one. Renaming a link, or a parent of either, would change disks. */
+  /**
+   * Enforces a mount point: the kernel neither removes one nor renames across one. Renaming a symbolic link, or a
+   * parent of either, is also rejected, because it would switch disks.
+   */
   #mountAt(mountPoint: string): void {
     const { disk } = this.#node;
     const [rename, remove] = [disk.rename.bind(disk), disk.remove.bind(disk)];

@@ -1,4 +1,4 @@
-/** A fleet with the machines that a life-cycle world begins with, and their copies. */
+/** The machines of a life-cycle run: the initial ones, and the clones that are added later. */
 import { initialMembersOf } from "../cluster/cluster.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { Machine } from "./machine.ts";
@@ -11,7 +11,7 @@ export class Deployment extends Fleet<Machine> {
       this.add(new Machine(this, name, identity));
   }
 
-  /** Adds a machine at a new address, with a copy of the other's disk as it is now. The caller switches it on. */
+  /** Adds a machine at a new address, with a copy of the original's current disk. The caller powers it on. */
   copyOf(original: Machine): Machine {
     const [name, identity] = [...initialMembersOf(this.nodes.length + 1)].at(-1)!;
     const copy = new Machine(this, name, identity);

@@ -1,6 +1,7 @@
 /**
- * What befalls a deployment. Each incident begins when all machines are voters of one cluster, and ends with all machines on and able to
- * talk. Then the operator settles it (operator.ts).
+ * The incidents of a life-cycle run, such as restores, rescues and cloned VMs. Each begins when all machines are voters
+ * of one cluster, and finishes with all machines powered on and connected. The operator then resolves the result
+ * (operator.ts).
  */
 import { compareLogEnds } from "@quorate/health";
 import { isCorruption, writeMarker } from "@quorate/lifecycle";
@@ -23,12 +24,12 @@ export interface IncidentContext {
   readonly rng: Prng;
   /** All machines, in a random order. */
   readonly machines: readonly Machine[];
-  /** Lets a random time of up to so many election timeouts pass. */
+  /** Waits for a random time of up to this many election timeouts. */
   pause(timeouts: number): Promise<void>;
 }
 
 export interface Incident {
-  /** One word, under which it is counted. */
+  /** A single word that names the incident's counter. */
   readonly name: string;
   readonly weight: number;
   run(context: IncidentContext): Promise<void>;
@@ -55,7 +56,10 @@ export function chooseIncident(rng: Prng): Incident {
   return rng.weighted(INCIDENTS, ({ weight }) => weight)!;
 }
 
-/** The machines of a shared secret start at different times, and lose power and their network while they find each other. */
+/**
+ * Injects faults into a bootstrap by shared secret: the machines start at different times, and lose power and
+ * connectivity during discovery.
+ */
 export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   const { deployment, rng, machines, pause } = context;
   for (const machine of machines) if (rng.oneIn(2)) restart(context, machine, 3);
@@ -68,7 +72,7 @@ export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   }
 }
 
-/** A rescue on the small side of a partition, with clients on both sides. */
+/** Runs a rescue on the minority side of a partition, while clients write on both sides. */
 async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, pause } = context;
   const [minority, majority] = sidesOf(context);
@@ -76,7 +80,8 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   if (await rescue(context, minority))
     await Promise.all([writers.writeUntilAcknowledged(minority), writers.writeUntilAcknowledged(majority)]);
   await pause(2);
-  // Members that have lost power know less of what is committed, and may come back one by one.
+  // Restart some of the majority. After a power failure members have a lower commit index, and they may return one by
+  // one.
   const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
@@ -85,7 +90,7 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   for (const machine of off) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
 }
 
-/** The majority is lost, and comes back after the rescue. */
+/** Runs a rescue while the majority is powered off. The majority returns afterwards. */
 async function rescueOfMinority(context: IncidentContext): Promise<void> {
   const [minority, majority] = sidesOf(context);
   for (const machine of majority) machine.powerOff();
@@ -94,11 +99,14 @@ async function rescueOfMinority(context: IncidentContext): Promise<void> {
   for (const machine of majority) machine.powerOn();
 }
 
-/** One member starts with --force-new-cluster while the others are off or cut off. They return, whether clients have written to it or not. */
+/**
+ * Starts one member with --force-new-cluster while the others are off or partitioned. The others then return, whether
+ * or not clients have written to the forced cluster.
+ */
 async function forcedStart(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
   const [forced, ...others] = machines as [Machine, ...Machine[]];
-  // The flag works only once, until a start without it.
+  // The flag takes effect only once, so a member that has used it must first restart without it.
   if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
     restart(context, forced);
     await writers.writeUntilAcknowledged([forced]);
@@ -140,7 +148,7 @@ async function forcedStart(context: IncidentContext): Promise<void> {
   deployment.sim.count("forcedStartsYielded");
 }
 
-/** The cluster runs, and some members may be cut off from the machine of the command. */
+/** Restores a backup into a running cluster. Some members may be partitioned from the machine that runs the command. */
 async function restoreOfBackup(context: IncidentContext): Promise<void> {
   const { deployment, operator, rng, machines, pause } = context;
   const backup = await readCopy(deployment, rng.pick(machines));
@@ -151,7 +159,7 @@ async function restoreOfBackup(context: IncidentContext): Promise<void> {
   heal?.();
 }
 
-/** Two restores, at two machines and at about the same time. */
+/** Runs two restores on two machines at about the same time. */
 async function twoOperators({ deployment, operator, rng, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;
   const backup = await readCopy(deployment, rng.pick(machines));
@@ -164,7 +172,10 @@ async function twoOperators({ deployment, operator, rng, machines }: IncidentCon
   throw sim.verdict.violate("liveness", "of two restores at once, one goes on", deployment.describe());
 }
 
-/** All members are stopped, so two restores know nothing of each other. The two clusters may begin in a partition. */
+/**
+ * Runs two restores while all members are stopped, so neither can detect the other. The two new clusters may start in a
+ * partition.
+ */
 async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause }: IncidentContext): Promise<void> {
   const backup = await readCopy(deployment, rng.pick(machines));
   for (const machine of machines) machine.powerOff();
@@ -176,7 +187,10 @@ async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause
   heal?.();
 }
 
-/** A clone starts at another address while its original runs. With a join token or the shared secret it becomes a new member. */
+/**
+ * Starts a clone at another address while the original is running. With a join token or the shared secret, the clone
+ * becomes a new member.
+ */
 async function clonedVm(context: IncidentContext): Promise<void> {
   const { deployment, rng, machines, pause } = context;
   const clone = deployment.copyOf(machines[0]!);
@@ -186,14 +200,15 @@ async function clonedVm(context: IncidentContext): Promise<void> {
   await untilCopyEnds(context, clone);
 }
 
-/** A copy takes over at a new address while the original is off or cut off. Then the original comes back. */
+/** Starts a copy of a member at a new address while the original is off or partitioned. The original then returns. */
 async function movedMember(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
   const [original, ...others] = machines as [Machine, ...Machine[]];
   const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
   const healFirst = deployment.partition([original]);
-  // The copy has all that the original has acknowledged, or it would be a reverted VM as well.
+  // Wait, so that the copy has everything that the original has acknowledged. Otherwise the copy would also be a
+  // reverted VM.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs + deployment.sim.config.heartbeatMs);
   const moved = deployment.copyOf(original);
   const heal = deployment.partition([original]);
@@ -211,7 +226,7 @@ async function movedMember(context: IncidentContext): Promise<void> {
   await untilCopyEnds(context, original);
 }
 
-/** All machines get new addresses, and start with --new-addresses. */
+/** Moves all machines to new addresses, and starts them with --new-addresses. */
 async function movedCluster({ deployment, rng, machines }: IncidentContext): Promise<void> {
   for (const machine of machines) machine.powerOff();
   const moved = machines.map((machine) => deployment.copyOf(machine));
@@ -222,7 +237,7 @@ async function movedCluster({ deployment, rng, machines }: IncidentContext): Pro
   }
 }
 
-/** Waits until a copy of a member is rejected, and scraps it, or until it has joined as a new member. */
+/** Waits until a copy of a member has joined as a new member or is rejected. A rejected copy is decommissioned. */
 async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Promise<void> {
   const { memberId } = copy.directory.memberCache!;
   copy.isCopy = true;
@@ -236,7 +251,10 @@ async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Pr
   if (copy.wasRejectedAsCopy) deployment.scrap(copy);
 }
 
-/** The VM is off until the others have all that it had, and a leader. Otherwise its vote could lose writes that nobody can prove. */
+/**
+ * Reverts a VM to an old snapshot. The VM stays off until the others have a leader and all of its entries. Otherwise
+ * its vote could cause an undetectable loss of writes.
+ */
 async function revertedVm({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const snapshot = victim.directory.copy();
@@ -252,7 +270,10 @@ async function revertedVm({ deployment, writers, machines, pause }: IncidentCont
   revert(victim, snapshot);
 }
 
-/** Writes are acknowledged while some members lag. Their holders are switched off but for one, which is reverted and elects a leader. */
+/**
+ * Loses acknowledged writes through a reverted VM. Writes commit while a minority lags. The members that hold them are
+ * powered off, except one, which is reverted and elects a leader with the lagging members.
+ */
 async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
   const lagging = machines.filter(({ node }) => !node.member.consensus.isLeader).slice(0, machines.length >> 1);
@@ -260,13 +281,13 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const snapshot = victim.directory.copy();
   const { term } = victim.node.raft;
   const heal = deployment.partition(lagging);
-  // A holder can prove the loss only if it knows a lost write to be committed, which a later entry tells it.
+  // A holder can prove the loss only if it knows that a lost write was committed, which it learns from a later entry.
   for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
-  // Nor can it if both histories have the same terms.
+  // A holder also cannot prove the loss if both histories have the same terms, so give up if the term has changed.
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
-  // A heartbeat that is still on its way would show the victim that it was reverted.
+  // Wait for heartbeats in transit, which would reveal the rollback to the victim.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs);
   heal();
   revert(victim, snapshot);
@@ -279,8 +300,8 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
 }
 
 /**
- * A machine is reinstalled, and starts while the others are down. With a shared secret it waits for them. Otherwise it bootstraps a cluster
- * of its own: both sides have to name the split, and `cluster rejoin` has to end it.
+ * Reinstalls a machine and starts it while the others are down. With a shared secret it waits for them. Otherwise it
+ * bootstraps its own cluster: both sides must then report the split brain, and `cluster rejoin` must resolve it.
  */
 async function reinstalledMachine({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
@@ -304,14 +325,14 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Inci
   deployment.sim.count("splitsEnded");
 }
 
-/** All machines lose power. The one that starts first has a corrupt WAL, and has to wait for a leader. */
+/** Cuts the power of all machines. The first machine to restart has a corrupt WAL, and must wait for a leader. */
 async function corruptWal({ deployment, machines, rng, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const { disk } = victim.node;
   const { walDirectory } = victim.directory.paths;
   for (const machine of machines) machine.powerOff();
   for (const name of disk.readDirectory(walDirectory).filter((each) => each.endsWith(".wal"))) {
-    // The first bytes name the format, and another version is no corruption.
+    // Skip the first bytes: they hold the format version, and an unknown version is not treated as corruption.
     const position = 16 + rng.below(16);
     disk.damage(
       `${walDirectory}/${name}`,
@@ -332,7 +353,10 @@ const ETCD_FILES = [
   "wal/0000000000000000-0000000000000000.wal",
 ];
 
-/** A member starts on etcd's directory. Each file there has its own name as contents, and stands for the data that the member had. */
+/**
+ * Starts a member on an etcd data directory. The etcd files are placeholders that contain their own names, and the
+ * conversion yields the member's previous data.
+ */
 async function etcdDirectory({ deployment, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;
   const victim = machines[0]!;
@@ -362,13 +386,16 @@ async function etcdDirectory({ deployment, machines }: IncidentContext): Promise
     throw sim.verdict.violate("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
 }
 
-/** Less than half of the machines, and the others. */
+/** Splits the machines into a minority and a majority. */
 function sidesOf({ machines, rng }: IncidentContext): [Machine[], Machine[]] {
   const count = 1 + rng.below(machines.length >> 1);
   return [machines.slice(0, count), machines.slice(count)];
 }
 
-/** Waits until the survivors have noticed that they have no quorum, and runs the command at the one with the best WAL. */
+/**
+ * Waits until the survivors have noticed the quorum loss, and runs `cluster rescue` on the survivor with the most
+ * up-to-date WAL.
+ */
 async function rescue({ deployment, operator, rng }: IncidentContext, survivors: readonly Machine[]): Promise<boolean> {
   await deployment.sleep(deployment.sim.config.electionMs);
   await deployment.until("a minority loses its leader", () =>
@@ -389,7 +416,7 @@ function revert(machine: Machine, snapshot: SimDisk): void {
   machine.powerOn();
 }
 
-/** The process ends, and starts again within so many election timeouts. */
+/** Crashes or kills the process, and restarts it within this many election timeouts. */
 function restart({ deployment, rng }: IncidentContext, { node }: Machine, timeouts = 1): void {
   const downMs = rng.between(0, timeouts * deployment.sim.config.electionMs);
   deployment.serviceManager.end(node, rng.pick(["crash", "kill"]), downMs);

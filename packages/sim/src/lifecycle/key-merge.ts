@@ -1,4 +1,7 @@
-/** Gives the product's merge plan two stores of a life-cycle world, in which no key is ever deleted or gets another value. */
+/**
+ * Runs the production merge planner on two stores of a life-cycle run, in which keys are never deleted or overwritten
+ * with other values.
+ */
 import type { UnmergedWrites } from "@quorate/health";
 import {
   commonRevision,
@@ -15,7 +18,10 @@ import { hashOf } from "../engine/prng.ts";
 import type { KeyState } from "../oracles/revision-ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 
-/** The keys of `copy` that `cluster merge` puts. `record` is null for a diverged member. Without a known fork the operator gives --create-missing. */
+/**
+ * Returns the keys of `copy` that `cluster merge` would put. `record` is null for a diverged member. If the fork point
+ * is unknown, the operator passes --create-missing.
+ */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
   const isSameCluster = record === null || record.cause === "force";
   const fork = isSameCluster ? forkOf(copy, cluster) : record.cause === "secondRecovery" ? null : record.rescue;

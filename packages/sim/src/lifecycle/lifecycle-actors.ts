@@ -1,9 +1,10 @@
 /**
- * The cast of a life-cycle world. One incident follows another, and the operator settles each before the next.
+ * Creates the actors of a life-cycle run. Incidents happen one after another, and the operator resolves each before the
+ * next begins.
  *
- *   bootstrap ─▶ settled ─▶ incident ─▶ one cluster is left ─▶ judged ─▶ merged, and all rejoin ─▶ judged ─▶ the next incident
+ *   bootstrap ─▶ settled ─▶ incident ─▶ one cluster remains ─▶ checked ─▶ merged, and all rejoin ─▶ checked ─▶ the next incident
  *
- * The first incident is always seen through, so a world may last longer than its recipe says.
+ * The first incident always runs to completion, so a run may last longer than its run spec says.
  */
 import type { Actor } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -40,7 +41,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
     const bootstrap = deployment.admission === "secret" ? sim.step("bootstrap") : null;
     await (bootstrap === null ? operator.settle() : runIncident(faultyBootstrap, bootstrap));
     for (let count = 0; count < INCIDENTS_MAX && sim.phase === "faults"; count++) {
-      // A copy has joined as a further member, and incidents divide an odd number of machines.
+      // Stop if a clone has joined as an additional member: the incidents need an odd number of machines.
       if (all.length % 2 === 0) break;
       const rng = sim.step("incidents");
       if (rng === null) continue;
@@ -50,7 +51,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
       sim.count(name);
       if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
       await runIncident(run, rng);
-      // The simulation sees that nothing delays the healing, if the time of the faults is over.
+      // Stay idle for a moment, so that the simulation can end the fault phase if its time is over.
       isBusy = writers.isBusy = false;
       await deployment.sleep(sim.config.heartbeatMs);
     }

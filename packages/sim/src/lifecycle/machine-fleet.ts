@@ -1,6 +1,7 @@
 /**
- * The machines of a life-cycle world, and the network between them. Unlike a Cluster, it does not know who is a member of what: a machine
- * has an address and a disk, its supervisor decides which member runs there, and several clusters may run at once.
+ * The machines of a life-cycle run and the network between them. Unlike a Cluster, a Fleet does not track membership: a
+ * machine has an address and a disk, its supervisor decides which member runs on it, and several clusters may run at
+ * the same time.
  */
 import type { NodeId } from "@quorate/raft";
 import { Calls } from "../clients/rpc-calls.ts";
@@ -12,25 +13,25 @@ import { ServiceManager } from "../cluster/service-manager.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 
-/** The sender of a request: a machine's id, and the process that waits for the answer. */
+/** The sender of a request: a machine's ID, and the process that waits for the response. */
 export interface Caller {
   readonly id: NodeId;
   readonly process: SimProcess;
 }
 
-/** What the network needs of a machine. */
+/** The properties of a machine that the network uses. */
 export interface Addressed {
   readonly name: string;
   readonly url: string;
   readonly node: SimNode;
-  /** The server around the member that was opened last; null before the first. */
+  /** The server of the most recently opened member, or null if no member has been opened. */
   readonly server: { readonly memberId: NodeId } | null;
   describe(): string;
 }
 
 export class Fleet<Machine extends Addressed> implements ClusterView {
   readonly sim: SimRun;
-  /** The machines that are not scrapped. */
+  /** The machines that have not been decommissioned. */
   readonly all: Machine[] = [];
   readonly nodes: SimNode[] = [];
   readonly on: Listeners = noListeners();
@@ -38,13 +39,19 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   readonly network: SimNetwork;
   readonly serviceManager: ServiceManager;
   readonly calls: Calls;
-  /** With "secret" the machines find each other by --join-secret. With "token" they begin as one cluster, and rejoin by join tokens. */
+  /**
+   * With "secret" the machines discover each other through --join-secret. With "token" they start as one cluster, and
+   * rejoin with join tokens.
+   */
   readonly admission: "token" | "secret";
-  /** The clock and the timers of operators and clients. It never ends. */
+  /** The process that provides the clock and timers for operators and clients. It never exits. */
   readonly outside: SimProcess;
-  /** When a partition has last healed (ms). */
+  /** The time at which a partition last healed. */
   healedMs = 0;
-  /** For each forced start that has not yielded, the members that it has removed. The oracles tell its cluster by them. */
+  /**
+   * For each --force-new-cluster start that has not yielded to the old cluster, the members that it removed. The
+   * oracles identify the forced cluster by them.
+   */
   forcedOut: readonly (readonly NodeId[])[] = [];
 
   constructor(sim: SimRun) {
@@ -63,7 +70,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     this.nodes.push(machine.node);
   }
 
-  /** The machine is switched off for good. */
+  /** Powers the machine off permanently. */
   scrap(machine: Machine): void {
     this.sim.trace.line(machine.name, () => "IS SCRAPPED");
     machine.node.retire();
@@ -91,12 +98,12 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     return urls.map((wanted) => this.all.find(({ url }) => url === wanted)).find((each) => each !== undefined);
   }
 
-  /** Says in one line how every machine stands. */
+  /** Returns a one-line summary of the state of every machine. */
   describe(): string {
     return this.all.map((machine) => machine.describe()).join("; ");
   }
 
-  /** Cuts these machines off from the others, until the returned function is called. */
+  /** Partitions these machines from the others, until the returned function is called. */
   partition(side: readonly Machine[]): () => void {
     const { network, sim } = this;
     sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} CUT OFF`);
@@ -112,8 +119,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   }
 
   /**
-   * Sends a request to a peer port. `handle` runs in the process there, and returns null if nothing listens for such a request. Resolves
-   * with null without an answer in `limitMs`, and never if the caller's process ends.
+   * Sends a request to a peer port. `handle` runs in the target process, and returns null if nothing there handles the
+   * request. Resolves with null if no response arrives within `limitMs`. Never settles if the caller's process exits.
    */
   request<Answer>(
     from: Caller,
@@ -143,7 +150,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     });
   }
 
-  /** Lets asynchronous work go on after this event, and makes a violation of its failure. */
+  /** Lets asynchronous work continue after this event, and records a violation if the work fails. */
   watch(work: Promise<unknown>): void {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();
@@ -154,7 +161,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     return new Promise((resolve) => this.outside.after(forMs, resolve));
   }
 
-  /** Rejects with a Violation of `rule` unless the condition comes true in good time. */
+  /** Waits for the condition. Rejects with a liveness Violation of `rule` on timeout. */
   async until(rule: string, condition: () => boolean): Promise<void> {
     const { time, config, verdict } = this.sim;
     const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs;
@@ -168,7 +175,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 const WITHIN_MS = 30_000;
 const WITHIN_TIMEOUTS = 40;
 
-/** An id that nobody has had. */
+/** Returns a new random ID. */
 export function randomId(rng: Prng): bigint {
   return (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
 }

@@ -1,6 +1,7 @@
 /**
- * One machine of a life-cycle world: an address, a data directory, and a service manager that starts the product's supervisor on it. It is
- * also the oracle that a process exits only because its cluster goes on without it, or because it is a copy of another.
+ * One machine of a life-cycle run: an address, a data directory, and a service manager that starts the production
+ * supervisor. It also checks that a process exits only because its cluster continues without it, or because it is a
+ * clone of another member.
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
@@ -16,7 +17,7 @@ import { DataDirectory } from "./data-directory.ts";
 import type { Fleet } from "./machine-fleet.ts";
 import { MemberServer } from "./member-server.ts";
 
-/** No fault of these worlds corrupts a database. */
+/** No fault in a life-cycle run corrupts a database, so any repair attempt is an error. */
 const NO_REPAIRS: Repairs = {
   offer: () => Promise.reject(new Error("a member asks for another database")),
   repair: () => Promise.reject(new Error("a member repairs its database")),
@@ -31,23 +32,29 @@ export class Machine implements SimNodeListener, HostEnvironment {
   readonly node: SimNode;
   readonly directory: DataDirectory;
   readonly joiner: Joiner;
-  /** The server around the member that was opened last; null before the first. */
+  /** The server of the most recently opened member, or null if no member has been opened. */
   server: MemberServer | null = null;
   buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
-  /** Which failures of the member a fault has given a reason for. Its supervisor has to remedy them without an exit. */
+  /**
+   * Returns true for the member failures that an injected fault explains. The supervisor must recover from them without
+   * exiting.
+   */
   isFailureAllowed: (error: unknown) => boolean = () => false;
-  /** So many more times the process may end amid the steps that replace its files. */
+  /** The number of crashes that may still be injected while the supervisor replaces the member's files. */
   crashesLeft = 0;
   newUrls: readonly string[] = [];
-  /** Its data directory is a copy of a member that runs elsewhere. */
+  /** True if the data directory is a copy of a member that runs elsewhere. */
   isCopy = false;
-  /** It runs a cluster with another CA, which no client trusts. */
+  /** True if the machine runs a cluster with a different CA, which no client trusts. */
   isForeign = false;
-  /** Its process has exited for that reason. */
+  /** True if the process has exited because it was detected as a copy of another member. */
   wasRejectedAsCopy = false;
   readonly #fleet: Fleet<Machine>;
 
-  /** `initialMember`: who the member is at its first start, unless it finds that out by the shared secret. */
+  /**
+   * `initialMember` is the member's identity at its first start, unless the machine discovers its identity through the
+   * shared secret.
+   */
   constructor(fleet: Fleet<Machine>, name: string, initialMember: Bootstrap) {
     this.#fleet = fleet;
     this.sim = fleet.sim;
@@ -64,12 +71,12 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return this.node.state === "up" ? this.server : null;
   }
 
-  /** The server if its peer port is open. */
+  /** The server if its peer port is open, otherwise null. */
   get running(): MemberServer | null {
     return this.openServer?.hasStarted === true ? this.server : null;
   }
 
-  /** The server if it is open to clients. */
+  /** The server if it is open to clients, otherwise null. */
   get serving(): MemberServer | null {
     return this.running?.isOpenToClients === true ? this.server : null;
   }
@@ -86,7 +93,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return `${this.name} ${state} in ${running.clusterId}${running.isOpenToClients ? "" : ", closed to clients"}`;
   }
 
-  /** The process must be running. */
+  /** Cuts the machine's power. The process must be running. */
   powerOff(): void {
     this.sim.trace.line(this.name, () => "IS SWITCHED OFF");
     this.node.crash();
@@ -165,7 +172,8 @@ export class Machine implements SimNodeListener, HostEnvironment {
   }
 
   opened(node: SimNode, parts: MemberResources): void {
-    // The server syncs the data directory when it opens a member, since a kill may have preceded the sync of the rename to member/.
+    // The real server fsyncs the data directory when it opens a member, because a kill may have come before the fsync
+    // of the rename to member/.
     node.disk.syncDirectory(DATA);
     this.server = new MemberServer(this.#fleet, this, parts);
   }

@@ -1,9 +1,9 @@
 /**
- * The server around one opened member, as server/src/process/running-server.ts has it: it dials the member's peers, answers at its peer
- * port, and opens to clients. It carries requests, and leaves the decisions to packages/lifecycle.
+ * Simulates the server around one opened member (server/src/running/running-server.ts): it dials the member's peers,
+ * serves the peer port, and opens to clients. It only transports requests; packages/lifecycle makes the decisions.
  *
- *   opened ─▶ fences its old address, if it has moved ─▶ dials, and is dialled ─▶ ready ─▶ asks those without a stream ─▶ open to clients
- *                                                           └── a cluster that has replaced this one rejects the first dial, and says so ──▶ the supervisor is interrupted
+ *   opened ─▶ fences its old address, if it has moved ─▶ dials and accepts ─▶ ready ─▶ queries unconnected peers ─▶ open to clients
+ *                                                           └── a successor cluster rejects the first dial ──▶ the supervisor is interrupted
  */
 import type { SelfReport } from "@quorate/health";
 import {
@@ -47,54 +47,57 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Addressed, Caller, Fleet } from "./machine-fleet.ts";
 
-/** What the headers of a request say of its sender. Ids are hexadecimal. */
+/** The sender's identity from the headers of a peer request. IDs are hexadecimal. */
 export interface Sender {
   readonly clusterId: string;
   readonly memberId: string;
   readonly peerUrl: string;
-  /** "" from a process without an open member. */
+  /** The sender's log position, or "" if the sending process has no open member. */
   readonly position: string;
 }
 
 export interface ServerMachine extends Addressed {
   readonly sim: SimRun;
   readonly directory: DataDirectory;
-  /** The server if its peer port is open. */
+  /** The server if its peer port is open, otherwise null. */
   readonly running: MemberServer | null;
-  /** The same, or a server that waits to move. */
+  /** Like `running`, but also a server that is waiting to move to a new address. */
   readonly openServer: MemberServer | null;
   readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
   /** The peer URLs of --new-addresses. */
   readonly newUrls: readonly string[];
 }
 
-/** The response to the request for a stream. `header` is the claim of the process that responds. */
+/** The response to a request for a peer stream. `header` is the identity that the responding process claims. */
 type DialResponse =
   | { readonly kind: "accepted"; readonly header: string; readonly server: MemberServer }
   | { readonly kind: "rejected"; readonly header: string; readonly duplicateOf: string }
   | { readonly kind: "superseded"; readonly news: Supersession };
 
-/** The server dials more often, and looks at its directory less often. */
+/**
+ * The interval for dialing peers and checking the data directory. The real server dials more often, and checks less
+ * often.
+ */
 export const TICK_MS = 250;
 
 export class MemberServer implements Routing, Caller {
   readonly id: NodeId;
   readonly process: SimProcess;
   readonly memberId: NodeId;
-  /** Hexadecimal. */
+  /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
-  /** When it was opened to clients (ms); null before that. */
+  /** The time at which the server opened to clients, or null before that. */
   servingSinceMs: number | null = null;
-  /** False while the member waits to move, and answers only questions of identity. */
+  /** False while the member waits to move to a new address. Until then it responds only to identity queries. */
   hasStarted = false;
-  /** The clusters that this one has replaced. A member that joins knows them only once it serves. */
+  /** The IDs of the clusters that this cluster has replaced. A joining member knows them only once it serves. */
   replaces: readonly string[] = [];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   readonly #lock: RecoveryLock;
-  /** By peer, the server that has accepted a stream, or null while a dial is under way. */
+  /** For each peer, the server that has accepted this member's stream, or null while a dial is in progress. */
   readonly #streams = new Map<NodeId, MemberServer | null>();
-  /** By peer, the server whose dial this one has accepted. Messages for the peer go there. */
+  /** For each peer, the server whose dial this server has accepted. Messages for the peer are sent there. */
   readonly #callers = new Map<NodeId, MemberServer>();
   readonly #identity: MemberIdentity;
   readonly #monitor: IdentityMonitor;
@@ -154,7 +157,10 @@ export class MemberServer implements Routing, Caller {
     return this.#machine.node.member;
   }
 
-  /** Tells clusters apart without trusting the product's history IDs. A forced start keeps the cluster ID. */
+  /**
+   * A name that distinguishes clusters without relying on the history IDs under test. The cluster ID is not enough,
+   * because a forced start keeps it.
+   */
   get cluster(): string {
     const { membership } = this.member.state;
     const count = this.#fleet.forcedOut.findLastIndex((ids) => ids.every((id) => membership.isRemoved(id))) + 1;
@@ -193,7 +199,7 @@ export class MemberServer implements Routing, Caller {
   /** Call after each event of the process. */
   afterEvent(): void {
     const { sim } = this.#fleet;
-    // A move is asynchronous, and goes on in the microtasks after an event.
+    // An address change is asynchronous, so microtasks must run after each event until it completes.
     if (!this.#isListed) sim.time.wantMicrotasks();
     if (this.#isReady || !this.#isListed || !this.#machine.node.machine.isReady) return;
     this.#isReady = true;
@@ -221,7 +227,10 @@ export class MemberServer implements Routing, Caller {
     return this.#fleet.machineAt(this.#monitor.gate.urlsOf(memberId, urls))?.node.id ?? NO_NODE;
   }
 
-  /** A message comes on the stream that this member has dialled, or else as a request of its own. */
+  /**
+   * A message is admitted if it arrives on the stream that this member has dialed. Otherwise it is checked as a
+   * separate request.
+   */
   admits(sender: Routing): boolean {
     const server = sender as MemberServer;
     const { memberId } = server;
@@ -243,7 +252,7 @@ export class MemberServer implements Routing, Caller {
     this.#diverged.add(memberId);
   }
 
-  /** What every request gets whose sender's cluster this one has replaced; null for any other. */
+  /** Returns the rejection for a sender whose cluster this cluster has replaced, or null for any other sender. */
   supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
     const { directory } = this.#machine;
     const news = newsFor(this.member, clusterId, memberId);
@@ -255,7 +264,7 @@ export class MemberServer implements Routing, Caller {
     return news;
   }
 
-  /** Returns whether the sender was removed. */
+  /** Handles a member's notice that its history has diverged. Returns true if the sender was removed. */
   onDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
     return clusterId === this.clusterId && !this.#diverged.heard(BigInt(`0x${memberId}`), isMerged);
   }
@@ -314,7 +323,7 @@ export class MemberServer implements Routing, Caller {
     this.#isListed = true;
   }
 
-  /** Questions and answers pass the product's parsers. */
+  /** Sends an identity query. Requests and responses are serialized, so that they go through the production parsers. */
   async #inquire(url: string, request: Question, limitMs: number): Promise<InquiryOutcome> {
     const text = JSON.stringify(request);
     const answer = await this.#fleet.request(this, [url], limitMs, async ({ openServer }) =>
@@ -323,7 +332,7 @@ export class MemberServer implements Routing, Caller {
     return answer === null ? { kind: "unreachable" } : { kind: "answered", answer };
   }
 
-  /** The request for a stream. A dial into a partition fails after an election timeout. */
+  /** Requests a stream from a peer. A dial across a partition fails after an election timeout. */
   #dial({ id, peerUrls }: Peer): void {
     if (this.#streams.get(id) === null || this.hasStream(id)) return;
     const fleet = this.#fleet;

@@ -1,6 +1,6 @@
 /**
- * The operator of a life-cycle world. It stands in for the commands `cluster rescue`, `restore`, `merge` and `resize`: it asks the members
- * what the commands ask, and builds, locks and stages with the product's code.
+ * The operator of a life-cycle run. It simulates the commands `cluster rescue`, `restore`, `merge` and `resize`: it
+ * sends the same requests to members, and builds, locks and stages data directories with the production code.
  */
 import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
@@ -35,9 +35,9 @@ export class Operator {
   readonly #deployment: Deployment;
   readonly #writers: Writers;
   readonly #loss: SilentLossOracle;
-  /** The members when the last incident was settled. */
+  /** The member IDs at the time the last incident was resolved. */
   #settledIds: readonly bigint[] = [];
-  /** The members that were gone by then. */
+  /** The IDs of the members that had left the cluster by the time the last incident was resolved. */
   readonly #formerIds = new Set<bigint>();
 
   constructor(deployment: Deployment, writers: Writers, loss: SilentLossOracle) {
@@ -61,7 +61,7 @@ export class Operator {
     return rejection === null;
   }
 
-  /** Restores a backup at a machine while all members are stopped, so that no lock can be taken. */
+  /** Restores a backup on a machine while all members are stopped, so no recovery lock can be acquired. */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.memberCache!;
     const own = old.members.find(({ id }) => id === old.memberId)!;
@@ -76,8 +76,9 @@ export class Operator {
   }
 
   /**
-   * Call when all machines are on and can talk. Waits until one cluster is left, lets the oracle judge, and follows the advice of status.
-   * Then it lets all machines in again, after which every write has to be in the cluster's history.
+   * Call when all machines are on and connected. Waits until one cluster remains, runs the data loss oracle, and
+   * follows the advice of `cluster status`. Then readmits all machines, after which every acknowledged write must be in
+   * the cluster's history.
    */
   async settle(): Promise<void> {
     const deployment = this.#deployment;
@@ -85,7 +86,7 @@ export class Operator {
     const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
     const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
-    // The last requests of the fenced members are still on their way.
+    // Wait for the fenced members' last requests, which are still in transit.
     await deployment.sleep(sim.config.electionMs);
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     const survivors = all.filter((each) => !isFenced(each));
@@ -96,7 +97,8 @@ export class Operator {
       }
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    // A power failure may have undone a quarantine, so that an old member has called once more after its merge.
+    // Merge again if needed: a power failure may have undone a quarantine, so an old member may have reconnected after
+    // its merge.
     const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
     if (left.length > 0)
       throw sim.verdict.violate("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
@@ -105,7 +107,7 @@ export class Operator {
     this.#settledIds = ids;
   }
 
-  /** Resolves with why the command is rejected, or with null. */
+  /** Resolves with the reason why the command is rejected, or with null on success. */
   async #recover(at: Machine, backup: Copy | null, rng: Prng): Promise<string | null> {
     const deployment = this.#deployment;
     const old = at.directory.memberCache;
@@ -145,7 +147,7 @@ export class Operator {
     await tools.build(contents, bootstrap, disk, BUILT);
   }
 
-  /** The reports of the members that answer. */
+  /** Returns the status reports of the members that respond. */
   async #collectReports(at: Machine, { clusterId, members }: Roster): Promise<Map<Member, SelfReport>> {
     const report = ({ running }: Machine): SelfReport | null =>
       running?.clusterId === idText(clusterId) ? running.report() : null;
@@ -160,7 +162,10 @@ export class Operator {
     return (await Promise.all(members.map(ask))).some((news) => news !== null);
   }
 
-  /** Lets the oracle judge, and follows each finding. Resolves with whether there was one. */
+  /**
+   * Runs the data loss oracle, and merges the data that each finding points to. Resolves with whether there was any
+   * finding.
+   */
   async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
     const unmergedCopies = await this.#loss.validate(survivors);
     for (const finding of new Set(unmergedCopies.map((each) => each.finding))) {
@@ -172,7 +177,10 @@ export class Operator {
     return unmergedCopies.length > 0;
   }
 
-  /** `unmergedCopies` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
+  /**
+   * Follows one finding's advice, which is to merge the directory on the first machine that it names. `unmergedCopies`
+   * all belong to that finding.
+   */
   async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
     const { finding } = unmergedCopies[0]!;
@@ -185,7 +193,8 @@ export class Operator {
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
-    // A machine may have quarantined an earlier member of the same cluster, whose term is the later one if a forced start lies between.
+    // Prefer recent members: a machine may also have quarantined an earlier member of the same cluster, which has the
+    // higher term if a forced start came in between.
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;
@@ -212,7 +221,7 @@ export class Operator {
   }
 }
 
-/** Whether all these machines serve as voters of one cluster, which has a leader among them. */
+/** True if all these machines serve as voters of one cluster, and one of them is its leader. */
 function isOneCluster(machines: readonly Machine[]): boolean {
   const cluster = machines[0]?.serving?.cluster;
   return (
@@ -221,7 +230,7 @@ function isOneCluster(machines: readonly Machine[]): boolean {
   );
 }
 
-/** Whether each of these running members has exactly the others as voters, and has written that down. */
+/** True if the cached member list of each of these running machines has exactly these machines as voters. */
 function isComplete(machines: readonly Machine[]): boolean {
   return machines.every(({ directory }) => {
     const voters = directory.memberCache?.members.filter(({ isLearner }) => !isLearner) ?? [];

@@ -1,6 +1,7 @@
 /**
- * The oracle that no acknowledged write disappears silently. Each is in the surviving history, or a finding of packages/health names a
- * member on whose machine a data directory has it. An operator who restores a backup declares that what it lacks is lost.
+ * The oracle that no acknowledged write is lost silently. Each write must be in the surviving history, or in a data
+ * directory on a machine that a finding of packages/health names. An operator who restores a backup accepts the loss of
+ * the writes that the backup lacks.
  */
 import type { Finding } from "@quorate/health";
 import { keysOf } from "../recovery/snapshot-file.ts";
@@ -12,14 +13,14 @@ import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
 export class SilentLossOracle {
   readonly #deployment: Deployment;
   readonly #writers: Writers;
-  /** For each restore, the cluster that it has replaced and the keys of its backup. */
+  /** For each restore, the ID of the cluster that it replaced and the keys in its backup. */
   readonly #restores: { readonly clusterId: string; readonly keys: ReadonlySet<string> }[] = [];
   readonly #discarded = new Set<AcknowledgedWrite>();
 
   constructor(deployment: Deployment, writers: Writers) {
     this.#deployment = deployment;
     this.#writers = writers;
-    // The replaced cluster may go on until it is fenced.
+    // The replaced cluster may keep acknowledging writes until it is fenced. The restore discards those writes too.
     writers.onAcknowledged.push((write) => {
       const isDiscarded = this.#restores.some(
         ({ clusterId, keys }) => clusterId === write.server.clusterId && !keys.has(write.key),
@@ -28,15 +29,15 @@ export class SilentLossOracle {
     });
   }
 
-  /** A backup with these keys is put in the place of this cluster. */
+  /** Records that a backup with these keys replaces this cluster. */
   declareRestore(clusterId: string, keys: ReadonlySet<string>): void {
     this.#restores.push({ clusterId, keys });
     for (const write of this.#writers.acknowledged) if (!keys.has(write.key)) this.#discarded.add(write);
   }
 
   /**
-   * Call when these machines serve one cluster, and all others have been fenced. Resolves with the directories that the findings point to,
-   * or rejects with a Violation.
+   * Call when these machines serve one cluster and all others are fenced. Resolves with the directories that the
+   * findings point to, or rejects with a Violation.
    */
   async validate(survivors: readonly Machine[]): Promise<UnmergedCopy[]> {
     const deployment = this.#deployment;

@@ -1,13 +1,15 @@
 /**
- * The oracle that at most one cluster of a lineage takes writes once its members can talk. It looks at acknowledged writes alone, and
- * every cluster of a world is of one lineage.
+ * The split-brain oracle: once their members can communicate, at most one cluster of a lineage (a cluster and its
+ * recovered successors) accepts writes. It examines only acknowledged writes, and all clusters of a run belong to one
+ * lineage.
  *
- * Two members can talk from the moment at which no partition separates them and the member of the newer cluster serves. They get the time
- * for one dial to fail and another to be answered. A member of the older cluster that starts later gets no time at all.
- * Two recoveries of one cluster do not dial each other, and get the time that the product promises for finding each other.
- * A forced member that nobody has written to fences nobody, so the time begins no earlier than its first write.
+ * Two members can communicate once no partition separates them and the member of the newer cluster is serving. The
+ * grace period covers one failed dial and one successful dial. A member of the older cluster that starts later gets no
+ * grace period. Two recoveries of the same cluster do not dial each other, so they get the documented time for
+ * discovering each other. A forced member fences other members only after its first write, so its grace period starts
+ * no earlier than that write.
  *
- * Nor do two machines take writes as one member.
+ * The oracle also checks that no two machines accept writes as the same member.
  */
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
@@ -18,9 +20,9 @@ const RIVALS_MEET_WITHIN_MS = 15_000;
 
 export class SplitBrainOracle {
   readonly #deployment: Deployment;
-  /** In the order in which they have taken their first writes. */
+  /** The clusters, in the order of their first acknowledged writes. */
   readonly #clusters: string[] = [];
-  /** By cluster, when it has acknowledged its first write (ms). */
+  /** For each cluster, the time of its first acknowledged write. */
   readonly #usedSinceMs = new Map<string, number>();
   readonly #latest = new Map<Machine, AcknowledgedWrite>();
 
@@ -44,7 +46,10 @@ export class SplitBrainOracle {
     }
   }
 
-  /** A member may have moved, so one machine may take writes after the other. */
+  /**
+   * Checks two machines that acknowledged writes as the same member. That is legal only one after the other, because
+   * the member may have moved.
+   */
   #judgeCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;
     const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;

@@ -1,4 +1,7 @@
-/** The clients of a life-cycle world. Each write makes a key of its own, so that any copy of the data shows which writes it has. */
+/**
+ * The clients of a life-cycle run. Each write creates a unique key, so that any copy of the data shows which writes it
+ * contains.
+ */
 import { PutRequest } from "@quorate/api/messages";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
@@ -7,21 +10,21 @@ import type { MemberServer } from "./member-server.ts";
 export interface AcknowledgedWrite {
   readonly key: string;
   readonly machine: Machine;
-  /** The server that has answered. */
+  /** The server that acknowledged the write. */
   readonly server: MemberServer;
-  /** As {@link MemberServer.cluster} was when the client sent it. */
+  /** The value of {@link MemberServer.cluster} when the client sent the write. */
   readonly cluster: string;
-  /** When the client sent it (ms). */
+  /** The time at which the client sent the write. */
   readonly sentMs: number;
 }
 
 const DEADLINE_TIMEOUTS = 3;
 
 export class Writers {
-  /** In the order of their answers. */
+  /** All acknowledged writes, in response order. */
   readonly acknowledged: AcknowledgedWrite[] = [];
   readonly onAcknowledged: ((write: AcknowledgedWrite) => void)[] = [];
-  /** Whether clients write by themselves. */
+  /** True while the clients send background writes. */
   isBusy = false;
   readonly #deployment: Deployment;
   #count = 0;
@@ -39,7 +42,7 @@ export class Writers {
     outside.nextTurn(tick);
   }
 
-  /** Resolves with whether the write was acknowledged. Default key: a new one. */
+  /** Writes a key, by default a new one. Resolves with whether the write was acknowledged. */
   async write(machine: Machine, key = `w${++this.#count}`): Promise<boolean> {
     const { sim, calls } = this.#deployment;
     const { serving: server, node } = machine;
@@ -69,7 +72,7 @@ export class Writers {
     return true;
   }
 
-  /** Resolves once one of these machines has acknowledged a write, with that machine. */
+  /** Retries a write on these machines in turn, and resolves with the machine that acknowledges it. */
   async writeUntilAcknowledged(machines: readonly Machine[], key?: string): Promise<Machine> {
     const deployment = this.#deployment;
     let found: Machine | null = null;

@@ -1,56 +1,62 @@
 /**
- * Decides whether a history is linearizable: whether each operation can take effect at one moment between its call and its
- * return, such that a sequential object, the model, gives every answer as it was given. The search is Wing and Gong's with
- * Lowe's memory of configurations already visited, as in Porcupine. It is deterministic and ends after a number of steps.
+ * Decides whether a history is linearizable: whether each operation can take effect at one instant between its call and
+ * its return, such that a sequential object (the model) produces every observed response. The search is Wing and Gong's
+ * algorithm with Lowe's cache of visited configurations, as in Porcupine. It is deterministic and has a step budget.
  *
- * A configuration is the set of operations that have had their moment, and the model's state. Operations are sorted by
- * their calls, so the set is almost always a beginning of the list, and is kept as that plus a small window:
+ * A configuration is the set of linearized operations plus the model's state. Operations are sorted by call time, so
+ * the set is almost always a prefix of the list, and is stored as a prefix length plus a small bit window:
  *
- *      0 1 2 3 4 5 6 7 8 9 …        first = 4: all before it have had their moment
- *      ■ ■ ■ ■ □ ■ □ ■ □ □          window = 0b1010: 5 and 7 have had it too, 4 and 6 have not
+ *      0 1 2 3 4 5 6 7 8 9 …        first = 4: all earlier operations are linearized
+ *      ■ ■ ■ ■ □ ■ □ ■ □ □          window = 0b1010: 5 and 7 are linearized too, 4 and 6 are not
  *
- * The next moment belongs to an operation that was called before any waiting one returned. Operations of unknown outcome
- * have no return, so they would be candidates for ever, and trying all subsets of them is what makes histories with
- * failures hopeless. Three rules tame them:
+ * The next operation to linearize must have been called before any remaining operation returned. Operations with an
+ * unknown outcome never return, so they stay candidates forever, and trying all their subsets makes histories with
+ * failures intractable. Three rules prune that search:
  *
- *   - To give one its moment means that it changed the state; never giving it one means that it did not. The model
- *     therefore refuses those that would change nothing.
- *   - What follows it directly must be an operation that looks at the state. If a blind write does, or nothing, then
- *     leaving it out explains the history just as well.
- *   - Of several with the same effect the one called first serves as well as any other, so only that is tried.
+ * - Linearizing such an operation means that it changed the state, and omitting it means that it did not. The model
+ *   therefore rejects those that would change nothing.
+ * - The next operation must observe the state. If a blind write or nothing follows, omitting the unknown operation
+ *   explains the history equally well.
+ * - Among unknown operations with the same effect, only the earliest is tried, because it works wherever a later one
+ *   would.
  */
 
 /** The sequential object. `Op` is the type of the history's operations. */
 export interface Model<Op extends Timed, State> {
   readonly initial: State;
-  /** The state after `op`, whose outcome is known, or null if its answer cannot be given in `state`. */
+  /** Returns the state after `op`, whose outcome is known, or null if its response is impossible in `state`. */
   step(state: State, op: Op): State | null;
-  /** The state after `op` of unknown outcome has changed it, or null if it could have changed nothing. */
+  /**
+   * Returns the state after `op`, whose outcome is unknown, has taken effect, or null if it could not have changed the
+   * state.
+   */
   stepUnknown(state: State, op: Op): State | null;
   /**
-   * True only if `op` cannot get its answer in `state` or in any state that can follow, so that the search may turn
-   * back.
+   * True only if `op`'s response is impossible in `state` and in every later state, so that the search may backtrack.
    */
   isTooLate(state: State, op: Op): boolean;
   /**
-   * False if neither the effect nor the answer of `op` depends on the state before it. It may depend on things that
-   * stay right when an operation of unknown outcome is left out.
+   * False if neither the effect nor the response of `op` depends on the previous state. They may depend on facts that
+   * remain true when an operation with an unknown outcome is omitted.
    */
   observes(op: Op): boolean;
-  /** Equal for two operations of unknown outcome if nothing in this history can tell the effect of one from the other's. */
+  /**
+   * Returns a string that is equal for two operations with unknown outcomes if nothing in this history can distinguish
+   * their effects.
+   */
   effect(op: Op): string;
-  /** Equal exactly for equal states. */
+  /** Returns a string that is equal if and only if the states are equal. */
   key(state: State): string;
   /**
-   * The search tries candidates of known outcome first, then those of unknown outcome, each in order of rank. A good guess
-   * makes the search quick for legal histories.
+   * Returns the operation's search priority, lowest first. Candidates with a known outcome are tried before those with
+   * an unknown outcome. A good ranking makes the search fast for legal histories.
    */
   rank(op: Op): number;
 }
 
 export interface Timed {
   readonly call: number;
-  /** Null: unknown outcome. */
+  /** The return time, or null if the outcome is unknown. */
   readonly return: number | null;
 }
 
@@ -59,16 +65,16 @@ export type SearchVerdict<Op, State> =
   | {
       readonly kind: "illegal";
       readonly steps: number;
-      /** One longest order that the model accepts. */
+      /** A longest order of operations that the model accepts. */
       readonly prefix: readonly Op[];
-      /** The model's state after it. */
+      /** The model's state after `prefix`. */
       readonly state: State;
-      /** Operations of known outcome that could have come next, none of which the model accepts. */
+      /** The operations with a known outcome that could have come next. The model accepts none of them. */
       readonly stuck: readonly Op[];
     }
   | { readonly kind: "unknown"; readonly steps: number };
 
-/** Gives up with "unknown" after `budget` tries of the model. `history` may come in any order. */
+/** Searches for a linearization. Returns "unknown" after `budget` model steps. `history` may be in any order. */
 export function search<Op extends Timed, State>(
   model: Model<Op, State>,
   history: readonly Op[],
@@ -77,23 +83,26 @@ export function search<Op extends Timed, State>(
   return new Search(model, history, budget).run();
 }
 
-/** One configuration on the path from the start, and how far its candidates have been tried. */
+/** One configuration on the current search path, and the position in its list of candidates. */
 interface Configuration<Op, State> {
   readonly first: number;
   readonly window: bigint;
-  /** Bit i: `unknown[i]` has had its moment. */
+  /** Bit i is set if `unknown[i]` has been linearized. */
   readonly used: bigint;
   readonly state: State;
-  /** The configuration before this one, and the operation that led here; null at the start. */
+  /** The previous configuration; `by` is the operation that led from there to here. Both are null at the start. */
   readonly before: Configuration<Op, State> | null;
   readonly by: Op | null;
-  /** Whether only an operation that observes may follow. */
+  /** True if the next operation must observe the state. */
   readonly mustObserve: boolean;
   /** Indexes into `known`, best guess first. */
   readonly candidates: readonly number[];
-  /** The earliest return of the waiting operations: only one that was called before it may come next. */
+  /** The earliest return time of the remaining operations. Only an operation called before this time may come next. */
   readonly bound: number;
-  /** Next to try: below `candidates.length` one of those, then unknown ones. */
+  /**
+   * The next candidate to try. Values below `candidates.length` index `candidates`, and higher values index the unknown
+   * operations.
+   */
   next: number;
 }
 
@@ -101,10 +110,10 @@ class Search<Op extends Timed, State> {
   readonly #model: Model<Op, State>;
   readonly #known: readonly (Op & { readonly return: number })[];
   readonly #unknown: readonly Op[];
-  /** For each index into `unknown`, that of the last operation before it with the same effect, or -1. */
+  /** For each index into `unknown`, the index of the previous operation with the same effect, or -1. */
   readonly #twinBefore: readonly number[];
   readonly #budget: number;
-  /** The values of `used` with which a configuration was visited, by everything else in it. */
+  /** The values of `used` with which a configuration was visited, keyed by the configuration's other fields. */
   readonly #visited: Map<string, bigint[]> = new Map();
   #steps = 0;
 
@@ -150,7 +159,7 @@ class Search<Op extends Timed, State> {
     };
   }
 
-  /** The next configuration after `at` that was never visited, or null once its candidates are exhausted. */
+  /** Returns the next unvisited successor of `at`, or null once its candidates are exhausted. */
   #following(at: Configuration<Op, State>): Configuration<Op, State> | null {
     while (at.next < at.candidates.length) {
       const i = at.candidates[at.next++]!;
@@ -191,8 +200,8 @@ class Search<Op extends Timed, State> {
   }
 
   /**
-   * Whether the configuration is worth looking at: it is not if the same was reached with the same unknown operations used,
-   * or with fewer, since what is still unused only helps.
+   * True if the configuration needs exploring. It does not if it was already reached using the same unknown operations
+   * or a subset of them, because unused unknown operations only add options.
    */
   #isNew(first: number, window: bigint, used: bigint, state: State, mustObserve: boolean): boolean {
     const key = `${first}/${window.toString(36)}/${mustObserve ? 1 : 0}/${this.#model.key(state)}`;

@@ -1,4 +1,7 @@
-/** Checks the answers that clients got: linearizability per key, revisions over all keys, and watched events. */
+/**
+ * Checks the responses that clients received: linearizability per key, revision order across all keys, and watch
+ * events.
+ */
 export { type Model, type SearchVerdict, search, type Timed } from "./checker.ts";
 export { checkKv, type KeyState, type KvCheckOptions, type KvVerdict, keyModel } from "./kv-model.ts";
 export {

@@ -1,11 +1,11 @@
 /**
- * Models one of etcd's keys as a sequential object, and checks a whole history with it, key by key. For the simulator
- * and the fault tests.
+ * Models one etcd key as a sequential object, and checks a whole history with that model, key by key. Used by the
+ * simulator and the fault tests.
  *
- * The order looked for is the log's. Along it header revisions never fall, and that of a write is above all before it.
- * So the state holds the highest revision known so far, which finds more errors than values alone would, and guides the
- * search. No client was told the revision of a write of unknown outcome: the state then holds a lower bound, until a
- * read tells the number.
+ * The checker searches for the Raft log's order. In that order header revisions never decrease, and a write's revision
+ * exceeds all earlier ones. The state therefore includes the highest revision seen so far, which finds more errors than
+ * values alone and guides the search. The revision of a write with an unknown outcome is unknown too: the state then
+ * holds a lower bound until a read reveals the revision.
  *
  *   absent, mod 0 ──put at 5──▶ "a", mod = 5 ──put, unknown──▶ "b", mod > 5 ──get: "b", mod 7 at 9──▶ "b", mod = 7
  *                               known 5                        known 6                               known 9
@@ -25,23 +25,23 @@ import {
 } from "./operation.ts";
 
 export interface KeyState {
-  /** Null: absent. */
+  /** Null if the key is absent. */
   readonly value: string | null;
-  /** The revision of the last change if `isExact`, otherwise a bound that it lies above. */
+  /** The revision of the last change if `isExact`, otherwise an exclusive lower bound for it. */
   readonly modRevision: number;
   readonly isExact: boolean;
-  /** The store's revision was at least this after the last operation. */
+  /** A lower bound for the store's revision after the last operation. */
   readonly revision: number;
 }
 
-/** The model of one key. `operations` are all operations on it. */
+/** Returns the model of one key. `operations` must be all operations on that key. */
 export function keyModel(operations: readonly Operation[]): Model<Operation, KeyState> {
   const observed = observedValues(operations);
   return {
     ...key,
     effect: ({ input }) => effect(input, observed),
-    // Follows the log's order where answers show it: a read comes after the write whose revision it saw. A write of unknown
-    // outcome is saved for the answer that has its value, if another one serves as well here.
+    // Follow the log order where responses reveal it: a read comes after the write whose revision it saw. Try unknown
+    // writes whose values were observed last, to keep them for the response that needs them.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)
@@ -96,7 +96,10 @@ const key: Omit<Model<Operation, KeyState>, "effect" | "rank"> = {
     `${modRevision}${isExact ? "=" : "<"}${revision}${value === null ? "" : `:${value}`}`,
 };
 
-/** The values that answers or comparisons contain. No answer can tell the others from one another. */
+/**
+ * Returns the values that appear in responses or comparisons. No response can distinguish the other values from each
+ * other.
+ */
 function observedValues(operations: readonly Operation[]): Set<string> {
   const observed = new Set<string>();
   for (const { input, output } of operations) {
@@ -120,7 +123,7 @@ function stepTxn(
   output: KvOutput & { readonly kind: "txn" },
 ): KeyState | null {
   if (!output.succeeded) {
-    // Compared with the state after the get, which may have shown a modification revision that was not known before.
+    // Compare against the state after the get, which may have revealed a mod revision that was unknown before.
     const after = seen(state, output.revision, output.found);
     return after === null || holds(after, input.compare) === "yes" ? null : after;
   }
@@ -137,7 +140,7 @@ function holds({ value, modRevision, isExact }: KeyState, compare: Compare): "ye
   return compare.modRevision === (value === null ? 0 : modRevision) ? "yes" : "no";
 }
 
-/** The state after an operation at `revision` has found the key as `found`, or null if it could not. */
+/** Returns the state after a read at `revision` has returned `found`, or null if that result is impossible. */
 function seen(state: KeyState, revision: number, found: Found | null): KeyState | null {
   if (revision < state.revision) return null;
   if (found === null) return state.value === null ? { ...state, revision } : null;
@@ -155,25 +158,28 @@ function changedUnknown(above: number, value: string | null): KeyState {
   return { value, modRevision: above, isExact: false, revision: above + 1 };
 }
 
-/** The verdict on a whole history. `steps` counts how often the model was tried. */
+/** The verdict on a whole history. `steps` is the number of model steps that were tried. */
 export type KvVerdict =
   | { readonly kind: "ok"; readonly steps: number }
   | {
       readonly kind: "illegal";
       readonly steps: number;
       readonly key: string;
-      /** A few lines: the end of the longest order found, the state after it, and what does not fit there. */
+      /**
+       * A few lines of text: the end of the longest valid order, the state after it, and the operations that cannot
+       * follow.
+       */
       readonly explanation: string;
     }
-  /** The budget was spent on this key before an answer was found, and no other key is illegal. */
+  /** The step budget ran out on this key before a verdict was reached, and no other key is illegal. */
   | { readonly kind: "unknown"; readonly steps: number; readonly key: string };
 
 export interface KvCheckOptions {
-  /** How often the model may be tried for one key. Default 1,000,000, about a second. */
+  /** The maximum number of model steps for one key. Default 1,000,000, which takes about a second. */
   readonly budgetPerKey?: number;
 }
 
-/** Whether the history is linearizable. It is if that of each key is. */
+/** Checks whether the history is linearizable, which holds if each key's history is linearizable. */
 export function checkKv(history: readonly Operation[], options: KvCheckOptions = {}): KvVerdict {
   const budget = options.budgetPerKey ?? 1_000_000;
   let steps = 0;
@@ -200,7 +206,7 @@ function byKey(history: readonly Operation[]): Map<string, Operation[]> {
   return parts;
 }
 
-/** How many operations an explanation shows before the point where none can follow. */
+/** The number of operations that an explanation shows before the point where the search got stuck. */
 const SHOWN_BEFORE = 5;
 
 function explain(

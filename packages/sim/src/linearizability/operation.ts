@@ -1,9 +1,9 @@
 /**
- * One call of a client and its answer, as the checkers in this folder read them. The simulator and the fault tests
- * record them.
+ * One client call and its response, in the format that the checkers in this directory read. The simulator and the fault
+ * tests record these operations.
  *
- * Times are any numbers that grow: milliseconds, ticks or a counter. Only their order is looked at, and operations whose
- * times touch count as concurrent. An operation that certainly had no effect is left out of the history altogether.
+ * Times may be any increasing numbers: milliseconds, ticks or a counter. Only their order matters, and operations whose
+ * intervals touch count as concurrent. An operation that definitely had no effect is omitted from the history.
  */
 
 /** One call of one client. */
@@ -11,27 +11,30 @@ export interface Operation {
   /** The client's number, shown in explanations only. */
   readonly client: number;
   readonly call: number;
-  /** Null: the outcome is unknown. It may take effect at any time after the call, or never. */
+  /**
+   * The return time, or null if the outcome is unknown. Such an operation may take effect at any time after the call,
+   * or never.
+   */
   readonly return: number | null;
   readonly input: KvInput;
-  /** Null exactly if `return` is. */
+  /** The response. Null if and only if `return` is null. */
   readonly output: KvOutput | null;
 }
 
-/** Keys and values are the caller's own encoding; one operation touches one key. */
+/** A request on a single key. The caller chooses how keys and values are encoded as strings. */
 export type KvInput =
   | { readonly kind: "get"; readonly key: string }
   | { readonly kind: "put"; readonly key: string; readonly value: string }
   | { readonly kind: "delete"; readonly key: string }
-  /** If `compare` holds, puts `write`, or deletes the key where that is null; otherwise gets the key. */
+  /** If `compare` holds, puts `write`, or deletes the key if `write` is null. Otherwise gets the key. */
   | { readonly kind: "txn"; readonly key: string; readonly compare: Compare; readonly write: string | null };
 
-/** Equality, as etcd means it: a key that is absent has modification revision 0 and equals no value. */
+/** An equality comparison with etcd's semantics: an absent key has mod revision 0 and equals no value. */
 export type Compare =
   | { readonly target: "mod"; readonly modRevision: number }
   | { readonly target: "value"; readonly value: string };
 
-/** `revision` is always the answer's header revision. */
+/** A response. `revision` is always the revision in the response header. */
 export type KvOutput =
   | { readonly kind: "get"; readonly revision: number; readonly found: Found | null }
   | { readonly kind: "put"; readonly revision: number }
@@ -40,20 +43,17 @@ export type KvOutput =
       readonly kind: "txn";
       readonly revision: number;
       readonly succeeded: boolean;
-      /**
-       * The key as the get of a txn found it whose comparison failed. Null if the comparison held, or the key is
-       * absent.
-       */
+      /** The key as read by the transaction's failure branch. Null if the comparison held or the key is absent. */
       readonly found: Found | null;
     };
 
-/** A key that is present, as a read sees it. */
+/** An existing key, as returned by a read. */
 export interface Found {
   readonly value: string;
   readonly modRevision: number;
 }
 
-/** Whether the answer says that the store was changed, at the answer's own revision. */
+/** True if the response shows that the operation changed the store, at the response's revision. */
 export function changedStore({ input, output }: Operation): boolean {
   if (output === null) return false;
   switch (output.kind) {
@@ -70,12 +70,14 @@ export function changedStore({ input, output }: Operation): boolean {
   }
 }
 
-/** A txn that, if it succeeds, finds nothing to delete. */
+/**
+ * True if the transaction deletes the key only on the condition that the key is absent, and so never changes anything.
+ */
 export function deletesWhatIsAbsent(input: KvInput & { readonly kind: "txn" }): boolean {
   return input.write === null && input.compare.target === "mod" && input.compare.modRevision === 0;
 }
 
-/** What the key holds after `input` has changed it: the value, or null where it deletes. */
+/** Returns the value that `input` writes, or null if it deletes the key. */
 export function valueWritten(input: KvInput): string | null {
   switch (input.kind) {
     case "put":
@@ -90,7 +92,7 @@ export function valueWritten(input: KvInput): string | null {
   }
 }
 
-/** One line for an explanation: who, when, what, and the answer. */
+/** Formats an operation as one line: client, time interval, request and response. */
 export function describeOperation({ client, call, return: returned, input, output }: Operation): string {
   const answer = output === null ? "outcome unknown" : describeOutput(output);
   return `client ${client} [${call}, ${returned ?? "?"}] ${describeInput(input)} -> ${answer}`;

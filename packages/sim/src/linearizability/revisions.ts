@@ -1,14 +1,16 @@
 /**
- * Checks the revisions that clients were told. They number the changes of the whole store, so they order operations on different
- * keys, which a check of each key by itself cannot see. For the simulator and the fault tests.
+ * Checks the revisions in client responses. Revisions number the changes of the whole store, so they order operations
+ * on different keys, which a per-key check cannot verify. Used by the simulator and the fault tests.
  *
- * Answers are checked alone, and against the store's events. Watchers have to have seen these exactly once and in order:
+ * Responses are checked against each other and against the store's events. Watchers must receive those events exactly
+ * once and in order:
  *
- *   session from 1:  [2 3] [4]       cut
- *   session from 5:  [5] [6 6 7]     cut          numbers are revisions, brackets responses
+ *   session from 1:  [2 3] [4]       disconnected
+ *   session from 5:  [5] [6 6 7]     disconnected          numbers are revisions, brackets are responses
  *   session from 8:  [8 9]
  *
- * All events are passed in, as the store gives them at the end, and what each watcher was sent over all its connections.
+ * The caller passes all events, as read from the store at the end, and everything that each watcher received over all
+ * its connections.
  */
 import {
   changedStore,
@@ -21,16 +23,17 @@ import {
 
 export type RevisionVerdict =
   | { readonly kind: "ok" }
-  /** `explanation` names what is wrong and shows the operations that say so. */
+  /** `explanation` describes the violation and lists the operations that prove it. */
   | { readonly kind: "illegal"; readonly explanation: string };
 
 /**
- * Checks what answers say of revisions:
+ * Checks the revisions in responses:
  *
- *   - no two successful writes have the same;
- *   - a write that began after another operation had returned has a greater one than that was told, and a read none that
- *     is lower;
- *   - a read finds no modification revision above its own, and if the write of that revision is known, its key and value.
+ * - no two successful writes have the same revision;
+ * - a write that began after another operation returned has a higher revision than that operation, and a read has no
+ *   lower one;
+ * - a read returns no mod revision above its header revision, and its key and value match the write at that mod
+ *   revision, if known.
  */
 export function checkRevisions(history: readonly Operation[]): RevisionVerdict {
   const known = history.filter((operation) => operation.return !== null);
@@ -78,9 +81,9 @@ function checkRealTime(known: readonly Operation[]): RevisionVerdict | null {
 }
 
 /**
- * Checks the answers against all events of the store, sorted by revision: each successful write is the event of its
- * revision, each read saw its key as events up to its revision made it, and for each event there is a client that asked for it.
- * `history` must hold every write there was, those of unknown outcome included.
+ * Checks the responses against all events of the store, sorted by revision: each successful write is the event at its
+ * revision, each read matches the events up to its revision, and each event was requested by some client. `history`
+ * must contain every write, including those with an unknown outcome.
  */
 export function checkAgainstEvents(history: readonly Operation[], events: readonly WatchEvent[]): RevisionVerdict {
   const byKey = new Map<string, WatchEvent[]>();
@@ -140,7 +143,10 @@ function foundBy({ output }: Operation): Found | null {
   return output?.kind === "get" || output?.kind === "txn" ? output.found : null;
 }
 
-/** The key as an answer shows it that changed nothing; undefined if the answer does not show it. */
+/**
+ * Returns the key's state according to a response that changed nothing, or undefined if the response does not reveal
+ * it.
+ */
 function observedBy({ output }: Operation): Found | null | undefined {
   switch (output?.kind) {
     case "get":
@@ -162,11 +168,11 @@ function illegal(claim: string, ...operations: readonly Operation[]): RevisionVe
 export interface WatchEvent {
   readonly revision: number;
   readonly key: string;
-  /** Null: deleted. */
+  /** Null if the key was deleted. */
   readonly value: string | null;
 }
 
-/** Everything that one watcher was sent: one session for each time it connected. */
+/** Everything that one watcher received, with one session for each connection. */
 export interface Watched {
   /** Names the watcher in a verdict. */
   readonly name: string;
@@ -176,7 +182,7 @@ export interface Watched {
 export interface WatchSession {
   /** The first revision that the watcher asked for. */
   readonly startRevision: number;
-  /** The events of each response, as they came. */
+  /** The events of each response, in the order received. */
   readonly responses: readonly (readonly WatchEvent[])[];
 }
 
@@ -185,11 +191,12 @@ export type WatchVerdict =
   | { readonly kind: "illegal"; readonly watcher: string; readonly explanation: string };
 
 /**
- * Checks that all watchers together saw, each by itself, all of `history` from where its first session started.
+ * Checks that each watcher received all of `history`, from the start revision of its first session.
  *
- * @param history every event that matches what the watchers asked for, in the order of revisions, and within one revision
- *   in the order in which the store tells them.
- * @param through how far every watcher must have come; events beyond it may or may not have been seen. Default: the end.
+ * @param history every event that matches the watchers' requests, in revision order, and within one revision in the
+ * order in which the store reports them.
+ * @param through the revision that every watcher must have reached. Later events are optional. Default: the last
+ * revision.
  */
 export function checkWatchers(
   history: readonly WatchEvent[],

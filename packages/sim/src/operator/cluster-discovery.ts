@@ -1,6 +1,7 @@
 /**
- * Lets a machine without a log find out who it is by the server's own discovery (server/src/bootstrap), whose questions the running
- * members answer over the simulated network. It is also the oracle that a member which has run does not begin again without its data.
+ * Runs the production cluster discovery (server/src/bootstrap) for a machine with an empty WAL. The running members
+ * respond to its requests over the simulated network. Also checks that a member which has run before cannot start again
+ * without its data.
  */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
@@ -18,14 +19,20 @@ export interface FirstFlags {
   readonly members: readonly Listed[];
 }
 
-/** The start may have been let through only because nobody answered who knew better. The product promises nothing then. */
+/**
+ * Aborts a start that may have succeeded only because no member with newer information responded. Quorate guarantees
+ * nothing in that case.
+ */
 export class StartAborted extends Error {}
 
 export function isRejectedStart(error: unknown): boolean {
   return error instanceof BootstrapError || error instanceof StartAborted;
 }
 
-/** Rejects with an error that {@link isRejectedStart} accepts, or with a Violation. Never settles if the process ends meanwhile. */
+/**
+ * Discovers the node's identity. Rejects with an error that {@link isRejectedStart} accepts, or with a Violation. Never
+ * settles if the process exits in the meantime.
+ */
 export async function discover(
   cluster: Cluster,
   node: SimNode,
@@ -53,7 +60,7 @@ export async function discover(
   const deps = discoveryDepsOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps));
   for (const [url, { witness, process }] of witnesses) {
-    // It may have applied this member's removal before the question arrived.
+    // The witness may have exited, or applied this member's removal, before the request arrived.
     if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
     throw cluster.sim.verdict.violate("membership", rule, `${node.name} starts, and ${url} knows`);
@@ -62,7 +69,9 @@ export async function discover(
   return found;
 }
 
-/** `unanswered` gets each URL at which a question was asked in vain. */
+/**
+ * Returns the simulated dependencies of discovery. `unanswered` is called with each URL whose request got no response.
+ */
 function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryWorld {
   const { process } = node;
   const { time } = cluster.sim;

@@ -1,7 +1,7 @@
 /**
- * Keeps the machines in step with the members. A new member gets one, sometimes late, which joins as in production. The machine of a
- * removed member is scrapped at once, or left to end by itself; then it may come back, and has to find out again that it was removed.
- * That removed members end is an oracle.
+ * Provisions and decommissions machines as the membership changes. A new member gets a machine, sometimes late, which
+ * joins as in production. A removed member's machine is either decommissioned early or left to exit on its own. In the
+ * second case it may restart, and must detect its removal again. Also checks that removed members exit.
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import type { Member } from "@quorate/membership";
@@ -12,7 +12,7 @@ import type { Prng } from "../engine/prng.ts";
 import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
 import { discover, isRejectedStart } from "./cluster-discovery.ts";
 
-/** How often a removed member dials the others, and the operator looks at its machine. */
+/** The interval at which a removed member dials its peers and the operator checks its machine. */
 const POLL_EVERY_MS = 200;
 
 export class MachineProvisioning implements Actor {
@@ -57,7 +57,7 @@ export class MachineProvisioning implements Actor {
     const identity: Bootstrap = { kind: "join", memberId: id, clusterId, members: [], token: "" };
     const node = cluster.addNode(new URL(peerUrls[0]!).hostname, identity);
     node.discover = (stored) => {
-      // The operator takes the flags from the list of whichever member it asks.
+      // The operator derives --initial-cluster from the member list of a random member.
       const lists = cluster.runningMembers().map(({ member }) => member.state.membership.members());
       const list = this.#rng.pickIfAny(lists.filter((members) => members.some((each) => each.id === id)));
       return discover(cluster, node, { state: "existing", members: list ?? this.#history.latest.members }, stored);
@@ -87,7 +87,10 @@ export class MachineProvisioning implements Actor {
     sim.time.after(POLL_EVERY_MS, () => this.#pollRemoved(node));
   }
 
-  /** The operator must not switch off one of two voters before the other has the removal for good (docs/guides/troubleshooting.md). */
+  /**
+   * True if the removed member must keep running: the operator must not stop one of two voters before the other has
+   * persisted the removal (docs/operating.md).
+   */
   #isNeeded({ id }: SimNode): boolean {
     const list = this.#history.lists.find(({ removed }) => removed.includes(id))!;
     const voters = votersOf(list);
@@ -96,7 +99,10 @@ export class MachineProvisioning implements Actor {
     return last.state !== "up" || last.member.state.backend.flushedIndex < list.index;
   }
 
-  /** Whether most of the other voters that the removed member knows are still there to tell it. */
+  /**
+   * True if a majority of the other voters that the removed member knows are still members, and so can notify it of its
+   * removal.
+   */
   #canLearn(node: SimNode): boolean {
     if (node.state !== "up") return false;
     const others = votersOf({ members: node.member.state.membership.members() }).filter((id) => id !== node.id);

@@ -1,7 +1,8 @@
 /**
- * An operator who changes the cluster while it runs, without waiting for answers and through any member. It adds voters and learners,
- * promotes them (also too early), removes members down to one, changes URLs, names members that there are not, replaces members, and
- * moves the leadership to anybody. Some requests are made together, and some wait for the next leader.
+ * An operator that changes the membership under load, through any member and without waiting for responses. It adds
+ * voters and learners, promotes learners (also too early), removes members down to one, changes peer URLs, names
+ * nonexistent members, replaces members, and transfers leadership to any member. Some requests are concurrent, and some
+ * wait for the next leader election.
  */
 import type { NodeId } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
@@ -10,7 +11,7 @@ import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { FaultProfile } from "../engine/run-config.ts";
 
-/** By theme, the choices for the mean time between two requests, in election timeouts; 0: never. */
+/** For each fault profile, the possible mean intervals between requests, in election timeouts. 0 means never. */
 const CHANGES_EVERY: Partial<Record<FaultProfile, number[]>> = {
   members: [0.3, 0.5, 1, 8],
   everything: [0, 0.5, 2, 8],
@@ -25,9 +26,9 @@ const NOBODY = 0xdeadn;
 
 export class MemberChanges implements Actor {
   readonly #cluster: Cluster;
-  /** The number of members around which the cluster stays. */
+  /** The target cluster size, around which the member count varies. */
   readonly #size: number;
-  /** The steps that wait for the next leader. */
+  /** The PRNGs of the changes that are deferred until the next leader is elected. */
   #waiting: Prng[] = [];
 
   constructor(cluster: Cluster) {
@@ -91,7 +92,10 @@ export class MemberChanges implements Actor {
     else requests.add(at, operator.newName(), !rng.oneIn(3));
   }
 
-  /** Adds a learner if there is none, and asks for what should be refused or change little. That costs no cluster its majority. */
+  /**
+   * Adds a learner if there is none, and sends requests that should be rejected or change little. None of them can cost
+   * the cluster its quorum.
+   */
   #tryLearner(rng: Prng): void {
     const { operator, sim } = this.#cluster;
     const { requests, history } = operator;
@@ -113,7 +117,10 @@ export class MemberChanges implements Actor {
     for (const request of next) sim.time.after(rng.between(0, sim.config.electionMs), () => ask(request));
   }
 
-  /** A machine stays at the first of its URLs. The second is new, another member's, or malformed. */
+  /**
+   * Updates a member's peer URLs. The first URL stays the machine's address. The second is new, another member's, or
+   * malformed.
+   */
   #updateUrls(at: SimNode, id: NodeId, rng: Prng): void {
     const { operator, nodes } = this.#cluster;
     const name = nodes.find((node) => node.id === id)?.name ?? "nobody";

@@ -1,6 +1,6 @@
 /**
- * The operator's calls that change the members or move the leadership. Each is told in the story, and its answer is judged: an
- * acknowledged change is in the log, and what has to be refused is refused.
+ * The operator's membership change and leadership transfer requests. Each is written to the trace, and its response is
+ * checked: an acknowledged change must be in the Raft log, and an invalid or unsafe request must be rejected.
  */
 import { ERRORS } from "@quorate/api";
 import {
@@ -20,7 +20,7 @@ import type { SimNetwork } from "../cluster/network.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
 
-/** What the operator knows of a cluster. */
+/** The operator's view of a cluster. */
 export interface OperatedCluster extends ClusterView {
   readonly calls: Calls;
   readonly network: SimNetwork;
@@ -29,15 +29,15 @@ export interface OperatedCluster extends ClusterView {
 }
 
 const TIMEOUT_MS = 3000;
-/** After one of these answers a removal will never take effect. After any other error it still may. */
+/** After one of these errors a removal never takes effect. After any other error it still may. */
 const FINAL_REJECTIONS: readonly string[] = [ERRORS.UnhealthyCluster.message, ERRORS.NotEnoughStartedMembers.message];
 
 export class MembershipRequests {
-  /** The number of calls that wait for their answers. */
+  /** The number of requests that await a response. */
   waitingCount = 0;
   readonly #cluster: OperatedCluster;
   readonly #history: MemberHistory;
-  /** For each member, how many requests to remove it have not been refused. */
+  /** For each member, the number of removal requests that were not definitively rejected. */
   readonly #removals = new Map<NodeId, number>();
 
   constructor(cluster: OperatedCluster, history: MemberHistory) {
@@ -45,12 +45,12 @@ export class MembershipRequests {
     this.#history = history;
   }
 
-  /** The members that have let clients in. */
+  /** Returns the running members that are ready to serve clients. */
   reachable(): SimNode[] {
     return this.#cluster.runningMembers().filter((node) => node.machine.isReady);
   }
 
-  /** Whether the member's removal was asked for and may still take effect, however long ago that was. */
+  /** True if the member's removal was requested, however long ago, and may still take effect. */
   mayBeRemoved(id: NodeId): boolean {
     return (this.#removals.get(id) ?? 0) > 0;
   }
@@ -75,7 +75,8 @@ export class MembershipRequests {
 
   remove(at: SimNode, id: NodeId): void {
     const what = `remove ${this.#cluster.nameOf(id)}`;
-    // Any member may be removed that is down. Whether another seems so to `at` is not known here.
+    // Check only self-removals: a member that is down may always be removed, and it is unknown here whether `at`
+    // considers another member down.
     const isUnsafe = id === at.id && this.#leavesNoMajority(at, (voters) => voters.filter((each) => each !== id));
     this.#removals.set(id, (this.#removals.get(id) ?? 0) + 1);
     this.#call(at, what, "Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, ({ bytes, error }) => {
@@ -109,8 +110,9 @@ export class MembershipRequests {
   }
 
   /**
-   * Whether `at` checks strictly and is a voter that is cut off from too many of the voters that there will be, as `after` makes them
-   * of those it knows. No voters: the change is an exception.
+   * True if the strict reconfiguration check at `at` must reject the change, because `at` is a voter that cannot reach
+   * a majority of the resulting voters. `after` maps the voters that `at` knows to the resulting voters, or to an empty
+   * list if the change is exempt from the check.
    */
   #leavesNoMajority(at: SimNode, after: (voters: NodeId[]) => NodeId[]): boolean {
     if (!at.machine.settings.strictReconfigCheck || at.process.isSuspended || at.member.isLearner) return false;

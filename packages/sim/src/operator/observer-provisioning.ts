@@ -1,6 +1,6 @@
 /**
- * An operator who keeps one to four observers running. The first may come with the cluster. The others come late, when the members' logs
- * may have lost their beginnings, and so does one for each that was wiped.
+ * An operator that keeps one to four observers running. The first may start together with the cluster. The others, and
+ * the replacements for wiped observers, start later, when the members' logs may already be compacted.
  */
 import { BootstrapError } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
@@ -25,12 +25,12 @@ export class ObserverProvisioning implements Actor {
     sim.every("observers", prngs.parameter("observers come every", [0.5, 1, 3]) * config.electionMs, add);
   }
 
-  /** A disaster ends this cluster. */
+  /** Retires all observers if a disaster has stopped this cluster. */
   heal(): void {
     if (this.#cluster.sim.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
   }
 
-  /** Gives new flags to those whose members have all been replaced while they were away. */
+  /** Restarts, with updated flags, the observers whose known members were all replaced while they were disconnected. */
   pendingForService(): null {
     const { streams: lines, serviceManager, sim, observers } = this.#cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {

@@ -1,12 +1,14 @@
 /**
- * The operator as faults and other actors know it: it says which members the cluster can do without, and replaces them. For each step
- * of a replacement it asks the plan that `quorate cluster replace` follows (health/src/membership-plan.ts), over the members' own reports.
+ * The operator's interface for faults and other actors: it decides which members the cluster can afford to lose (writes
+ * them off), and replaces them. Each step of a replacement comes from the planner of `quorate cluster replace`
+ * (health/src/plan.ts), using the members' own reports.
  *
- *   sound ── writeOff ──▶ written off ── replace ──▶ its machine is scrapped ──▶ a learner comes, it is removed, the learner votes
- *     ▲                       │
- *     └──────── keep ─────────┘
+ *   healthy ── writeOff ──▶ written off ── replace ──▶ machine retired ──▶ learner added, old member removed, learner promoted
+ *     ▲                         │
+ *     └───────── keep ──────────┘
  *
- * While a member is written off, the members change by replacements alone, so that the sound voters stay a majority.
+ * While a member is written off, replacements are the only membership changes, so that the healthy voters remain a
+ * majority.
  */
 import { type MemberState, memberStatesOf, nextStep, type ReportedMember } from "@quorate/health";
 import { idText } from "@quorate/membership";
@@ -19,11 +21,11 @@ import { MembershipRequests, type OperatedCluster } from "./membership-requests.
 export class Operator implements Actor {
   readonly history: MemberHistory;
   readonly requests: MembershipRequests;
-  /** The highest number in the name of a machine so far. */
+  /** The highest number used in a machine name so far. */
   nameCount: number;
   readonly #cluster: OperatedCluster;
   readonly #writtenOff = new Set<NodeId>();
-  /** The peer URLs of those that should vote in the end, and the ids of those that should be gone. */
+  /** The peer URLs of the members that should become voters. `#toRemove` has the IDs of the members to remove. */
   readonly #toAdd = new Set<string>();
   readonly #toRemove = new Set<NodeId>();
   #isPlanning = false;
@@ -41,12 +43,14 @@ export class Operator implements Actor {
     });
   }
 
-  /** Whether members may be added and removed at will. */
+  /**
+   * True if other actors may add and remove members: no member is counted as lost, and no replacement is in progress.
+   */
   get allowsChanges(): boolean {
     return this.#writtenOff.size === 0 && !this.#isPlanning;
   }
 
-  /** A name that no machine has had. */
+  /** Returns an unused machine name. */
   newName(): string {
     return `m${++this.nameCount}`;
   }
@@ -56,13 +60,15 @@ export class Operator implements Actor {
   }
 
   /**
-   * A fault calls this before it destroys what a member needs. False if the cluster's promises would not hold without the member, and
-   * then the fault must not strike. Otherwise {@link replace} or {@link keep} has to follow, at the latest when everything heals.
+   * Counts a member as lost. A fault calls this before it destroys a member's data. Returns false if the cluster's
+   * guarantees would not hold without the member, and the fault must then not be injected. Otherwise {@link replace} or
+   * {@link keep} must follow, at the latest when all faults heal.
    */
   writeOff(node: SimNode): boolean {
     if (this.history.member(node.id) === undefined || this.#writtenOff.has(node.id)) return false;
     const { index } = this.history.latest;
-    // A voter that could start again with an earlier list may need the votes of that list.
+    // Count only voters that have persisted the latest member list. A voter that restarts with an older list may need
+    // that list's votes.
     const sound = this.#cluster.nodes.filter(
       (each) =>
         each !== node &&
@@ -78,12 +84,15 @@ export class Operator implements Actor {
     return true;
   }
 
-  /** The member that was written off is sound after all. */
+  /** Undoes {@link writeOff} for a member that turned out to be healthy. */
   keep(node: SimNode): void {
     if (node.state !== "retired") this.#writtenOff.delete(node.id);
   }
 
-  /** Scraps the machine of a member that is written off, and has a new member take its place. Not for use within a hook. */
+  /**
+   * Decommissions the machine of a member that is counted as lost, and replaces the member. Must not be called from a
+   * hook.
+   */
   replace(node: SimNode): void {
     if (node.state === "retired") return;
     this.#cluster.sim.trace.line(node.name, () => "IS SCRAPPED");
@@ -93,7 +102,7 @@ export class Operator implements Actor {
     this.exchange(node.id);
   }
 
-  /** Has a new member take the place of this one, which may be well. */
+  /** Replaces this member, which may be healthy, with a new member. */
   exchange(id: NodeId): void {
     if (this.#toRemove.has(id)) return;
     const name = this.newName();
@@ -103,7 +112,10 @@ export class Operator implements Actor {
     this.promoteLearners();
   }
 
-  /** Gives each learner its vote when it has caught up. A replacement needs its place, since a cluster has room for one. */
+  /**
+   * Promotes each learner once it has caught up. A cluster allows only one learner, so a replacement needs that slot to
+   * be free.
+   */
   promoteLearners(): void {
     if (this.#isPlanning) return;
     this.#isPlanning = true;
@@ -126,7 +138,7 @@ export class Operator implements Actor {
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
       if (isLearner && !this.#toRemove.has(id)) this.#toAdd.add(peerUrls[0]!);
     }
-    // A learner that was removed meanwhile, and whose place nobody has to take, is not added again.
+    // Do not add a learner again that was removed in the meantime and replaces no member.
     const owed = [...this.#toAdd].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
     for (const url of this.#toAdd) if (!owed.includes(url)) this.#toAdd.delete(url);
     this.#isPlanning = this.#toAdd.size + this.#toRemove.size > 0;
@@ -139,7 +151,7 @@ export class Operator implements Actor {
     const { requests } = this;
     const leader = this.#cluster.leader();
     const voters = requests.reachable().filter((node) => this.history.member(node.id)?.isLearner === false);
-    // A follower has to pass the request on.
+    // Prefer a follower, which must forward the request to the leader.
     const at = this.#cluster.sim.prngs.get("replacing").pickIfAny(voters.filter((node) => node !== leader));
     const asked = at ?? voters[0];
     if (asked === undefined) return;
@@ -151,7 +163,7 @@ export class Operator implements Actor {
     else if (step.kind === "hand-over" && leader !== null) requests.moveLeader(leader, idOf(step.to));
   }
 
-  /** The cluster as the report of this member shows it. */
+  /** Returns the planner's view of the cluster, based on this member's member list and the members' status reports. */
   #seatsAt(asked: SimNode): MemberState[] {
     const running = this.#cluster.runningMembers().filter((node) => !node.process.isSuspended);
     const members = asked.member.state.membership.members().map((member): ReportedMember => {

@@ -1,9 +1,9 @@
 /**
- * An operator who runs two versions at once, and the oracle "versions". It upgrades members one by one, validates, enables and cancels
- * downgrades, and rolls members back: those whose storage is ready for it, and by mistake others. Both versions are the same code,
- * which is told another number.
+ * An operator that runs mixed versions, and the "versions" oracle. It performs rolling upgrades, validates, enables and
+ * cancels downgrades, and rolls members back, both when their storage is ready and by mistake. Both versions are the
+ * same code with different version numbers.
  *
- *   all old ──▶ mixed ──▶ all new: the cluster's version rises ──▶ downgrade enabled: it falls ──▶ mixed ──▶ all old: it ends
+ *   all old ──▶ mixed ──▶ all new: the cluster version rises ──▶ downgrade enabled: it falls ──▶ mixed ──▶ all old: downgrade done
  */
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest } from "@quorate/api/messages";
@@ -16,15 +16,18 @@ import type { Violation } from "../oracles/verdict.ts";
 
 const OLD = { server: "3.6.5", cluster: "3.6.0" };
 const NEW = { server: "3.7.1", cluster: "3.7.0" };
-/** No cluster here is ever one minor version above these. */
+/** Invalid downgrade targets: no simulated cluster is ever exactly one minor version above these. */
 const BAD_TARGETS = ["3.4", "3.7", "3.8", "soon"];
 const TIMEOUT_MS = 3000;
 
 export class VersionUpgrades implements Actor {
   readonly #cluster: Cluster;
-  /** The founders that have never had the new version. */
+  /** The initial members that have never run the new version. */
   readonly #neverNew = new Set<SimNode>();
-  /** The members that were stopped cleanly with the new version's storage, and are to start with the old server. */
+  /**
+   * The members that were stopped gracefully with the new storage version, and will restart with the old server by
+   * mistake.
+   */
   readonly #mistakes = new Set<SimNode>();
   #isCancelling = false;
 
@@ -35,7 +38,7 @@ export class VersionUpgrades implements Actor {
     const isAboutThem = config.profile === "members" || config.profile === "everything";
     const chosen = prngs.parameter("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
     if (chosen === null) return;
-    // Restored data may have either version.
+    // A restored cluster starts with the new server, because its data may have either version.
     const first = cluster.ledger.era > 0 ? NEW : chosen;
     for (const node of cluster.nodes) node.serverVersion = first.server;
     if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
@@ -45,7 +48,7 @@ export class VersionUpgrades implements Actor {
 
   opening(node: SimNode): void {
     const before = this.#mistakes.delete(node) ? imageOf(node.disk) : null;
-    // A member that was rolled back may meet a higher version in its database or its log. Then it gets the new server again.
+    // A rolled-back member may find a higher version in its database or WAL and exit. It is then upgraded again.
     if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
     this.#cluster.serviceManager.allowFailure(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
@@ -62,7 +65,7 @@ export class VersionUpgrades implements Actor {
 
   afterEvent(node: SimNode): void {
     const { options, state } = node.member;
-    // A member that stops may still finish installing a snapshot from such a cluster.
+    // Skip a stopping member, which may still finish installing a snapshot from a cluster of the higher version.
     if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
     if (options.serverVersion === OLD.server) {
       throw this.#violation("no member runs in a cluster of a higher version than its own", node.name);
@@ -73,7 +76,7 @@ export class VersionUpgrades implements Actor {
     }
   }
 
-  /** A downgrade that some member has not made is cancelled, since no member can join before it has ended. */
+  /** Cancels an incomplete downgrade, because no member can join while a downgrade is in progress. */
   pendingForService(): PendingCondition | null {
     const leader = this.#cluster.leader();
     if (leader === null || leader.member.state.membership.downgradeTarget === null) return null;
@@ -144,7 +147,7 @@ export class VersionUpgrades implements Actor {
   }
 
   #checkUntouched(node: SimNode, before: DiskImage): void {
-    // Every start removes what is left of a snapshot that was being made for a client, and of a manifest that was being written anew.
+    // Ignore the files that every start deletes: partial snapshots for clients, and a partially rewritten manifest.
     const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
     const path = differenceOf(kept, imageOf(node.disk));
     this.#cluster.sim.count("tooOldLeftUntouched");

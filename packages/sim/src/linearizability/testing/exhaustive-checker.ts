@@ -1,8 +1,8 @@
 /**
- * A second linearizability check, to compare the fast one with. It tries every choice of the operations of unknown
- * outcome and every order that respects real time, so it is only for histories of a few operations on one key. It
- * shares no rule with the model: its store numbers the writes itself, and may skip revisions, as if other keys had been
- * written.
+ * A brute-force linearizability checker, used to test the fast one. It tries every subset of the operations with an
+ * unknown outcome and every order that respects real time, so it suits only histories of a few operations on one key.
+ * It shares no logic with the model: its store assigns revisions itself, and may skip revisions as if other keys had
+ * been written.
  */
 import type { KvInput, Operation } from "../operation.ts";
 
@@ -12,7 +12,9 @@ interface Store {
   readonly revision: number;
 }
 
-/** Whether the history has a legal order. Writes of unknown outcome are tried with every revision that could matter. */
+/**
+ * True if the history has a legal order. Writes with an unknown outcome are tried at every revision that could matter.
+ */
 export function isLinearizable(history: readonly Operation[]): boolean {
   const highest = Math.max(1, ...history.map(({ output }) => output?.revision ?? 0)) + history.length;
   return extend(history, { value: null, modRevision: 0, revision: 0 }, highest);
@@ -27,7 +29,7 @@ function extend(waiting: readonly Operation[], store: Store, highest: number): b
   });
 }
 
-/** All stores that may follow, over all header revisions the answer may have. */
+/** Returns all possible store states after the operation, over all header revisions that its response may have. */
 function outcomes(store: Store, { input, output }: Operation, highest: number): Store[] {
   const stores: Store[] = [];
   for (let revision = store.revision; revision <= highest; revision++) {

@@ -1,7 +1,7 @@
 /**
- * Makes random histories of a correct store: each operation takes effect at one moment between its call and its return,
- * and some lose their answer before or after that. The checks must accept them, and refuse most of them after a test
- * has changed an answer.
+ * Generates random histories of a correct store: each operation takes effect at one instant between its call and its
+ * return, and some requests or responses are lost. The checkers must accept these histories, and reject most of them
+ * after a test has altered a response.
  */
 import type { Compare, Found, KvInput, KvOutput, Operation } from "../operation.ts";
 import type { WatchEvent } from "../revisions.ts";
@@ -10,9 +10,9 @@ export interface HistoryOptions {
   readonly operationCount: number;
   readonly keyCount: number;
   readonly clientCount: number;
-  /** The share of operations whose outcome the client never learns, in [0, 1]; half of them take effect. */
+  /** The fraction of operations whose outcome the client never learns, in [0, 1]. Half of them take effect. */
   readonly unknownShare: number;
-  /** Values to choose from; 0: every write has a value of its own. */
+  /** The number of distinct values to write. With 0, every write has a unique value. */
   readonly valueCount: number;
 }
 
@@ -21,12 +21,12 @@ export interface GeneratedHistory {
   readonly events: WatchEvent[];
 }
 
-/** `random` gives numbers in [0, 1). */
+/** Generates a history. `random` must return numbers in [0, 1). */
 export function generateHistory(options: HistoryOptions, random: () => number): GeneratedHistory {
   return new HistoryGenerator(options, random).make();
 }
 
-/** Numbers in [0, 1) that a seed repeats (xorshift32). */
+/** Returns a seeded generator of numbers in [0, 1) (xorshift32). */
 export function seeded(seed: number): () => number {
   let state = (seed * 2 + 1) | 0;
   return () => {
@@ -37,7 +37,7 @@ export function seeded(seed: number): () => number {
   };
 }
 
-/** The operation that a client waits for. */
+/** A client's operation in flight. */
 interface InFlight {
   readonly client: number;
   readonly call: number;
