@@ -1,6 +1,6 @@
 /**
- * Tells the oracles of leases and users of every request in the log, when the first member has applied it and before
- * any client can learn of it. equal-state.ts sees to it that all other members come to the same.
+ * Notifies the lease and permission oracles of every request in the Raft log, when the first member has applied it and
+ * before any client can see its result. equal-state.ts checks that all other members reach the same state.
  */
 import { type ErrorKind, type RaftOp, RaftRequestView } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
@@ -8,7 +8,7 @@ import { type Entry, EntryType } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** Borrowed until the listener returns. */
+/** A request from the Raft log. It is borrowed until the listener returns. */
 export interface AppliedRequest {
   readonly op: RaftOp;
   readonly index: number;
@@ -21,7 +21,7 @@ export class AppliedRequests {
   readonly #cluster: Cluster;
   readonly #listeners: ((request: AppliedRequest) => void)[] = [];
   readonly #rejectionListeners: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
-  /** By index, the entries that a member was handed and that none has applied yet. */
+  /** The entries that some member has received for applying but none has applied yet, by index. */
   readonly #entries = new Map<number, Entry>();
   readonly #view = new RaftRequestView();
 
@@ -30,12 +30,14 @@ export class AppliedRequests {
     cluster.listen(this);
   }
 
-  /** False once the cluster has been restored from a backup, which takes back what it has promised about leases and users. */
+  /**
+   * False once the cluster has been restored from a backup, which voids the earlier guarantees about leases and users.
+   */
   get isFirstEra(): boolean {
     return this.#cluster.ledger.era === 0;
   }
 
-  /** The listener is told of the requests that took effect. */
+  /** Registers a listener for the requests that took effect. */
   onApplied(listener: (request: AppliedRequest) => void): void {
     this.#listeners.push(listener);
   }

@@ -1,4 +1,4 @@
-/** What users and roles are after each request, and what they allow, written the naive way. The model shares no code with `auth`. */
+/** A naive reference model of users, roles and permissions. It shares no code with the `auth` package. */
 import { type ErrorKind, PermissionType, RaftOp } from "@quorate/api";
 import {
   AuthRoleAddRequest,
@@ -19,18 +19,21 @@ export const ROOT = "root";
 
 interface User {
   readonly password: string;
-  /** The entry that set the password. Tokens of earlier log-ins have ended. */
+  /** The index of the entry that set the password. Tokens from earlier logins are invalid. */
   readonly passwordIndex: number;
   readonly roles: readonly string[];
 }
 
-/** A role has at most one that begins at a key. */
+/** A permission on a key range. A role has at most one grant for each start key. */
 interface Grant extends Required<KeyRange> {
   readonly permType: number;
 }
 
 export interface AuthState {
-  /** The entry that led to this state, and the world's time at which the first member applied it. */
+  /**
+   * The index of the entry that produced this state. `sinceMs` is the simulated time at which the first member applied
+   * that entry.
+   */
   readonly index: number;
   readonly sinceMs: number;
   isEnabled: boolean;
@@ -40,7 +43,7 @@ export interface AuthState {
 
 export type Access = "read" | "write";
 
-/** The model knows when a change has to be rejected with these errors. Other errors depend on the caller. */
+/** The errors that the model predicts for auth changes. Other errors depend on the caller. */
 export const MODEL_REJECTIONS: readonly ErrorKind[] = [
   "InvalidAuthManagement",
   "PermissionNotGranted",
@@ -53,7 +56,7 @@ export const MODEL_REJECTIONS: readonly ErrorKind[] = [
   "UserNotFound",
 ];
 
-/** Changes the state, or returns why the request is rejected. */
+/** Applies a request to the state, or returns the error with which the request must be rejected. */
 type Change = (state: AuthState, request: AppliedRequest) => ErrorKind | null;
 
 export const CHANGES: Partial<Record<RaftOp, Change>> = {
@@ -133,19 +136,20 @@ export const CHANGES: Partial<Record<RaftOp, Change>> = {
   },
 };
 
-/** Whether the user's roles together allow this access to every key of the range. */
+/** True if the user's roles together allow this access to every key of the range. */
 export function mayAccess(state: AuthState, user: string, access: Access, range: KeyRange): boolean {
   const needed = access === "read" ? PermissionType.READ : PermissionType.WRITE;
   const grants = (state.users.get(user)?.roles ?? [])
     .flatMap((role) => state.roles.get(role) ?? [])
     .filter(({ permType }) => permType === needed || permType === PermissionType.READWRITE);
-  // A gap begins at the range's first key, or at the first key behind a grant.
+  // An uncovered gap can begin only at the range's first key or at the first key after a grant, so test only those
+  // keys.
   return [range.key, ...grants.map(({ key, end }) => (end === "" ? `${key}\0` : end))]
     .filter((key) => covers(range, key))
     .every((key) => grants.some((grant) => covers(grant, key)));
 }
 
-/** The "hash" of a simulated member is the password behind a mark and a colon. */
+/** Extracts the password from a simulated member's fake hash, which is a prefix, a colon and the password. */
 function passwordIn(hashedPassword: string): string {
   return Buffer.from(hashedPassword, "base64").toString().split(":")[1]!;
 }

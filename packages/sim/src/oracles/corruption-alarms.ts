@@ -1,9 +1,10 @@
 /**
- * Runs the members' own checks for corruption in some worlds, as the server does if it is told to, and judges them: they accuse no
- * member whose keys are right, and they do not pass while one differs.
+ * Runs the production corruption checks (the periodic and the compaction hash check) in some runs, and validates them:
+ * they must not accuse a member whose keys are correct, and must not pass while a member differs.
  *
- * Members never differ here, as equal-state.ts sees to. So in some worlds one member only seems to: the link that carries hashes changes
- * each one that passes between it and another. An alarm is judged instead of being proposed, because it would end all writes.
+ * Members never really differ, as equal-state.ts verifies. So in some runs one member only appears to differ: the
+ * simulated link alters every hash exchanged with that member. An alarm is validated but not proposed, because it would
+ * block all writes.
  */
 import { AlarmRequest } from "@quorate/api/messages";
 import { CorruptionMonitor, type FetchHash, type HashAnswer } from "@quorate/member";
@@ -13,14 +14,17 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 const TIMEOUT_MS = 1000;
-/** An alarm has this id if no majority says who is corrupt. */
+/** The member ID in an alarm if no majority identifies the corrupt member. */
 const NOBODY_KNOWS = 0n;
 
 export class CorruptionAlarms implements Actor {
   readonly #cluster: Cluster;
   readonly #check: "none" | "all keys" | "compactions";
   readonly #hasDiffering: boolean;
-  /** The member that seems to differ: the first that asks for a hash, so that it leads for a while. */
+  /**
+   * The member whose hashes are altered. It is the first member that requests a hash, so that it is the leader for a
+   * while.
+   */
   #differing: SimNode | null = null;
 
   constructor(cluster: Cluster) {
@@ -37,7 +41,7 @@ export class CorruptionAlarms implements Actor {
     const { member } = node;
     const { id, options, state, consensus, counters, longReads } = member;
     const everyMs = this.#cluster.sim.config.electionMs / 2;
-    /** The revisions whose hashes the differing member has given or been asked for. */
+    /** The revisions for which a hash was exchanged with the differing member. */
     const differingAt = new Set<number>();
     const askHash: FetchHash = (other, _clusterId, revision, done) => {
       if (this.#hasDiffering) this.#differing ??= node;
@@ -102,7 +106,7 @@ export class CorruptionAlarms implements Actor {
   #accused(leader: SimNode, id: bigint): void {
     const { sim } = this.#cluster;
     const name = this.#cluster.nameOf(id);
-    // Without a majority the check of all keys trusts the leader, as etcd's does.
+    // Without a majority, the periodic check of all keys trusts the leader, as etcd's does.
     const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader === this.#differing);
     sim.count("corruptionsFound");
     if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;

@@ -1,6 +1,6 @@
 /**
- * The oracle that a disk comes to rest: all that is applied reaches the database, and whatever transfers, crashes and compactions have
- * left is given back.
+ * The oracle for the disk of a quiescent member: everything applied is flushed to the database, and the space left by
+ * transfers, crashes and compactions is reclaimed.
  */
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
@@ -8,29 +8,38 @@ import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
-/** Snapshots on their way, a mending's directories, and a second database are the large things that may be left. */
+/**
+ * Matches the large temporary files that could be left over: snapshots in transit and a repair's directories. A second
+ * database is checked separately.
+ */
 const TEMPORARY = /\/member\/(outgoing-|snap\/|mending\/|mended\/)/;
-/** The log keeps so many released segments to write them again. */
+/** The number of released segments that the WAL keeps for reuse. */
 const SPARE_SEGMENTS = 4;
-/** Storage rewrites files while more than this share of the database is compacted away. */
+/** The storage engine rewrites files while more than this fraction of the database is compacted garbage. */
 const DROPPED_SHARE = 1 / 7;
 
-/** What one process has written to its log. */
+/** What one process has written to its WAL. */
 interface Written {
-  /** The newest mark before the process wrote any. */
+  /** The index of the newest snapshot marker when the process started. */
   readonly firstMark: number;
-  /** The highest index that the log has ever had. A segment stays for its entries even if others have replaced them. */
+  /**
+   * The highest index that the WAL has ever contained. A segment is retained for its entries even if they were
+   * overwritten later.
+   */
   highest: number;
-  /** By segment, the highest index that the log had reached when it was last written to, or at the start. */
+  /** For each segment, the WAL's highest index when the segment was last written, or when the process started. */
   readonly reached: Map<string, number>;
-  /** The paths at which a call has failed. A database that could not be removed for that stays until the next start. */
+  /** The paths on which a disk call has failed. A database whose deletion failed remains until the next start. */
   readonly failed: Set<string>;
 }
 
 export class DiskCleanup implements Actor {
   readonly #cluster: Cluster;
   readonly #written = new Map<SimNode, Written>();
-  /** The flushed index of each database when it was first seen after the faults. Space comes back only after a commit. */
+  /**
+   * The flushed index of each database when it was first seen after the faults healed. Space is reclaimed only after a
+   * further commit.
+   */
   readonly #healedAt = new WeakMap<Backend, number>();
 
   constructor(cluster: Cluster) {
@@ -93,7 +102,7 @@ export class DiskCleanup implements Actor {
     const { markerIndex: markedIndex } = logWriter;
     const segments = segmentsOf(node);
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
-    // One more is the segment that the log has begun to write behind a snapshot.
+    // Allow one more segment: the one that the WAL starts after a snapshot.
     if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
       return ["the log gives up what the database has", `has ${segments.length} segments, marked at ${markedIndex}`];
     }

@@ -1,9 +1,10 @@
 /**
- * The oracle that nothing is lost on one machine: whatever its log or its database has called durable is there after any crash.
- * Nothing is called durable after a failed write or sync of its file. raft-invariants.ts asks it what each member's disk holds.
+ * The durability oracle for a single machine: whatever its WAL or database has reported as durable must survive any
+ * crash. Nothing may be reported as durable after a failed write or fsync of its file. raft-invariants.ts queries this
+ * oracle for what each member's disk holds.
  *
- *   log says durable ──────▶ DurableLog of the machine ──┐
- *   database says durable ─▶ its flushed index ──────────┴─▶ compared with what each start finds
+ *   WAL reports durable ──────▶ the machine's DurableLog ──┐
+ *   database reports durable ─▶ its flushed index ─────────┴─▶ compared with what each restart finds
  */
 import type { MemberResources } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
@@ -13,23 +14,23 @@ import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
 
-/** One member's disk has to hold this. */
+/** The state that one member's disk must contain after a crash. */
 interface DurableState {
   readonly log: DurableLog;
-  /** A write of the log that has not been reported durable. Its first index is 0 if a snapshot replaces the log. */
+  /** A WAL write that has not been reported as durable yet. `firstIndex` is 0 if a snapshot replaces the log. */
   pending: { readonly firstIndex: number; readonly hardState: HardState | null } | null;
-  /** The highest index that the database has called durable, or has shown at a start. */
+  /** The highest index that the database has reported as durable, or has contained at a start. */
   flushedIndex: number;
-  /** Since the last start, another member's database may have taken the place of this one's. */
+  /** True if a repair may have replaced the database with another member's since the last start. */
   isRepaired: boolean;
 }
 
 export class Durability {
-  /** Gets the entries that have become durable in a log, and those that a start has found there. */
+  /** Called with the entries that have become durable in a WAL, and with those that a start has found there. */
   onDurable: (id: NodeId, log: DurableLog, entries: readonly Entry[]) => void = () => {};
   readonly #cluster: ClusterView;
   readonly #durable = new Map<NodeId, DurableState>();
-  /** The flushed index of each database when a write or sync of it failed. */
+  /** The flushed index of each database at the time one of its writes or fsyncs failed. */
   readonly #failedAt = new WeakMap<Backend, number>();
 
   constructor(cluster: ClusterView) {
@@ -37,23 +38,26 @@ export class Durability {
     cluster.listen(this);
   }
 
-  /** What the member's log holds durably; undefined before its first start. */
+  /** Returns the durable contents of the member's log, or undefined before its first start. */
   logOf(id: NodeId): DurableLog | undefined {
     return this.#durable.get(id)?.log;
   }
 
-  /** The member's disk was lost or exchanged, so its next start may find anything. */
+  /** Call when the member's disk was lost or replaced, so that its next start may find any contents. */
   forget(id: NodeId): void {
     this.#durable.delete(id);
   }
 
-  /** The member's log is about to take up the database of another member. */
+  /** Call before a repair installs another member's database on this member. */
   beforeRepair(id: NodeId): void {
     const promised = this.#durable.get(id);
     if (promised !== undefined) promised.isRepaired = true;
   }
 
-  /** The system reports a failed write or sync once and then forgets the bytes, so a second try that succeeds proves nothing. */
+  /**
+   * Watches for failed writes and fsyncs. The kernel reports such a failure once and then drops the bytes, so a
+   * successful retry proves nothing.
+   */
   started(node: SimNode): void {
     const failedSegments = new Set<string>();
     node.diskCalls.watch((call, path, error) => {
@@ -65,14 +69,14 @@ export class Durability {
       const { backend } = node.member.state;
       const { databases } = node.machine;
       const isInUse = `${path}/`.startsWith(`${databases.directoryOf(backend.storage)}/`);
-      // A writer that is being closed syncs nothing that a commit relies on.
+      // Ignore a writer that is being closed: it fsyncs nothing that a commit relies on.
       if (isInUse && databases.workAt(path) !== null && !this.#failedAt.has(backend)) {
         this.#failedAt.set(backend, backend.flushedIndex);
       }
     });
   }
 
-  /** Called when a member has opened its parts and done nothing with them yet. */
+  /** Called when a member has opened its WAL and database, before it uses them. */
   opened(parts: MemberResources): void {
     const { id, logStorage, wal } = parts;
     const promised = this.#durable.get(id) ?? {
@@ -106,20 +110,24 @@ export class Durability {
     }
   }
 
-  /** The log has everything that it ever reported as durable, except what an unfinished write replaced. */
+  /**
+   * Checks that the WAL has everything that it ever reported as durable, except entries that an unfinished write
+   * replaced.
+   */
   #checkLog({ id, logStorage }: MemberResources, { log, pending, isRepaired }: DurableState): void {
     if (pending !== null) log.truncate(pending.firstIndex);
     const { hardState } = logStorage.initialState();
-    // Term 0: nothing was ever reported as durable, and the log has only what opening it wrote.
+    // Term 0 means that nothing was ever reported as durable, so the WAL has only what its creation wrote.
     const isOld = log.term === 0 || (hardState.term === log.term && hardState.vote === log.vote);
     const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
-    // A database from a later term brings the log into that term.
+    // A repair with a database from a later term raises the WAL's term.
     const isRaised = isRepaired && hardState.term > log.term;
     if (!isOld && !isNew && !isRaised) {
       throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
-    // What follows an entry that differs from the committed one can never be committed.
+    // If the repaired database conflicts with the old log, the entries after the conflict can never commit and may be
+    // dropped.
     const base = index(logStorage.firstIndex() - 1);
     if (isRepaired && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
@@ -129,11 +137,12 @@ export class Durability {
     }
   }
 
-  /** The database is not older than it was, and each of its records can be read. */
+  /** Checks that the database has not gone back in time, and that all of its records are readable. */
   #checkDatabase({ id, state }: MemberResources, promised: DurableState): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
-    // Rot in the last commit of a manifest looks like a commit that a crash has torn. The log has its entries.
+    // Skip corrupt databases. Corruption in a manifest's last commit looks like a torn write, and the WAL still has
+    // those entries.
     if (this.#cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
     if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
       throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);

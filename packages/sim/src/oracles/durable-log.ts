@@ -1,9 +1,9 @@
 /**
- * A record of what one machine's log must still hold after any crash. durability.ts adds to it whenever the real log
- * reports something as durable, and compares the two after each start.
+ * A record of what one machine's WAL must still contain after any crash. durability.ts extends it whenever the real WAL
+ * reports data as durable, and compares the two after each start.
  *
- *   ──────── base ────────┼── terms of the entries ──┤ lastIndex
- *   committed, maybe gone   every one of them is there
+ *   ───────── base ─────────┼── terms of the entries ──┤ lastIndex
+ *   committed, may be gone    all of these must exist
  */
 
 import { assert } from "@quorate/platform";
@@ -15,7 +15,7 @@ export class DurableLog {
   #terms: number[] = [];
   term = 0;
   vote = 0n;
-  /** The commit index of the last save. A mark may have stored a higher one. */
+  /** The commit index of the last WAL write. A snapshot marker may have stored a higher one. */
   commit = 0;
 
   get lastIndex(): number {
@@ -26,12 +26,12 @@ export class DurableLog {
     return this.#base;
   }
 
-  /** The term of an entry, or of the base; undefined before the base and after the end. */
+  /** Returns the term at an index, or undefined if the index is before the base or after the last entry. */
   termAt(index: number): number | undefined {
     return index === this.#base ? this.#baseTerm : this.#terms[index - this.#base - 1];
   }
 
-  /** Whether the log has this entry, or the machine's state at the base covers it. */
+  /** True if the log has this entry, or the machine's state at the base includes it. */
   holds(index: number, term: number): boolean {
     return index <= this.#base || this.termAt(index) === term;
   }
@@ -51,7 +51,7 @@ export class DurableLog {
     this.commit = state.commit;
   }
 
-  /** Begins anew after `index`: the machine's state covers everything up to it, and no entry follows yet. */
+  /** Resets the log to be empty after `index`. The machine's state includes everything up to that index. */
   restartAt(index: number, term: number): void {
     this.#base = index;
     this.#baseTerm = term;

@@ -1,13 +1,14 @@
 /**
- * The oracle that members which have applied the same entries have the same state. The first member to apply an entry writes the
- * ledger, and all others are held against it, as is the same member when it applies the entry again after a start.
+ * The oracle that members which have applied the same entries have the same state. The first member to apply an entry
+ * records its effect in the revision ledger. All other members are compared with that record, and so is the same member
+ * when it reapplies the entry after a restart.
  *
- *   each commit of a store ─────────────────▶ the same events, by the same entry
- *   each entry that is no write of keys ────▶ the same leases, users, members, alarms and compacted revision
- *   each start, each snapshot, the end ─────▶ all that, and every key, its history and its lease, read back from the database
- *   each snapshot that a client saves ──────▶ the leases with their keys, users, members and alarms of its index
+ *   each commit of a store ─────────────────▶ the same events, from the same entry
+ *   each entry that is not a KV write ──────▶ the same leases, users, members, alarms and compacted revision
+ *   each start, each snapshot, the end ─────▶ all of that, plus every key, its history and its lease, read back from the database
+ *   each snapshot that a client saves ──────▶ the leases with their keys, users, members and alarms at its index
  *
- * Only the third of these reads the disk, so the oracle does not find rot before the member does.
+ * Only the third check reads the disk, so the oracle does not detect corruption before the member does.
  */
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { KeyValue } from "@quorate/api/messages";
@@ -34,15 +35,17 @@ import {
 
 type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "alarms" | "confState">;
 
-/** One process of a member. */
+/** The oracle's state for one process of a member. */
 interface Watched {
-  /** The ledger's era in which the process started. A process of an earlier era is not judged. */
+  /** The ledger era in which the process started. Processes from before a restore (an earlier era) are not checked. */
   readonly era: number;
   /** The store whose keys were last read back. A snapshot replaces it. */
   store: Store | null;
-  /** The store was in the midst of a compaction then, and is read back again at its end. */
+  /**
+   * True if the store was compacting when it was last read back. It is read back again when the compaction finishes.
+   */
   wasCompacting: boolean;
-  /** The last entry, other than a write of keys, after which the member's tables were compared. */
+  /** The index of the last non-KV entry after which the member's leases, users, members and alarms were compared. */
   tablesIndex: number;
 }
 
@@ -53,11 +56,13 @@ export class EqualState implements Actor {
   readonly #request = new RaftRequestView();
   readonly #span = new RecordSpan();
   #era = 0;
-  /** By index, the last entry up to there that is no write of keys. */
+  /** For each index, the index of the last entry at or before it that is not a KV write. */
   #tablesIndexes: number[] = [];
-  /** By the index of such an entry, the state other than keys after it. */
+  /** The non-KV state after each entry that is not a KV write, as text, by index. */
   readonly #tables = new Map<number, string>();
-  /** The indexes of the entries that delete a role. Like writes of many keys, they may take several turns. */
+  /**
+   * The indexes of the entries that delete a role. Like large writes, they may take several event-loop turns to apply.
+   */
   readonly #roleDeletions = new Set<number>();
 
   constructor(cluster: ClusterView, ledger: Ledger) {
@@ -81,7 +86,7 @@ export class EqualState implements Actor {
     const committed = hub.committed.bind(hub);
     hub.committed = (revision, changes) => {
       const events: KeyEvent[] = [];
-      // The records of a commit are still in memory.
+      // The records of a commit are still in memory, so this reads nothing from disk.
       for (let i = 0; i < changes.length; i++) {
         const span = this.#span;
         state.store.read(changes.node(i), span);
@@ -140,7 +145,10 @@ export class EqualState implements Actor {
     }
   }
 
-  /** Judges a snapshot that a client has saved from this member. After a restore its index may be one of the earlier cluster. */
+  /**
+   * Checks a snapshot that a client has saved from this member. Skipped after a restore, when its index may belong to
+   * the earlier cluster.
+   */
   compareSnapshot(node: SimNode, saved: AppliedState): void {
     if (this.#ledger.era > 0) return;
     const tablesIndex = this.#tablesIndexes[saved.backend.appliedIndex];
@@ -195,7 +203,7 @@ export class EqualState implements Actor {
       this.#compareLiveBytes(node);
       this.#cluster.sim.count("statesReadBack");
     } catch (error) {
-      // The member has been told of the damage by this read, as by any other.
+      // Ignore corruption errors: this read has already reported the corruption to the member, like any other read.
       if (!(error instanceof StorageCorruptError)) throw error;
     }
   }
@@ -244,7 +252,7 @@ export class EqualState implements Actor {
     throw this.#violation("the quota counts the bytes of the live keys", node, detail);
   }
 
-  /** Compares every revision that can still be watched. */
+  /** Compares every revision that can still be watched with the reference history. */
   #compareHistory(node: SimNode): void {
     const { store } = node.member.state;
     const first = Math.max(FIRST_REVISION, store.compactRevision);
@@ -290,7 +298,7 @@ export function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, 
   return { key: state.key, state: isTombstone ? null : state };
 }
 
-/** The replicated state other than keys, with one line for each part. */
+/** Formats the replicated state other than keys, with one line for each component. */
 function describeTables({ store, lessor, auth, membership, alarms, confState }: Tables): string {
   const sorted = (values: Iterable<unknown>): string => `[${Array.from(values, String).sort().join(" ")}]`;
   const lease = (id: bigint): string => `${id}:${lessor.timeToLive(id)?.grantedTtlSeconds}s`;

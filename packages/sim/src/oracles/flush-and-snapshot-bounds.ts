@@ -1,6 +1,6 @@
 /**
- * Checks that upkeep stays within bounds. A breach of these rules loses nothing: it makes a cluster slow, or keeps a follower behind
- * for as long as the load lasts, which a world that ends in calm would never show.
+ * Checks bounds on database flushes and outgoing snapshots. A violation loses no data. It makes a cluster slow, or
+ * keeps a follower lagging for as long as the load lasts, which the final checks on an idle cluster would never detect.
  */
 import type { OutgoingSnapshot } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
@@ -9,9 +9,12 @@ import type { Actor } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** A commit waits for one step of tidying. Each renewal of a rotten manifest may repeat that step. */
+/** A commit may wait for one garbage collection step. Each rewrite of a corrupt manifest may repeat that step. */
 const GC_STEPS_MAX = 4;
-/** A leader begins so many snapshots for a member in one term without hearing from it in between. */
+/**
+ * The maximum number of snapshots that a leader may start for one member in one term without receiving a message from
+ * it.
+ */
 const UNANSWERED_SNAPSHOTS_MAX = 2;
 
 export class FlushAndSnapshotBounds implements Actor {
@@ -59,7 +62,10 @@ export class FlushAndSnapshotBounds implements Actor {
     };
   }
 
-  /** Wraps the snapshot, so that its release checks that the log could have gone on behind it until then. */
+  /**
+   * Wraps the snapshot, so that releasing it checks that the leader has retained the log entries that follow the
+   * snapshot.
+   */
   #watched({ raft, machine, name }: SimNode, snapshot: OutgoingSnapshot): OutgoingSnapshot {
     const { logStorage } = machine.resources;
     const { term, snapshot: announced } = snapshot.message;
@@ -77,7 +83,10 @@ export class FlushAndSnapshotBounds implements Actor {
   #watchSnapshots(node: SimNode): void {
     const { member, name } = node;
     const { consensus, outgoingSnapshots } = member;
-    /** For each member, the requests of raft since its last message. A request that has to wait comes by again. */
+    /**
+     * For each member, Raft's snapshot requests since that member's last message. It is a set because a deferred
+     * request is submitted again.
+     */
     const unanswered = new Map<NodeId, Set<Message>>();
     const step = consensus.step.bind(consensus);
     consensus.step = (message) => {
@@ -86,7 +95,7 @@ export class FlushAndSnapshotBounds implements Actor {
     };
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
     outgoingSnapshots.open = (message, done, form) => {
-      // An observer asks for each database itself.
+      // Skip transfers to observers, which request each database themselves.
       if (message.to === NO_NODE) return open(message, done, form);
       const requests = (unanswered.get(message.to) ?? new Set<Message>()).add(message);
       unanswered.set(message.to, requests);

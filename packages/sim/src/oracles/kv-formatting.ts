@@ -1,4 +1,4 @@
-/** Puts the model's operations and answers into words, for stories and violations. */
+/** Formats the KV model's operations and responses for traces and violation messages. */
 import type { Answer, Compare, KeyRange, KvOperation } from "./kv-model.ts";
 import { describeKey, describeList, describeValue } from "./revision-ledger.ts";
 

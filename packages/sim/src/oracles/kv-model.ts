@@ -1,12 +1,13 @@
 /**
- * What the KV service should do, written the naive way over the ledger. An operation is carried out at a given revision and yields an
- * answer and events, or the reasons to refuse it. The model shares no code with the store.
+ * A naive reference model of the KV service, on top of the revision ledger. It executes an operation at a given
+ * revision, and yields either the response and events or the reasons to reject the operation. It shares no code with
+ * the store.
  */
 import { isSameKey, isSameList, type KeyEvent, type KeyState, type Ledger } from "./revision-ledger.ts";
 
 export interface KeyRange {
   readonly key: string;
-  /** Empty or missing: the key alone. "\0": all keys from it on. Otherwise the first key beyond the range. */
+  /** The exclusive end of the range. Empty or missing selects only `key`, and "\0" selects all keys from `key` on. */
   readonly end?: string;
 }
 
@@ -14,7 +15,7 @@ export type KeyField = "key" | "value" | "version" | "createRevision" | "modRevi
 
 export interface Range extends KeyRange {
   readonly kind: "range";
-  /** 0 or less means now. */
+  /** The revision to read at. 0 or less means the current revision. */
   readonly revision?: number;
   readonly limit?: number;
   readonly sortBy?: Exclude<KeyField, "lease">;
@@ -26,7 +27,7 @@ export interface Range extends KeyRange {
   readonly minCreateRevision?: number;
   readonly maxCreateRevision?: number;
   readonly serializable?: boolean;
-  /** The client calls RangeStream, which answers the same in chunks. */
+  /** If true, the client calls RangeStream, which returns the same result in chunks. */
   readonly streamed?: boolean;
 }
 
@@ -35,7 +36,7 @@ export interface Put {
   readonly key: string;
   /** Null keeps the value (ignore_value). */
   readonly value: string | null;
-  /** 0 or missing takes the key off its lease. Null keeps the lease (ignore_lease). */
+  /** The lease to attach. 0 or missing detaches the key from its lease, and null keeps the lease (ignore_lease). */
   readonly lease?: bigint | null;
   readonly prevKv?: boolean;
 }
@@ -60,13 +61,13 @@ export interface Txn {
 
 export type KvOperation = Range | Put | Delete | Txn;
 
-/** The answers to all kinds of operations have this one shape; what a kind lacks is as in {@link EMPTY_ANSWER}. */
+/** The response to any kind of operation. Fields that do not apply have the values of {@link EMPTY_ANSWER}. */
 export interface Answer {
-  /** That of the header. A nested transaction has none, and so 0. */
+  /** The header revision. It is 0 for a nested transaction, which has no header. */
   readonly revision: number;
-  /** The keys that a range has found, or the previous ones of a put or delete. */
+  /** The keys that a range returned, or the previous key-values of a put or delete. */
   readonly keys: readonly KeyState[];
-  /** The keys in the range, or the deleted ones. */
+  /** The number of keys in the range, or of deleted keys. */
   readonly count: number;
   readonly more: boolean;
   readonly succeeded: boolean;
@@ -77,9 +78,11 @@ export const EMPTY_ANSWER: Answer = { revision: 0, keys: [], count: 0, more: fal
 
 export type ModelRejection = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
 
-/** One operation, carried out on the keys of one revision. The ledger is not changed. */
+/** The result of executing one operation on the keys of one revision. The ledger is not modified. */
 export class Execution {
-  /** If there are any, the operation has to be refused for one of them, and answer and events mean nothing. */
+  /**
+   * If not empty, the operation must be rejected for one of these reasons, and `answer` and `events` are meaningless.
+   */
   readonly rejections: ModelRejection[] = [];
   readonly events: KeyEvent[] = [];
   readonly answer: Answer;
@@ -144,7 +147,7 @@ export class Execution {
     return { keys: range.keysOnly === true ? keys.map(bare) : keys, count: all.length, more: passed.length > limit };
   }
 
-  /** Compares, nested ones too, see none of the transaction's own changes. */
+  /** Evaluates a compare. Compares, including nested ones, see none of the transaction's own changes. */
   #holds(compare: Compare): boolean {
     const keys = this.#stored(compare, this.#before);
     if (keys.length === 0 && compare.field === "value") return false;
@@ -159,7 +162,7 @@ export class Execution {
     return this.#ledger.keysWhere((key) => covers(range, key), revision);
   }
 
-  /** The keys of the range with the changes so far. */
+  /** Returns the keys in the range, including the operation's changes so far. */
   #present(range: KeyRange): KeyState[] {
     let keys = this.#stored(range, this.#before);
     for (const { key, state } of this.events) {
@@ -173,7 +176,7 @@ export function covers({ key: first, end = "" }: KeyRange, key: string): boolean
   return end === "" ? key === first : key >= first && (end === "\0" || key < end);
 }
 
-/** No client repeats a key in a nested transaction. */
+/** True if the branch writes a key twice. Nested transactions are ignored, because no client repeats a key in one. */
 function writesKeyTwice(branch: readonly KvOperation[]): boolean {
   const writes = branch.filter((each) => each.kind === "put" || each.kind === "delete");
   return writes.some((put) => put.kind === "put" && writes.some((other) => other !== put && covers(other, put.key)));

@@ -1,20 +1,24 @@
 /**
- * Looks four times a second at who leads, and whether that member is able to act. Nothing can be demanded in time of a cluster whose
- * leader is paused, cut off or stuck, so the oracles that set deadlines count only the time for which it was none of these.
+ * Polls four times a second which member leads, and whether that leader is available. A cluster whose leader is paused,
+ * partitioned or stuck cannot meet deadlines, so the oracles with deadlines count only the time during which the leader
+ * was available.
  */
 import { AlarmType } from "@quorate/api";
 import { NO_NODE, Role } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** One member's time as the leader, from when it has applied the first entry of its term. */
+/** One member's period as leader, starting when it has applied the first entry of its term. */
 export interface Leadership {
   readonly node: SimNode;
   readonly term: number;
   readonly beganMs: number;
-  /** The world's time since which the leader has been able to act at every look; that of the last look if it was not. */
+  /**
+   * The simulated time since which the leader was available at every poll. If it was unavailable at the last poll, the
+   * time of that poll.
+   */
   availableSinceMs: number;
-  /** The end of its log at the last look. An able leader has applied that by the next. */
+  /** The leader's last log index at the previous poll. An available leader has applied that index by the next poll. */
   lastIndex: number;
 }
 
@@ -24,11 +28,11 @@ const LEADS = Number.POSITIVE_INFINITY;
 export class LeaderAvailability {
   /** The highest term in which any member has led. */
   highestTerm = 0;
-  /** By term, the world's time at which its leader was elected. */
+  /** For each term, the simulated time at which its leader was elected. */
   readonly electedMs: Map<number, number> = new Map();
   readonly #cluster: Cluster;
   readonly #listeners: ((leadership: Leadership) => void)[] = [];
-  /** The world's time at which each member last stopped leading; infinite while it leads. */
+  /** The simulated time at which each member last stopped being leader. Infinite while it leads. */
   readonly #ledMs = new Map<SimNode, number>();
   #leadership: Leadership | null = null;
 
@@ -38,12 +42,12 @@ export class LeaderAvailability {
     this.#poll();
   }
 
-  /** Whether the member has led at any time since then, ably or not. */
+  /** True if the member was leader, available or not, at any time since `sinceMs`. */
   hasLed(node: SimNode, sinceMs: number): boolean {
     return (this.#ledMs.get(node) ?? -1) >= sinceMs;
   }
 
-  /** A leader that drops proposals, as it does while too much is uncommitted, is not able. */
+  /** Counts a leader as unavailable when it drops proposals, as it does while too much data is uncommitted. */
   started(node: SimNode): void {
     const { proposals } = node.member;
     const dropped = proposals.dropped.bind(proposals);
@@ -59,12 +63,12 @@ export class LeaderAvailability {
       this.electedMs.set(term, this.#cluster.sim.time.nowMs);
       this.highestTerm = Math.max(this.highestTerm, term);
     }
-    // The member learns of raft's role in its next turn.
+    // Use the member's view of its role, which follows Raft's one event-loop turn later.
     if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
     else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.sim.time.nowMs);
   }
 
-  /** The listener is called at each look that finds a leader. */
+  /** Registers a listener that is called at each poll that finds a leader. */
   onPoll(listener: (leadership: Leadership) => void): void {
     this.#listeners.push(listener);
   }

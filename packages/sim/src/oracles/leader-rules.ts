@@ -1,13 +1,13 @@
 /**
- * Checks the rules that a leader has to keep at each moment, whose breach would show to clients only if more went wrong afterwards:
- * reads are confirmed at an index that is not out of date, members change one at a time, and uncommitted entries are limited.
+ * Checks leader invariants whose violation clients would see only after further failures: read indexes are not stale,
+ * membership changes happen one at a time, and the size of uncommitted entries is limited.
  */
 import { type Entry, EntryType, index, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** What a leader's log was like after its last event. */
+/** The state of a leader's log after its previous event. */
 interface Seen {
   storedIndex: number;
   applied: number;
@@ -28,7 +28,7 @@ export class LeaderRules implements Actor {
   started(node: SimNode): void {
     this.#seen.set(node, { storedIndex: 0, applied: 0, uncommittedBytes: 0 });
     const { raft } = node;
-    /** By the context of each question, what was committed when it was asked. */
+    /** For each ReadIndex request context, the commit index at the time of the request. */
     const asked = new Map<string, number>();
     const readIndex = raft.readIndex.bind(raft);
     raft.readIndex = (context) => {
@@ -65,7 +65,9 @@ export class LeaderRules implements Actor {
     this.#checkUncommitted(node, seen);
   }
 
-  /** Two changes that are both under way can make two majorities without a common member. */
+  /**
+   * Checks that at most one membership change is pending. Two concurrent changes can create two disjoint majorities.
+   */
   #checkChanges(node: SimNode, seen: Seen): void {
     const { logStorage } = node.machine.resources;
     const storedIndex = logStorage.lastIndex();
@@ -83,7 +85,10 @@ export class LeaderRules implements Actor {
     );
   }
 
-  /** A leader without uncommitted entries takes a proposal of any size. Otherwise it stays within its limit. */
+  /**
+   * Checks the limit on uncommitted bytes. Only a leader without uncommitted entries may accept a proposal that exceeds
+   * the limit.
+   */
   #checkUncommitted(node: SimNode, seen: Seen): void {
     const { sim } = this.#cluster;
     const limitBytes = sim.config.raftLimits.maxUncommittedSizeBytes;

@@ -1,12 +1,13 @@
 /**
- * The oracle that no lease ends late. It keeps for each lease the latest time, on the leader's clock, at which the lease may be due:
+ * The oracle that no lease expires late. For each lease it tracks the latest allowed expiry time, on the leader's
+ * clock:
  *
- *   a grant or a renewal    the TTL from now, or from one election timeout after the leader began
- *   a new leader            one election timeout and the TTL from now; with checkpoints, what its predecessor must have recorded instead
- *                           of the TTL: the time that was left, the interval of checkpoints and 3 s
+ *   a grant or a renewal    the TTL from now, or from one election timeout after the leader was elected
+ *   a new leader            one election timeout plus the TTL from now. With checkpoints, the TTL is replaced by what the previous
+ *                           leader must have recorded: the remaining time, plus the checkpoint interval and 3 s
  *
- * No time to live may reach beyond that. From then on the lease has to be gone once the leader has been able to act for two request
- * timeouts and 2 s without a break, because a revocation that is lost is proposed again after one request timeout.
+ * No reported TTL may extend beyond that time. After it, the lease must be gone once the leader has been continuously
+ * available for two request timeouts plus 2 s, because a lost revocation is proposed again after one request timeout.
  */
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
@@ -20,21 +21,21 @@ import type { LeaseLifetimes, Lifetime } from "./lease-lifetimes.ts";
 
 interface Deadline {
   readonly leadership: Leadership;
-  /** On the leader's clock. */
+  /** The latest allowed expiry time, on the leader's clock. */
   readonly dueMs: number;
-  /** The world's time at which it was set. */
+  /** The simulated time at which this deadline was set. */
   setMs: number;
-  /** The most that the next leader may find recorded. */
+  /** The longest remaining TTL that the next leader may find recorded. */
   recordedMs: number;
 }
 
-/** The world waits at its end for the leases whose TTL is at most this. A client revokes the longer ones then. */
+/** At the end of a run, the simulator waits for leases up to this TTL to expire. A client revokes the longer ones. */
 export const AWAITED_TTL_SECONDS = 12;
-/** The time for a leader to notice that something is due, and to get an entry about it applied. */
+/** The time allowed for a leader to notice that an expiry or checkpoint is due, and to get its entry applied. */
 const SLACK_MS = 2000;
 /** Checkpoints are rounded up to seconds. */
 const ROUNDING_MS = 1000;
-/** A new leader of 1,000 leases or more moves their expiries this far apart. */
+/** A new leader with 1,000 or more leases spreads their expiries this far apart. */
 const SPREAD_MS = 1000 / 750;
 
 export class LeaseDeadlines implements Actor {
@@ -42,11 +43,14 @@ export class LeaseDeadlines implements Actor {
   readonly #requests: AppliedRequests;
   readonly #lifetimes: LeaseLifetimes;
   readonly #leader: LeaderAvailability;
-  /** A lease has none from its grant or renewal to the next look at the leader. */
+  /** The deadline of each lease. A lease has none between a grant or renewal and the next poll of the leader. */
   readonly #deadlines = new WeakMap<Lifetime, Deadline>();
   readonly #renewals = new Set<{ readonly id: bigint; readonly process: SimProcess }>();
   #leadership: Leadership | null = null;
-  /** No lease is due before this time on the leader's clock, plus its TTL or what is recorded instead. */
+  /**
+   * The end of the new leader's grace period, on its clock. A lease's deadline is at least this plus its TTL or
+   * checkpointed TTL.
+   */
   #graceEndsMs = 0;
 
   constructor(cluster: Cluster, requests: AppliedRequests, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
@@ -59,7 +63,7 @@ export class LeaseDeadlines implements Actor {
     requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
-        // A renewal clears the checkpoint, and that entry may come after the renewal has failed.
+        // A renewal clears the checkpoint with an entry that may be applied even after the renewal has failed.
         if (remainingTTL === 0) this.#forget(ID);
         else cluster.sim.count("leaseCheckpoints");
       }
@@ -67,7 +71,10 @@ export class LeaseDeadlines implements Actor {
     });
   }
 
-  /** Call when a renewal reaches a process. It may take effect until the returned function is called or the process ends. */
+  /**
+   * Call when a renewal reaches a process. The renewal may take effect until the returned function is called or the
+   * process exits.
+   */
   renewing(id: bigint, process: SimProcess): () => void {
     const renewal = { id, process };
     this.#renewals.add(renewal);
@@ -78,12 +85,16 @@ export class LeaseDeadlines implements Actor {
     };
   }
 
-  /** A request that was sent at `sentMs` has just been told how long the lease has. Returns false if there is no deadline to hold it to. */
+  /**
+   * Checks the remaining TTL in the response to a request sent at `sentMs`. Returns false if there is no deadline to
+   * compare it with.
+   */
   checkTimeToLive(id: bigint, sentMs: number, seconds: number): boolean {
     const { time, config } = this.#cluster.sim;
     const lifetime = this.#lifetimes.living.get(id);
     const deadline = lifetime === undefined ? undefined : this.#deadlines.get(lifetime);
-    // The answer may be that of an earlier or a later leader than the one whose clock the deadline is on.
+    // Skip the check if the response may come from an earlier or later leader than the one whose clock the deadline
+    // uses.
     if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
     const { node, term } = deadline.leadership;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
@@ -93,7 +104,7 @@ export class LeaseDeadlines implements Actor {
     return true;
   }
 
-  /** Renewals that another member passes on may arrive long after their client has gone. */
+  /** Tracks forwarded renewals too, which may reach the leader long after their client has disconnected. */
   started({ requests, process }: SimNode): void {
     const leaseKeepAlive = requests!.leaseKeepAlive;
     requests!.leaseKeepAlive = (id, done) => {
@@ -139,7 +150,8 @@ export class LeaseDeadlines implements Actor {
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
     const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
     for (const lifetime of living.values()) {
-      // A leader with a slow disk applies a grant after its followers.
+      // Skip leases that are being renewed or that the leader has not applied yet: with a slow disk it applies a grant
+      // after its followers.
       if (renewing.has(lifetime.id) || leadership.node.member.consensus.appliedIndex < lifetime.grantIndex) continue;
       const deadline = this.#deadlines.get(lifetime);
       if (deadline?.leadership === leadership) {
@@ -163,9 +175,9 @@ export class LeaseDeadlines implements Actor {
     const seconds = lessor.timeToLive(lifetime.id)?.remainingSeconds ?? 0;
     this.#checkRemaining(lifetime.id, seconds, leftMs);
     if (seconds < -1 && availableMs > 0) this.#cluster.sim.coverage.reach("a revocation was lost");
-    // No checkpoints are made while a new cluster runs at 3.0.0, or at no version.
+    // The leader writes no checkpoints while a new cluster's version is 3.0.0 or unset.
     if ((membership.clusterVersion ?? "") < "3.6") deadline.setMs = time.nowMs;
-    // A leader records nothing about a lease that is due.
+    // A leader does not checkpoint a lease that has already expired.
     else if (availableMs > recordsWithinMs && time.nowMs < lifetime.promisedUntilMs) {
       deadline.recordedMs = Math.min(deadline.recordedMs, leftMs + recordsWithinMs + ROUNDING_MS);
     }
@@ -175,7 +187,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #checkRemaining(id: bigint, seconds: number, mostMs: number): void {
-    // The millisecond is for sums of floating-point numbers, with a TTL of 285 years among them.
+    // The extra millisecond absorbs floating-point error, because TTLs can be as large as 285 years.
     if (seconds <= 0 || seconds * 1000 <= mostMs + 1) return;
     const detail = `lease ${id} has ${seconds} s, and may have ${(mostMs / 1000).toFixed(1)} s`;
     throw this.#cluster.sim.verdict.violate("no-lease-late", "a lease has no more time left than its bound", detail);

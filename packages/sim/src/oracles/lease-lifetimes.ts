@@ -1,11 +1,12 @@
 /**
- * The oracle that no lease ends early. It takes from the log when each lease began and ended, and holds against that what clients were
- * told. An answer to a grant or a renewal promises the TTL from the moment at which the request was sent, less the clocks' drift.
+ * The oracle that no lease expires early. It reads each lease's grant and revocation from the Raft log, and compares
+ * them with the responses to clients. A response to a grant or renewal guarantees the TTL from the time the request was
+ * sent, reduced by clock drift.
  *
- *   sent ────── answered                        promised until
- *    ├───────────────── TTL / (1 + drift) ───────────┤     a revocation that no client asked for may come from here on
+ *   sent ────── response                        guaranteed until
+ *    ├───────────────── TTL / (1 + drift) ───────────┤     the lease may expire from here on
  *
- * It also checks that keys go with their lease and with no other, and that a leader revokes only so many leases at once.
+ * It also checks that a revocation deletes exactly the lease's keys, and that a leader limits the rate of expiries.
  */
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
@@ -15,30 +16,30 @@ import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
 import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
 import type { Change } from "./revision-ledger.ts";
 
-/** A lease from its grant to its revocation. An id may have several lives. Times are the world's. */
+/** A lease from its grant to its revocation. A reused ID has several lifetimes. All times are simulated time. */
 export interface Lifetime {
   readonly id: bigint;
   readonly ttlMs: number;
   readonly grantedMs: number;
   readonly grantIndex: number;
-  /** Infinite while it lives. */
+  /** The time of the revocation. Infinite while the lease exists. */
   endedMs: number;
-  /** The entry that revoked it; 0 while it lives. */
+  /** The index of the entry that revoked the lease. 0 while the lease exists. */
   endIndex: number;
-  /** It was revoked without a client having asked for that. */
+  /** True if the lease was revoked without any client requesting it. */
   hasExpired: boolean;
   promisedUntilMs: number;
-  /** The latest checkpoint in the log; 0 for none. */
+  /** The remaining TTL in the latest checkpoint in the log, or 0 if there is none. */
   checkpointSeconds: number;
-  /** No leader that inherits the lease finds less recorded: its TTL, or its smallest checkpoint. */
+  /** The shortest TTL that a new leader can find recorded for the lease: its granted TTL or its smallest checkpoint. */
   leastMs: number;
   readonly keys: Set<string>;
 }
 
-/** A leader looks for expired leases this often, and revokes at most so many each time. */
+/** A leader scans for expired leases at this interval, and revokes at most EXPIRIES_PER_SWEEP each time. */
 const SWEEP_MS = 500;
 const EXPIRIES_PER_SWEEP = 500;
-/** A leader that was replaced, or whose disk hangs, may not know for so many election timeouts that a client has revoked a lease. */
+/** A deposed leader, or one whose disk hangs, may miss a client's revocation for this many election timeouts. */
 const UNAWARE_TIMEOUTS = 2;
 
 export class LeaseLifetimes implements Actor {
@@ -47,12 +48,12 @@ export class LeaseLifetimes implements Actor {
   readonly #requests: AppliedRequests;
   readonly #leader: LeaderAvailability;
   readonly #lifetimes = new Map<bigint, Lifetime[]>();
-  /** The leases that have expired, each with a time before which its leader cannot have found it due. */
+  /** The expired leases, each with the earliest time at which its leader could have considered it expired. */
   readonly #expired: { readonly dueMs: number; readonly lifetime: Lifetime }[] = [];
-  /** For each id, how many revocations clients have sent that the log has not shown. */
+  /** For each lease ID, the number of revocations that clients have sent and that have not appeared in the log. */
   readonly #revokesSent = new Map<bigint, number>();
   readonly #leaseOfKey = new Map<string, Lifetime>();
-  /** The latest entry that deleted keys, and the leases that they had. */
+  /** The latest entry that deleted keys, and the leases that those keys were attached to. */
   #deleted: { index: number; leases: (Lifetime | undefined)[] } = { index: 0, leases: [] };
 
   constructor(cluster: Cluster, requests: AppliedRequests, leader: LeaderAvailability) {
@@ -74,12 +75,12 @@ export class LeaseLifetimes implements Actor {
     this.#revokesSent.set(id, (this.#revokesSent.get(id) ?? 0) + 1);
   }
 
-  /** The lives of an id that had not ended at this time. */
+  /** Returns the lifetimes of a lease ID that had not been revoked by `sinceMs`. */
   since(id: bigint, sinceMs: number): Lifetime[] {
     return (this.#lifetimes.get(id) ?? []).filter((lifetime) => lifetime.endedMs >= sinceMs);
   }
 
-  /** A grant or a renewal that was sent at `sentMs` has just been answered with this TTL. */
+  /** Records that a grant or renewal sent at `sentMs` has just succeeded with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
     if (!this.#requests.isFirstEra) return;
     const { electionMs, clockDrift } = this.#cluster.sim.config;
@@ -87,7 +88,7 @@ export class LeaseLifetimes implements Actor {
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const told = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
     if (lifetimes.length === 0) throw this.#violation("only a lease that lives is renewed", told);
-    // If the id had several lives meanwhile, the answer may be about any of them.
+    // If the ID had several lifetimes in that interval, the response may refer to any of them.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
     if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", told);
@@ -95,7 +96,7 @@ export class LeaseLifetimes implements Actor {
     this.#checkEnd(lifetime);
   }
 
-  /** A request that was sent at `sentMs` has just been told that there is no such lease. */
+  /** Checks a "lease not found" response to a request sent at `sentMs`. */
   notFound(id: bigint, sentMs: number): void {
     const lifetime = this.living.get(id);
     if (lifetime === undefined || lifetime.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
@@ -103,13 +104,19 @@ export class LeaseLifetimes implements Actor {
     throw this.#violation("only a lease that is gone is not found", detail);
   }
 
-  /** The oldest revision from which a time to live that is asked for now may be answered. A replaced leader may not know of its successor. */
+  /**
+   * Returns the oldest revision that the response to a TTL query sent now may reflect. A deposed leader may not know of
+   * its successor yet.
+   */
   oldestLedRevision(): number {
     const leaders = this.#cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);
     return Math.min(this.#cluster.ledger.revision, ...leaders.map(({ member }) => member.state.store.revision));
   }
 
-  /** A request has just been told these keys of the lease. `oldestRevision` is {@link oldestLedRevision} when it was sent. */
+  /**
+   * Checks the attached keys in a TTL response. `oldestRevision` is the value of {@link oldestLedRevision} when the
+   * request was sent.
+   */
   checkKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
     if (!this.#requests.isFirstEra) return;
     const { ledger } = this.#cluster;
@@ -122,14 +129,17 @@ export class LeaseLifetimes implements Actor {
     throw this.#violation("a lease is said to have the keys that name it", detail);
   }
 
-  /** A member has listed these leases. It answers from its own state, which may be old. */
+  /** Checks a LeaseLeases response. A member serves it from its local state, which may be stale. */
   listed(ids: readonly bigint[]): void {
     const unknown = ids.find((id) => !this.#lifetimes.has(id));
     if (unknown === undefined || !this.#requests.isFirstEra) return;
     throw this.#violation("only leases that were granted are listed", `lease ${unknown}`);
   }
 
-  /** More leases than one sweep may take need two sweeps, and none of those comes before the first of the leases is due. */
+  /**
+   * Checks the expiry rate limit: revoking more leases than one sweep allows takes two sweeps, both after the first of
+   * those leases is due.
+   */
   verify(): void {
     const { config, verdict } = this.#cluster.sim;
     const expired = this.#expired;
@@ -147,7 +157,7 @@ export class LeaseLifetimes implements Actor {
     const { ID: id, TTL } = decode(LeaseGrantRequest);
     const { time, config } = this.#cluster.sim;
     if (this.living.has(id)) throw this.#violation("an id names one lease at a time", `lease ${id} is granted twice`);
-    // As in etcd, no lease is shorter than one and a half election timeouts, counted in whole heartbeats.
+    // As in etcd, the minimum TTL is one and a half election timeouts, counted in whole heartbeats.
     const { heartbeatMs, electionMs } = config;
     const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
     const ttlMs = Math.max(TTL, leastSeconds) * 1000;
@@ -197,7 +207,10 @@ export class LeaseLifetimes implements Actor {
     }
   }
 
-  /** The leader of this term counts from the grant, or from an election timeout after its election if it has inherited the lease. */
+  /**
+   * Returns the earliest time at which this term's leader may expire the lease. It counts from the grant, or for an
+   * inherited lease from one election timeout after its election.
+   */
   #earliestDueMs({ grantedMs, leastMs }: Lifetime, term: number): number {
     const { electionMs, clockDrift } = this.#cluster.sim.config;
     const electedMs = this.#leader.electedMs.get(term) ?? 0;
@@ -233,17 +246,20 @@ export class LeaseLifetimes implements Actor {
     }
   }
 
-  /** A broken promise shows here also if the client renews the lease again before it would have expired. */
+  /**
+   * Checks that the leader's remaining TTL covers the guaranteed time. This detects a violation even if the client
+   * renews before the lease would expire.
+   */
   #checkClocks({ node, term }: Leadership): void {
     const { sim } = this.#cluster;
-    // A leader that has a successor knows nothing of that one's renewals, and cannot revoke a lease.
+    // Skip a deposed leader: it does not see the new leader's renewals, and cannot revoke a lease.
     if (this.#leader.highestTerm > term) return;
     const { consensus, state } = node.member;
     for (const { id, grantIndex, promisedUntilMs } of this.living.values()) {
       const seconds = state.lessor.timeToLive(id)?.remainingSeconds ?? null;
       if (seconds === null || consensus.appliedIndex < grantIndex) continue;
       const promisedMs = promisedUntilMs - sim.time.nowMs;
-      // The seconds are rounded down.
+      // Add one second, because the remaining TTL is rounded down.
       if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate))
         continue;
       const detail = `${node.name} gives lease ${id} ${seconds} s, and ${(promisedMs / 1000).toFixed(1)} s are promised`;
@@ -251,7 +267,10 @@ export class LeaseLifetimes implements Actor {
     }
   }
 
-  /** The next leader may begin at any time, with the checkpoint and an election timeout. */
+  /**
+   * Checks that each checkpoint covers the guaranteed time. A new leader may take over at any moment, and gives a lease
+   * its checkpointed TTL plus one election timeout.
+   */
   #checkCheckpoints(): void {
     const { time, config } = this.#cluster.sim;
     for (const { id, checkpointSeconds, promisedUntilMs } of this.living.values()) {

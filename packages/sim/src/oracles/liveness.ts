@@ -1,6 +1,7 @@
 /**
- * The oracle that a cluster serves once all is well: every voter takes a write, and then all members apply everything. It also
- * notices at any time a leader and a follower that go round in a circle. faults/majority-liveness.ts asks for more than that while faults last.
+ * The liveness oracle: after all faults heal, every voter must accept a write, and then all members must apply every
+ * entry. At any time it also detects a leader and a follower that loop on rejected appends. faults/majority-liveness.ts
+ * checks liveness while faults are active.
  */
 import { type Message, MessageType } from "@quorate/raft";
 import type { Actor, PendingCondition } from "../actor.ts";
@@ -8,14 +9,16 @@ import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** Lost and doubled messages make a follower repeat a refusal a few times, and never this often. */
+/**
+ * Lost and duplicated messages can make a follower repeat the same append rejection a few times, but never this often.
+ */
 const SAME_REJECTIONS_MAX = 40;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
   readonly #probing = new Set<SimNode>();
   readonly #served = new Set<SimNode>();
-  /** The last refusal of entries by each member, and how often in a row it was sent. */
+  /** Each member's last append rejection, and how many times in a row it was sent. */
   readonly #rejections = new Map<
     SimNode,
     { readonly term: number; readonly index: number; readonly sinceMs: number; count: number; atMs: number }
@@ -34,10 +37,10 @@ export class Liveness implements Actor {
       this.#rejections.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
       return;
     }
-    // Refusals that leave together answer messages which had piled up.
+    // Count rejections sent at the same instant once, because they respond to messages that had queued up.
     if (nowMs > last.atMs) last.count++;
     last.atMs = nowMs;
-    // A member that was put back from an old copy refuses too, until the next heartbeat finds it out.
+    // A member restored from an old disk copy also rejects appends, until the next heartbeat reveals the rollback.
     const isLasting = nowMs > last.sinceMs + this.#cluster.sim.config.electionMs;
     if (last.count > SAME_REJECTIONS_MAX && isLasting) {
       const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
@@ -61,7 +64,7 @@ export class Liveness implements Actor {
       if (node.state !== "up") return false;
       const { consensus, state } = node.member;
       const index = nodes[0]!.member.consensus.appliedIndex;
-      // The members' states are compared at rest, and a compaction that is under way still changes them.
+      // Also wait for compactions, which change the state that is compared once the cluster is quiescent.
       return (
         consensus.appliedIndex === index && consensus.commitIndex === index && state.store.pendingCompactions === 0
       );

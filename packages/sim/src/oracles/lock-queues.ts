@@ -1,6 +1,7 @@
 /**
- * The oracle that a lock or an election has one holder. It takes the queues from the ledger: the oldest key under a name is the holder's,
- * and its create revision is the holder's token. Against that it holds what clients are told and what their fenced writes do.
+ * The mutual exclusion oracle for locks and elections. It derives the wait queues from the revision ledger: the oldest
+ * key under a name belongs to the holder, and its create revision is the fencing token. It compares client responses
+ * and fenced writes with those queues.
  *
  *   lock/7 (created 12) ◀─ holds      lock/9 (created 15) ◀─ waits      fenced/lock = "12" ◀─ written only while 12 holds
  */
@@ -13,10 +14,10 @@ import type { Change, KeyState } from "./revision-ledger.ts";
 
 export const LOCK = "lock";
 export const ELECTION = "election";
-/** The key `fenced/<name>` is written by the holders of that name, each time with the writer's token as its value. */
+/** The holders of a lock or election write the key `fenced/<name>`, with their fencing token as the value. */
 export const FENCED = "fenced/";
 
-/** A key in a queue. Times are the world's, and infinite until they have come. */
+/** A key in a wait queue. Times are simulated time, and infinite until the event has happened. */
 interface QueueEntry {
   readonly key: string;
   readonly token: number;
@@ -32,27 +33,30 @@ export interface Wait {
   readonly key: string;
   readonly at: SimNode;
   readonly sentMs: number;
-  /** How the member's users stood then. */
+  /** The member's auth state (enabled flag and auth revision) when the call was sent. */
   readonly auth: string;
-  /** Infinite until it has ended. */
+  /** The time at which the call completed. Infinite until then. */
   endedMs: number;
   outcome: "waits" | "holds" | "failed" | "gave up";
 }
 
-/** The time within which an able leader answers a waiter or takes it out of the queue, besides two election timeouts. */
+/**
+ * An available leader must respond to a waiter, or remove it from the queue, within this time plus two election
+ * timeouts.
+ */
 const REACTS_WITHIN_MS = 2000;
 
 export class LockQueues implements Actor {
   readonly #cluster: Cluster;
   readonly #lifetimes: LeaseLifetimes;
-  /** By name, oldest first. */
+  /** The wait queue of each lock or election name, oldest entry first. */
   readonly #queues = new Map<string, QueueEntry[]>([LOCK, ELECTION].map((name) => [name, []]));
-  /** By name, when the queue last stopped being empty. */
+  /** For each name, the time at which its queue last became non-empty. */
   readonly #filledMs = new Map<string, number>();
-  /** By key, all that there have been. */
+  /** All queue entries that have ever existed, by key. */
   readonly #entries = new Map<string, QueueEntry[]>();
   readonly #waits = new Map<string, Wait[]>();
-  /** The keys for which Unlock was sent, and the tokens for which Resign was. */
+  /** The keys for which Unlock was sent, and the fencing tokens for which Resign was sent. */
   readonly #released = new Set<string | number>();
   #ended: QueueEntry[] = [];
 
@@ -63,7 +67,7 @@ export class LockQueues implements Actor {
     leader.onPoll((leadership) => this.#poll(leadership));
   }
 
-  /** Call before Lock or Campaign is sent. The caller fills in how it ends. */
+  /** Call before sending Lock or Campaign. The caller records the outcome in the returned object. */
   waiting(key: string, at: SimNode): Wait {
     const sentMs = this.#cluster.sim.time.nowMs;
     const wait: Wait = { key, at, sentMs, auth: authOf(at), endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
@@ -71,14 +75,14 @@ export class LockQueues implements Actor {
     return wait;
   }
 
-  /** Call before Unlock is sent, with its key, or Resign, with its token. */
+  /** Call before sending Unlock (with its key) or Resign (with its fencing token). */
   releasing(keyOrToken: string | number): void {
     this.#released.add(keyOrToken);
   }
 
   /**
-   * A request that was sent at `sentMs` has just been told that this key holds, with this token if the answer has one. Returns the
-   * token.
+   * Checks a response, to a request sent at `sentMs`, that names this key as the holder. `token` is the fencing token
+   * in the response, if any. Returns the holder's token.
    */
   checkHolder(key: string, token: number | null, sentMs: number): number {
     const { time } = this.#cluster.sim;
@@ -89,14 +93,17 @@ export class LockQueues implements Actor {
     throw this.#violation("only the first in the queue is said to hold", detail);
   }
 
-  /** A request that was sent at `sentMs` has just been told that the election has no leader. */
+  /** Checks a response, to a request sent at `sentMs`, that reports an election without a leader. */
   checkNoHolder(name: string, sentMs: number): void {
     const [first] = this.#queues.get(name)!;
     if (first === undefined || this.#filledMs.get(name)! >= sentMs) return;
     throw this.#violation("an election with a candidate has a leader", first.key);
   }
 
-  /** A client of Observe that was last told of `tokenBefore` is told of this leader. */
+  /**
+   * Checks a leader that an Observe stream has delivered. `tokenBefore` is the fencing token of the stream's previous
+   * leader.
+   */
   observed({ key, createRevision, modRevision, value }: KeyState, tokenBefore: number): void {
     this.checkHolder(key, createRevision, 0);
     if (createRevision < tokenBefore) throw this.#violation("tokens rise", `${createRevision} follows ${tokenBefore}`);
@@ -150,7 +157,8 @@ export class LockQueues implements Actor {
       if (wait.outcome === "waits" && Math.min(entry.firstMs, entry.endedMs) < longAgoMs) {
         throw this.#violation("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
-      // The place may be that of an earlier call which failed, and the deletion is refused if the users change meanwhile.
+      // The queue entry may belong to an earlier call that failed, and its deletion is rejected if the auth state
+      // changes in the meantime.
       const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
       const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= leadership.availableSinceMs;
       const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && entry.endIndex === 0;
@@ -160,7 +168,10 @@ export class LockQueues implements Actor {
     }
   }
 
-  /** A member deletes the key of a call that fails or is given up, which may be long after the client has called again. */
+  /**
+   * Checks that each deleted queue key had a reason to go. A member deletes the key of a failed or abandoned call,
+   * possibly long after the client has called again.
+   */
   #checkEnded(): void {
     for (const { key, token, lifetime, endIndex } of this.#ended) {
       if (lifetime?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;

@@ -1,6 +1,6 @@
 /**
- * Says who belongs to the cluster at each index of the log. It follows the committed changes by rules of its own, so that the members'
- * lists can be held against it (membership.ts). The operator takes it for what MemberList would tell.
+ * A reference model of the membership at each log index. It applies the committed changes with its own logic, so that
+ * membership.ts can compare the members' lists with it. The operator uses it in place of MemberList.
  */
 import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
 import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";
@@ -14,11 +14,11 @@ export interface Listed {
 }
 
 export interface MemberList {
-  /** The list holds from this entry on. */
+  /** The index of the entry from which this list applies. */
   readonly index: number;
   readonly members: readonly Listed[];
   readonly removed: readonly NodeId[];
-  /** The change that made it; null for the first list, and after a change that had to be refused. */
+  /** The change that produced this list. Null for the first list, and after a change that had to be rejected. */
   readonly change: MembershipChange | null;
 }
 
@@ -26,12 +26,12 @@ export interface MemberList {
 const LEARNERS_MAX = 1;
 
 export class MemberHistory {
-  /** Ascending by index. */
+  /** All member lists, in ascending index order. */
   readonly lists: MemberList[];
-  /** They get each change that takes effect. They must not end a process. */
+  /** Listeners for each change that takes effect. They must not terminate a process. */
   readonly onChange: ((change: MembershipChange, node: SimNode) => void)[] = [];
 
-  /** The cluster has the machines of its founders, and no others yet. */
+  /** At this point the cluster must have only the machines of its initial members. */
   constructor(cluster: ClusterView) {
     const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
     this.lists = [{ index: members.length, members, removed: [], change: null }];
@@ -42,7 +42,7 @@ export class MemberHistory {
     return this.lists.at(-1)!;
   }
 
-  /** Undefined within the entries by which the founders add each other. */
+  /** Returns the member list at an index, or undefined within the bootstrap entries that add the initial members. */
   at(index: number): MemberList | undefined {
     return this.lists.findLast((list) => list.index <= index);
   }
@@ -74,7 +74,7 @@ export function votersOf({ members }: Pick<MemberList, "members">): NodeId[] {
   return members.filter((each) => !each.isLearner).map(({ id }) => id);
 }
 
-/** Null if the change has to be refused. */
+/** Returns the members after the change, or null if the change must be rejected. */
 function changed(members: readonly Listed[], change: MembershipChange): Listed[] | null {
   const id = subjectOf(change);
   const present = members.find((each) => each.id === id);

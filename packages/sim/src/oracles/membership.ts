@@ -1,7 +1,8 @@
 /**
- * The oracle "membership" as far as it looks into members: each has the list that the committed changes give at its applied index,
- * in its state and in raft, also after a start and a snapshot. Only a voter leads, and is handed the leadership only when it has
- * caught up. What the operator is told is judged in operator/membership-requests.ts, and what becomes of machines in operator/machine-provisioning.ts.
+ * The part of the "membership" oracle that inspects members. Each member's state and Raft configuration must match the
+ * committed changes at its applied index, also after a restart or a snapshot. Only a voter may lead, and leadership may
+ * be transferred only to a member that has caught up. operator/membership-requests.ts checks the operator's responses,
+ * and operator/machine-provisioning.ts checks that removed members exit.
  */
 import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
@@ -13,9 +14,15 @@ import type { Violation } from "./verdict.ts";
 export class MembershipRules implements Actor {
   readonly #cluster: Cluster;
   readonly #history: MemberHistory;
-  /** A member is looked at again when it has applied so far that its list may be another. */
+  /**
+   * For each member, the position of the next member list in the history. The member is checked again when it has
+   * applied that list's entry.
+   */
   readonly #dueIndexes = new Map<SimNode, number>();
-  /** A member that was asked for a change is looked at when its log has grown beyond this index: a proposal changes nothing yet. */
+  /**
+   * For each member that received a change request, its last log index at that time. It is checked once its log grows,
+   * because a mere proposal must change nothing.
+   */
   readonly #askedIndexes = new Map<SimNode, number>();
 
   constructor(cluster: Cluster) {
@@ -77,7 +84,7 @@ export class MembershipRules implements Actor {
     const due = this.#configText({ voters: votersOf(list), learners });
     const rule = "raft's configuration is the list of members";
     compare(rule, this.#configText(confState), due);
-    // Raft takes a snapshot's configuration before the state is replaced.
+    // Raft adopts a snapshot's configuration before the state is replaced, so skip it while a snapshot is pending.
     if (node.raft.pendingSnapshotIndex === 0) compare(rule, this.#configText(node.raft.status().config), due);
   }
 

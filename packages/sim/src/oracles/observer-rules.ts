@@ -1,6 +1,6 @@
 /**
- * The oracle for what sets an observer apart from a member. Its answers, its state and its disk are judged by the same oracles as a
- * member's, and the service manager takes its end, by ObserverDiverged too, for a failure.
+ * The oracle for the rules that are specific to observers. An observer's responses, state and disk are checked by the
+ * same oracles as a member's, and the service manager treats any exit, including ObserverDiverged, as a failure.
  */
 import { type Entry, MessageType, NO_NODE, Role } from "@quorate/raft";
 import type { Actor, PendingCondition } from "../actor.ts";
@@ -10,7 +10,7 @@ import type { Violation } from "./verdict.ts";
 
 export class ObserverRules implements Actor {
   readonly #cluster: Cluster;
-  /** By index, the entries that members were handed to apply. */
+  /** The committed entries that members have received for applying, by index. */
   readonly #committed = new Map<number, Entry>();
   readonly #sources = new Map<SimNode, bigint>();
 
@@ -92,7 +92,8 @@ export class ObserverRules implements Actor {
 
   #checkEntry({ name }: SimNode, { index, term, data }: Entry): void {
     const known = this.#committed.get(index);
-    // A forced cluster's first member has applied its early entries in the cluster before.
+    // After --force-new-cluster, the first member applied its early entries in the previous cluster, so they are not
+    // recorded here.
     if (known === undefined && index <= this.#cluster.ledger.inheritedIndex) return;
     if (known?.term === term && Buffer.compare(known.data, data) === 0) return;
     throw this.#violation("an observer gets only entries that a member has applied", `${name} gets ${term}/${index}`);

@@ -1,6 +1,7 @@
 /**
- * The oracle that members allow and refuse what the users and roles say. It follows the log with a plain model (auth-model.ts), and keeps
- * every state that the model has had. An answer is right if one of the states between the call and the answer would have given it.
+ * The oracle that members allow and deny requests according to the users and roles. It applies the Raft log to a
+ * reference model (auth-model.ts), and keeps every state of that model. A response is correct if any state between the
+ * call and the response would have produced it.
  */
 import { ERRORS, type ErrorKind, RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -16,7 +17,10 @@ export interface Login {
   readonly token: string;
 }
 
-/** A call needs access to a range or to all keys of a lease; or it has to come from root, a certain user, or a holder of a role. */
+/**
+ * A requirement of a call: access to a range or to all keys of a lease, or that the caller is a certain user (such as
+ * root) or has a certain role.
+ */
 export type Need =
   | { readonly access: Access; readonly range: KeyRange }
   | { readonly access: Access; readonly lease: bigint }
@@ -24,33 +28,42 @@ export type Need =
   | { readonly role: string };
 
 export interface AccessDemand {
-  /** For stories. */
+  /** Describes the call in the trace. */
   readonly what: string;
   readonly needs: readonly Need[];
-  /** As in etcd, the member may check the token and the permissions against what it has applied, which may be old. */
+  /**
+   * True if, as in etcd, the member may check the token and permissions against its local applied state, which may be
+   * stale.
+   */
   readonly isLocal: boolean;
 }
 
 export interface Attempt extends AccessDemand {
-  /** Null: the call has no token. */
+  /** The caller's login, or null if the call has no token. */
   readonly login: Login | null;
   readonly at: SimNode;
   readonly sentMs: number;
-  /** What that member had applied when the call was sent. */
+  /** The member's applied index when the call was sent. */
   readonly appliedIndex: number;
   readonly revision: number;
 }
 
-/** Only keys with this prefix are attached to the leases that attempts name. */
+/** Only keys with this prefix are attached to the leases that the users' calls refer to. */
 export const USER_PREFIX = "user/";
-/** A member waits 5 s for a log-in that it has not applied, and forgets a token that is not used for 300 s. */
+/**
+ * Slightly below the member's real limits: it waits 5 s for a login that it has not applied, and expires a token after
+ * 300 s without use.
+ */
 const WAITS_FOR_LOGIN_MS = 4000;
 const TOKEN_LASTS_MS = 250_000;
 
 export class Permissions {
   readonly #cluster: Cluster;
   readonly #states: AuthState[] = [{ index: 0, sinceMs: 0, isEnabled: false, users: new Map(), roles: new Map() }];
-  /** By the index of a log-in, its time and the stores that members had then. A start or a snapshot ends a store and all tokens. */
+  /**
+   * For each login's log index, its time and the members' stores at that time. A restart or snapshot replaces the store
+   * and invalidates all tokens.
+   */
   readonly #logins = new Map<number, { readonly atMs: number; readonly stores: WeakSet<object> }>();
 
   constructor(cluster: Cluster, requests: AppliedRequests) {
@@ -65,7 +78,7 @@ export class Permissions {
     return this.#states.at(-1)!;
   }
 
-  /** A log-in that was sent at `sentMs` has just been answered: with a token if `error` is null. */
+  /** Checks the response to a login sent at `sentMs`. The login returned a token if `error` is null. */
   loginAnswered(user: string, password: string, sentMs: number, error: string | null): void {
     const fits = this.#from(({ sinceMs }) => sinceMs < sentMs).map(
       (state) => state.isEnabled && state.users.get(user)?.password === password,
@@ -77,7 +90,7 @@ export class Permissions {
     }
   }
 
-  /** An attempt has just been answered: it was carried out if `error` is null. */
+  /** Checks the response to a user's call. The call was executed if `error` is null. */
   answered(attempt: Attempt, error: string | null): void {
     const { login, what, at, sentMs, isLocal } = attempt;
     const states = this.#from(({ index, sinceMs }) => (isLocal ? index <= attempt.appliedIndex : sinceMs < sentMs));
@@ -92,7 +105,8 @@ export class Permissions {
     if (error === null && !verdicts.includes(true)) {
       throw this.#violation("nothing is allowed that no state between call and answer allows", detail);
     }
-    // The deletion of a role takes effect at its first slice, and is reported here only after its last.
+    // Skip a member that is in the middle of an entry: a role deletion takes effect in its first time slice, but is
+    // reported here only after its last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
       throw this.#violation("nothing is denied that every state between call and answer allows", detail);
@@ -102,7 +116,10 @@ export class Permissions {
     }
   }
 
-  /** A watch that has asked to end with its rights has just been shown an event of this revision. */
+  /**
+   * Checks an event at this revision that was delivered to a watch which must be canceled when its user loses
+   * permission.
+   */
   shown(attempt: Attempt, revision: number): void {
     const { login, what, at } = attempt;
     const { index } = this.#cluster.ledger.change(revision)!;
@@ -116,7 +133,7 @@ export class Permissions {
     throw this.#violation("a watch that is rechecked shows nothing that was written after its rights ended", detail);
   }
 
-  /** No user that makes attempts has the role root. */
+  /** True if the user meets all requirements of the call in this state. None of the tested users has the root role. */
   #meets(state: AuthState, revision: number, { login, needs }: Attempt): boolean {
     const { user } = login!;
     return needs.every((need) => {
@@ -128,7 +145,7 @@ export class Permissions {
     });
   }
 
-  /** One revision for each set of keys that the attempt's lease may have had when it was checked. */
+  /** Returns one revision for each set of keys that the call's lease may have had when its permissions were checked. */
   #revisionsOf({ needs, revision: first }: Attempt): number[] {
     const { ledger } = this.#cluster;
     const revisions = [first];
@@ -146,7 +163,7 @@ export class Permissions {
     return isInTime && stores.has(at.member.state.store) && isValid(this.latest, login);
   }
 
-  /** The last state that is early enough, and all later ones. */
+  /** Returns the last state that satisfies `isEarly`, and all later states. */
   #from(isEarly: (state: AuthState) => boolean): AuthState[] {
     return this.#states.slice(Math.max(0, this.#states.findLastIndex(isEarly)));
   }
@@ -165,7 +182,10 @@ export class Permissions {
     this.#cluster.trigger(request.node, "users change");
   }
 
-  /** The state after the request, which a member has ended with `error`. Null if the request changes no users or roles. */
+  /**
+   * Applies a request to the model, and checks that the member's result `error` matches. Returns the new state, or null
+   * if the request is not a user or role change.
+   */
   #changed(request: AppliedRequest, error: ErrorKind | null): AuthState | null {
     const { op, index, node } = request;
     const change = CHANGES[op];
@@ -179,7 +199,10 @@ export class Permissions {
     throw this.#violation("changes of users and roles are rejected as by the model", detail);
   }
 
-  /** equal-state.ts holds the other members, and this one after a restart, against the first. */
+  /**
+   * Compares the first member to apply the entry with the model. equal-state.ts compares the other members, and
+   * restarted ones, with that member.
+   */
   #compare({ member, name }: SimNode, { users, roles, index }: AuthState): void {
     const { auth } = member.state;
     const grantsOf = (role: string): unknown =>
@@ -211,7 +234,7 @@ function isValid({ users }: AuthState, login: Login): boolean {
   return user !== undefined && user.passwordIndex < indexOf(login);
 }
 
-/** A token ends with the index of the entry before its log-in. */
+/** Returns the log index of a login. Its token's suffix is the index of the preceding entry. */
 function indexOf({ token }: Login): number {
   return Number(token.split(".")[1]) + 1;
 }

@@ -1,12 +1,13 @@
 /**
- * Checks the promises of raft and of the store while members run: election safety, log matching, leader completeness,
- * state machine safety, and that members say nothing that is not durable. Each report is compared with everything that
- * any member has done, and the first contradiction throws. What a member said before a crash still counts after it.
+ * Checks the Raft and store invariants while members run: election safety, log matching, leader completeness, state
+ * machine safety, and that members send nothing that depends on non-durable state. Each observation is compared with
+ * everything that any member has done, and the first contradiction throws. Messages that a member sent before a crash
+ * still count after it.
  *
- *   log says durable ──▶ DurableLog of the machine ──┐
- *   message leaves ─────▶ is what it says durable? ◀─┤
- *   entries applied ────▶ the same everywhere? on a quorum's disks? ◀┘
- *   after every event ──▶ one leader a term; term, commit and applied index never go back; equal state at equal index
+ *   WAL reports durable ─▶ the machine's DurableLog ───┐
+ *   message is sent ─────▶ is its content durable? ◀───┤
+ *   entries are applied ─▶ the same everywhere? on a quorum's disks? ◀┘
+ *   after every event ───▶ one leader per term; term, commit and applied index never decrease; equal state at equal index
  */
 import { RaftRequestView } from "@quorate/api";
 import type { Member, MemberResources } from "@quorate/member/testing";
@@ -28,7 +29,7 @@ import type { Durability } from "./durability.ts";
 import type { DurableLog } from "./durable-log.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** One process of a member. */
+/** The oracle's state for one process of a member. */
 interface Watched {
   readonly node: SimNode;
   readonly id: NodeId;
@@ -40,9 +41,11 @@ interface Watched {
   committed: number;
   applied: number;
   role: Role;
-  /** The last entry of a new leader; its log is checked when that entry is durable. 0 once that is done. */
+  /**
+   * A new leader's last log index. Its log is checked for completeness once that entry is durable. 0 after the check.
+   */
   unprovenIndex: number;
-  /** The last entry that the hooks were told of. */
+  /** The index of the last entry that was passed to the `applying` hooks. */
   announcedIndex: number;
 }
 
@@ -64,14 +67,14 @@ export class RaftInvariants implements Actor {
   readonly #votes: Map<string, NodeId> = new Map();
   /** By index, every entry that was ever durable on any member, one per term. */
   readonly #entries: KnownEntry[][] = [];
-  /** The index at which each operation was applied, by its request id. */
+  /** The index at which each operation was applied, by request ID. */
   readonly #operations: Map<string, number> = new Map();
   /** By index, the entry that was applied. */
   readonly #applied: Entry[] = [];
   /** By index, the term in which the entry was committed, or a later one. */
   readonly #committedBy: number[] = [];
   readonly #revisions: number[] = [];
-  /** The configurations in force now and before, as of the newest entry that any member has applied. */
+  /** The current and the previous configuration, as of the newest entry that any member has applied. */
   #configs: ConfState[] = [];
 
   constructor(cluster: ClusterView, durability: Durability) {
@@ -120,7 +123,10 @@ export class RaftInvariants implements Actor {
     };
   }
 
-  /** The member's disk was exchanged for an old copy, so it may vote again in terms that are decided. */
+  /**
+   * Call when the member's disk was replaced with an old copy, so that it may vote again in terms that are already
+   * decided.
+   */
   forgetVotesOf(id: NodeId): void {
     for (const key of this.#votes.keys()) if (key.startsWith(`${id} `)) this.#votes.delete(key);
   }
@@ -130,14 +136,14 @@ export class RaftInvariants implements Actor {
   }
 
   /**
-   * Checks that what a message says is on the sender's disk. Otherwise a crash could make it vote twice in a term, or
-   * lose an entry that was committed by its acknowledgement.
+   * Checks that the state a message depends on is on the sender's disk. Otherwise a crash could make the sender vote
+   * twice in a term, or lose an entry that its acknowledgment committed.
    */
   sent({ id: from }: SimNode, message: Message): void {
     const log = this.#durability.logOf(from)!;
     if (message.reject) return;
     if (message.type === MessageType.VoteResp) {
-      // A later term on disk is as good: the member cannot vote in this term any more.
+      // A later term on disk is also safe: the member cannot vote in this term again.
       if (log.term < message.term || (log.term === message.term && log.vote !== message.to)) {
         throw this.#verdict.violate(
           "durable-before-said",
@@ -156,7 +162,7 @@ export class RaftInvariants implements Actor {
       }
       this.#votes.set(key, message.to);
     } else if (message.type === MessageType.Vote) {
-      // A candidate that forgot its own vote in a crash could give it to another in the same term.
+      // A candidate that lost its own vote in a crash could vote for another member in the same term.
       if (log.term < message.term || (log.term === message.term && log.vote !== from)) {
         throw this.#verdict.violate(
           "durable-before-said",
@@ -165,8 +171,8 @@ export class RaftInvariants implements Actor {
         );
       }
     } else if (message.type === MessageType.AppResp) {
-      // If an entry of a later term replaces another in the same write, both may be acknowledged, as if there had been two
-      // writes.
+      // If an entry of a later term overwrites another entry in the same WAL write, both may be acknowledged, as if
+      // there had been two writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
         throw this.#verdict.violate(
           "durable-before-said",
@@ -195,8 +201,8 @@ export class RaftInvariants implements Actor {
         `${watched.name} from ${watched.committed} to ${committed}`,
       );
     }
-    // A leader commits entries of earlier terms only together with one of its own term, since a later leader could still
-    // replace them before that.
+    // A leader commits entries of earlier terms only together with an entry of its own term, because until then a later
+    // leader could still overwrite them.
     const committedTerm = this.#durability.logOf(watched.id)!.termAt(committed);
     const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
     if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
@@ -237,14 +243,14 @@ export class RaftInvariants implements Actor {
     this.#checkState(watched.name, applied, store.revision);
   }
 
-  /** Checks that all members have the same state. They must be at rest, with the same applied index. */
+  /** Checks that all members have the same state. They must be quiescent, with the same applied index. */
   verify(): void {
     let first: { name: string; applied: number; text: string } | null = null;
     for (const { name, member } of this.#running.values()) {
       const { store, lessor, membership, backend } = member.state;
       const task = store.startHash(0);
       while (task.step(100_000)) {
-        // Computed in one go, since nothing else happens meanwhile.
+        // Compute the whole hash synchronously, because no other events are running.
       }
       const leases = lessor.leases().map(String).sort().join(",");
       const members = JSON.stringify(membership.members(), (_key, value) =>
@@ -263,7 +269,10 @@ export class RaftInvariants implements Actor {
     }
   }
 
-  /** Log matching, by induction: index and term decide an entry and its predecessor's term. */
+  /**
+   * Records durable entries and checks log matching by induction: index and term determine an entry and its
+   * predecessor's term.
+   */
   #remember(id: NodeId, log: DurableLog, entries: readonly Entry[]): void {
     for (const entry of entries) {
       const previousTerm = log.termAt(entry.index - 1);
@@ -290,7 +299,8 @@ export class RaftInvariants implements Actor {
   #elected(leader: Watched): void {
     const known = this.#leaders.get(leader.term);
     if (known !== undefined) {
-      // Not even the same member may lead a term again after a crash, since it may have lost entries it wrote then.
+      // Even the same member must not lead a term again after a crash, because it may have lost entries that it wrote
+      // in that term.
       throw this.#verdict.violate(
         "election-safety",
         "one leader per term, once",
@@ -303,7 +313,10 @@ export class RaftInvariants implements Actor {
     leader.unprovenIndex = leader.raft.lastIndex;
   }
 
-  /** A leader has everything committed in earlier terms. Its log is known once its own first entry is durable. */
+  /**
+   * Checks that a new leader has all entries committed in earlier terms. Its log is known once its own first entry is
+   * durable.
+   */
   #checkCompleteness(leader: Watched): void {
     const log = this.#durability.logOf(leader.id)!;
     if (leader.role !== Role.Leader) leader.unprovenIndex = 0;
@@ -312,8 +325,8 @@ export class RaftInvariants implements Actor {
     leader.unprovenIndex = 0;
     for (let at = log.base + 1; at <= last; at++) {
       const entry = this.#applied[at];
-      // Only entries committed in earlier terms count: the votes for this leader may be counted when later terms have
-      // committed more.
+      // Only entries committed in earlier terms count: this leader's votes may arrive after later terms have committed
+      // more entries.
       if (entry !== undefined && this.#committedBy[at]! < leader.term && !log.holds(at, entry.term)) {
         throw this.#verdict.violate(
           "leader-completeness",
@@ -365,8 +378,8 @@ export class RaftInvariants implements Actor {
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
       isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
-    // Each member writes the first entries of a cluster for itself, before there is a configuration. For all others the
-    // leader's configuration counts, which may be newer than this member's.
+    // Each member writes the bootstrap entries (term 1) locally, before there is a configuration. For all other entries
+    // the leader's configuration applies, which may be newer than this member's.
     const isCommitted =
       entry.term === 1 ||
       entry.index <= this.#cluster.ledger.inheritedIndex ||
@@ -382,8 +395,8 @@ export class RaftInvariants implements Actor {
   }
 
   /**
-   * Checks that no operation is applied twice. A member may propose one again only if its log shows that the first was
-   * lost.
+   * Checks that no operation is applied twice. A member may repeat a proposal only if its log shows that the first one
+   * was lost.
    */
   #checkOnce({ type, index: at, data }: Entry): void {
     if (type !== EntryType.Normal || data.length === 0) return;

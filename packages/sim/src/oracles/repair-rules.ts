@@ -1,4 +1,7 @@
-/** The oracle that only bit rot is taken for corruption, and that a corrupt database is repaired once all is well. */
+/**
+ * The oracle that members report corruption only where it was injected, and that a corrupt database is repaired after
+ * the faults heal.
+ */
 import { isDatabaseCorruption, MemberHalted } from "@quorate/member";
 import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";
 import type { Actor, PendingCondition } from "../actor.ts";
@@ -19,9 +22,10 @@ export class RepairRules implements Actor {
 
   started(node: SimNode): void {
     const { corruption: damage } = node.member.state;
-    // Another hook may have read the database already.
+    // Another hook may already have read the database and detected corruption.
     if (damage.text !== null) this.#expectCorruption(node, damage.text);
-    // Where the disk fails while a rotten manifest is replaced, the member reports the damage after the file is gone.
+    // If the disk fails while a corrupt manifest is being replaced, the member reports the corruption after the corrupt
+    // file is gone.
     let hasRenewed = false;
     const found = damage.found.bind(damage);
     damage.found = (error) => {
@@ -36,7 +40,7 @@ export class RepairRules implements Actor {
     };
     const { databases } = node.machine;
     node.diskCalls.watch((call, path) => {
-      // Apart from its writer, a storage replaces its manifest only when it cannot read it.
+      // Outside its writer, the storage engine replaces its manifest only if the manifest is unreadable.
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
       this.#expectCorruption(node, "writes its manifest anew");
@@ -45,7 +49,10 @@ export class RepairRules implements Actor {
     });
   }
 
-  /** Reads the rotten databases through, as an operator's check of hashes does, and waits until they are mended. */
+  /**
+   * Scans the corrupted databases, as an operator's hash check would, so that their members detect the corruption. Then
+   * waits for the repairs.
+   */
   pendingForService(): PendingCondition | null {
     for (const node of this.#cluster.runningMembers().filter(hasCorruptDatabase)) {
       try {
@@ -69,14 +76,14 @@ export class RepairRules implements Actor {
     throw this.#cluster.sim.verdict.violate("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
   }
 
-  /** Whether the error is one by which a member with rot may fail. */
+  /** True if injected corruption explains the member's failure with this error. */
   #isCausedByCorruption(node: SimNode, error: unknown): boolean {
     if (!hasCorruptDatabase(node)) return false;
     if (node.state === "opening" ? isDatabaseCorruption(error) : error instanceof MemberHalted) {
       this.#cluster.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       return true;
     }
-    // A commit that removes a compacted record has to read it.
+    // A commit that removes a compacted record must read that record, and fails if it is corrupt.
     return error instanceof StorageFailedError && /is damaged/.test(error.message);
   }
 }

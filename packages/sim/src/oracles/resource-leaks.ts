@@ -1,9 +1,12 @@
-/** The oracle that a member at rest keeps nothing for clients that are gone: no watcher, no pinned revision, no waiting call. */
+/**
+ * The oracle that a quiescent member holds no resources for clients that are gone: no watcher, no pinned revision, no
+ * pending call.
+ */
 import type { Actor, PendingCondition } from "../actor.ts";
 import { SELF_TERMINATING } from "../clients/rpc-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 
-/** Calls of these services may watch keys for as long as they last. */
+/** Matches the services whose calls may watch keys for as long as they are open. */
 const WATCHING = /Watch|Lock|Election/;
 
 export class ResourceLeaks implements Actor {

@@ -1,13 +1,14 @@
 /**
- * The history of a cluster's keys: every revision with its events, as the first member applied it. It forgets nothing when the members
- * compact. equal-state.ts writes it and holds every member against it; the other oracles hold the clients' answers against it.
+ * The reference history of a cluster's keys: every revision with its events, as the first member applied it. Compaction
+ * removes nothing from it. equal-state.ts writes it and compares every member with it. The other oracles compare client
+ * responses with it.
  *
  * Keys and values are strings with one character for each byte (latin1), so that they compare as the bytes do.
  */
 import { assert } from "@quorate/platform";
 import type { SimNode } from "../cluster/node.ts";
 
-/** A key as one put has left it. */
+/** The state of a key after a put. */
 export interface KeyState {
   readonly key: string;
   readonly value: string;
@@ -25,14 +26,16 @@ export interface KeyEvent {
 
 export interface Change {
   readonly revision: number;
-  /** The index of the entry that made the revision. */
+  /** The index of the Raft entry that created the revision. */
   readonly index: number;
-  /** The world's time at which the first member applied it. */
+  /** The simulated time at which the first member applied the entry. */
   readonly atMs: number;
   readonly events: readonly KeyEvent[];
 }
 
-/** Is called while the member applies the entry, and so must neither end its process nor call it. */
+/**
+ * Called while the member is applying the entry, so it must neither terminate the member's process nor call the member.
+ */
 export type ChangeListener = (change: Change, node: SimNode) => void;
 
 /** The revision of a store that was never written to. */
@@ -44,23 +47,35 @@ export class Ledger {
   revision: number = FIRST_REVISION;
   /** The highest revision at which any member has compacted. */
   compactRevision: number = NEVER_COMPACTED;
-  /** Counts the calls of {@link continueFrom}. Revisions and indexes of different eras have nothing to do with each other. */
+  /**
+   * The number of disaster recoveries so far (calls of {@link continueFrom}). Revisions and indexes of different eras
+   * are unrelated.
+   */
   era = 0;
-  /** The entries up to here are those of an earlier cluster, which --force-new-cluster has declared committed without a quorum. */
+  /**
+   * Entries up to this index come from an earlier cluster. --force-new-cluster declared them committed without a
+   * quorum.
+   */
   inheritedIndex = 0;
   readonly #changes = new Map<number, Change>();
   /** The events of each key, oldest first. */
   readonly #histories = new Map<string, { revision: number; state: KeyState | null }[]>();
-  /** Every key there has been, in ascending order. */
+  /** Every key that has ever existed, in ascending order. */
   readonly #keys: string[] = [];
   readonly #listeners: ChangeListener[] = [];
 
-  /** The listener is told of each revision once, when the first member has applied it and before any client can learn of it. */
+  /**
+   * Registers a listener that is called once per revision, when the first member has applied it and before any client
+   * can see it.
+   */
   onChange(listener: ChangeListener): void {
     this.#listeners.push(listener);
   }
 
-  /** Undefined for the first revision, for those that a restore has skipped, and for the future. */
+  /**
+   * Returns the change at a revision. Undefined for the first revision, for revisions that a restore skipped, and for
+   * future revisions.
+   */
   change(revision: number): Change | undefined {
     return this.#changes.get(revision);
   }
@@ -70,7 +85,7 @@ export class Ledger {
     return this.#changes.values();
   }
 
-  /** Null if the key does not exist at that revision. */
+  /** Returns the key's state at a revision, or null if the key does not exist then. */
   keyAt(key: string, revision: number = this.revision): KeyState | null {
     return this.#histories.get(key)?.findLast((each) => each.revision <= revision)?.state ?? null;
   }
@@ -80,7 +95,7 @@ export class Ledger {
     return this.keysWhere((key) => key.startsWith(prefix), revision);
   }
 
-  /** The wanted keys that exist at the revision, in ascending order. */
+  /** Returns the keys that exist at the revision and satisfy `isWanted`, in ascending order. */
   keysWhere(isWanted: (key: string) => boolean, revision: number): KeyState[] {
     const found: KeyState[] = [];
     for (const key of this.#keys) {
@@ -98,8 +113,8 @@ export class Ledger {
   }
 
   /**
-   * Begins the history of a cluster that is restored from a backup: that of `source`, which may be this ledger, up to the backup's
-   * revision. `raisedTo` is the revision at which the restored cluster begins. Listeners stay, and are not told.
+   * Starts the history of a restored cluster: the history of `source`, which may be this ledger, up to the backup's
+   * revision. `raisedTo` is the restored cluster's first revision. Listeners stay registered, and are not notified.
    */
   continueFrom(source: Ledger, backup: { revision: number; compactRevision: number; raisedTo?: number }): void {
     const kept = [...source.changes()].filter((change) => change.revision <= backup.revision);
@@ -130,7 +145,7 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
-/** A KeyValue of the API in the ledger's form. */
+/** Converts an API KeyValue to a KeyState. */
 export function keyStateOf(kv: Omit<KeyState, "key" | "value"> & { key: Uint8Array; value: Uint8Array }): KeyState {
   const { lease, createRevision, modRevision, version } = kv;
   return { key: textOf(kv.key), value: textOf(kv.value), lease, createRevision, modRevision, version };
@@ -150,7 +165,7 @@ export function isSameList<T>(a: readonly T[], b: readonly T[], isSame: (a: T, b
   return a.length === b.length && a.every((each, at) => isSame(each, b[at]!));
 }
 
-/** Shortens a value, whose end is padding. */
+/** Formats a value, truncating the padding at its end. */
 export function describeValue(value: string): string {
   return value.length <= 16 ? value : `${value.slice(0, 12)}…`;
 }
@@ -166,7 +181,7 @@ export function describeEvents(events: readonly KeyEvent[]): string {
   return describeList(events, describe) || "nothing";
 }
 
-/** Leaves out the end of a long list. */
+/** Formats the first eight items of a list, and the number of remaining items. */
 export function describeList<T>(list: readonly T[], describe: (each: T, at: number) => string): string {
   const shown = list.slice(0, 8).map(describe).join(", ");
   return list.length <= 8 ? shown : `${shown} and ${list.length - 8} more`;

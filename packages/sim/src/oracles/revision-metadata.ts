@@ -1,8 +1,10 @@
 /**
- * The oracle for the history's names and times: every revision of which a member keeps a record has the stamp that its entry carried,
- * and at rest no other has one. A database is judged when its member starts, when a snapshot has replaced it, and in the end.
+ * The oracle for revision metadata (request type, time, user and address). Every revision that a member retains must
+ * have the metadata from its Raft entry, and after compaction no other revision may have any. A database is checked
+ * when its member starts, after a snapshot replaces it, and at the end.
  *
- * A snapshot in etcd's form has no stamps. So each one excuses, once, a database that lacks all up to some revision.
+ * A snapshot in etcd's format has no revision metadata. So each such snapshot allows one database to lack all metadata
+ * up to some revision.
  */
 import { RaftOp, RaftRequestView } from "@quorate/api";
 import type { RevisionMetadata, Store } from "@quorate/mvcc";
@@ -21,11 +23,11 @@ const REQUESTS: ReadonlyMap<RaftOp, string> = new Map([
 export class RevisionMetadataRules implements Actor {
   readonly #cluster: Cluster;
   readonly #checked = new Map<SimNode, Store>();
-  /** By index, the entries that were handed to a member. */
+  /** The committed entries that some member has received for applying, by index. */
   readonly #entries = new Map<number, Entry>();
-  /** Revisions up to this one were made by an earlier cluster. */
+  /** Revisions up to this one were created by an earlier cluster. */
   readonly #firstRevision: number;
-  /** Revisions up to this one have travelled without their stamps. */
+  /** Revisions up to this one were transferred in a snapshot without their metadata. */
   #excusedRevision = 0;
   #excuseCount = 0;
 

@@ -1,13 +1,14 @@
 /**
- * The oracle that the KV service is strictly serializable. It needs no search, because each answer names its own place in the order:
- * its revision.
+ * The oracle that the KV service is strictly serializable. It needs no search, because each response's revision gives
+ * its position in the order.
  *
- *   an answer ────▶ is exactly the model's at that revision, which is not older than any that was applied when the call was made
- *   a write ──────▶ made the events that the ledger has for its revision, and no other call claims them
- *   a refusal ────▶ is the model's at some revision between call and answer
- *   in the end ───▶ each other revision of the clients' keys is explained by a call of its own, whose outcome stayed unknown
+ *   a response ───▶ equals the model's at that revision, which is at least the newest revision applied when the call was sent
+ *   a write ──────▶ produced the events that the revision ledger has for its revision, and no other call claims them
+ *   a rejection ──▶ is also the model's result at some revision between call and response
+ *   at the end ───▶ each remaining revision of the clients' keys is explained by a distinct call with an unknown outcome
  *
- * The first bound is stricter than linearizability asks, and is fair: a watcher may have been told of any revision that is applied.
+ * The first bound is stricter than linearizability requires. It is justified because a watcher may have seen any
+ * applied revision.
  */
 
 import { describeAnswer, describeOperation } from "./kv-formatting.ts";
@@ -22,26 +23,31 @@ import {
 } from "./revision-ledger.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** All keys that the judged clients write, and no others, begin with this. */
+/** The prefix of all keys that the checked KV clients write, and of no other keys. */
 export const KEY_PREFIX = "k";
-/** The keys of the lease clients, which have a history of their own. */
+/** The prefix of the lease clients' keys, which a separate History instance checks. */
 export const LEASED_PREFIX = "leased/";
 
 export interface KvRequest {
   readonly client: string;
   readonly operation: KvOperation;
-  /** The ledger's era when the call was made. A restore has cut the history of earlier ones, so their calls are not judged. */
+  /**
+   * The ledger era when the call was sent. A restore truncates the history, so calls from earlier eras are not checked.
+   */
   readonly era: number;
-  /** The oldest state from which the call may be answered: the ledger's when it was made, or for a serializable read its member's. */
+  /**
+   * The oldest state that the response may reflect: the cluster's newest applied state when the call was sent, or for a
+   * serializable read that of its member.
+   */
   readonly floor: { readonly revision: number; readonly compactRevision: number };
 }
 
 export class History {
   readonly #ledger: Ledger;
   readonly #verdict: Verdict;
-  /** The changes of the clients' keys that no answer has claimed yet, by revision. */
+  /** The changes to the clients' keys that no response has claimed yet, by revision. */
   readonly #unclaimed = new Map<number, { change: Change; era: number }>();
-  /** The calls that were neither answered nor refused. */
+  /** The calls with an unknown outcome: neither succeeded nor definitively rejected. */
   readonly #undecided = new Set<KvRequest>();
 
   constructor(ledger: Ledger, verdict: Verdict, prefix: string = KEY_PREFIX) {
@@ -53,7 +59,7 @@ export class History {
     });
   }
 
-  /** Until the call is answered or refused, it may take effect at any time. */
+  /** Records that a call was sent. Until it succeeds or is rejected, it may take effect at any time. */
   invoked(request: KvRequest): void {
     if (request.operation.kind !== "range") this.#undecided.add(request);
   }
@@ -86,7 +92,10 @@ export class History {
     if (!this.#unclaimed.delete(revision)) throw this.#violation("no two writes share a revision", told());
   }
 
-  /** The call has certainly had no effect. `reason` is null if it lies outside the model, as a full disk does. */
+  /**
+   * Records that the call definitely had no effect. `reason` is null if the model does not cover the error, such as a
+   * full disk.
+   */
   rejected(request: KvRequest, reason: ModelRejection | null): void {
     this.#undecided.delete(request);
     if (reason === null || request.era !== this.#ledger.era) return;
@@ -99,7 +108,10 @@ export class History {
     throw this.#violation("refusals are those of the model", detail);
   }
 
-  /** Gives each unclaimed revision an undecided call of its own. Equal deletes could explain each other's, so this is a matching. */
+  /**
+   * Assigns each unclaimed revision to a distinct call with an unknown outcome. Identical deletes could explain each
+   * other's revisions, so this is a bipartite matching.
+   */
   verify(): void {
     const explained = new Map<KvRequest, Change>();
     const explain = (change: Change, tried: Set<KvRequest>): boolean => {
@@ -120,7 +132,7 @@ export class History {
     }
   }
 
-  /** lease-lifetimes.ts judges which keys go with a lease. */
+  /** True if a lease revocation could explain the change. lease-lifetimes.ts checks which keys a revocation deletes. */
   #mayBeRevocation({ revision, events }: Change): boolean {
     return events.every(
       ({ key, state }) => state === null && (this.#ledger.keyAt(key, revision - 1)?.lease ?? 0n) !== 0n,
@@ -138,7 +150,7 @@ export class History {
   }
 }
 
-/** Whether the answer says that something was changed. */
+/** True if the response shows that the operation changed the store. */
 function hasWritten(operation: KvOperation, answer: Answer): boolean {
   if (operation.kind !== "txn") return operation.kind === "put" || (operation.kind === "delete" && answer.count > 0);
   const branch = answer.succeeded ? operation.success : operation.failure;

@@ -1,4 +1,7 @@
-/** The names of the oracles, and the verdict in which they report. docs/concepts/how-it-is-tested.md says what each of them promises. */
+/**
+ * The oracles' names, and the verdict in which they record violations. docs/reliability.md describes what each oracle
+ * guarantees.
+ */
 
 export const ORACLES = [
   "election-safety",
@@ -27,11 +30,11 @@ export const ORACLES = [
 ] as const;
 export type Oracle = (typeof ORACLES)[number];
 
-/** An oracle has seen a promise broken. The message names the oracle, its rule, and what contradicts the rule. */
+/** A violated guarantee. The message names the oracle, its rule, and the observation that contradicts the rule. */
 export class Violation extends Error {
   readonly kind = "Violation";
   readonly oracle: Oracle;
-  /** A constant sentence. Two violations with the same rule count as the same when a world is shrunk. */
+  /** A constant sentence that states the rule. Shrinking treats two violations of the same rule as the same failure. */
   readonly rule: string;
 
   constructor(oracle: Oracle, rule: string, detail: string, options?: ErrorOptions) {
@@ -42,11 +45,13 @@ export class Violation extends Error {
   }
 }
 
-/** Keeps the first violation, because the code under test may catch what is thrown through it. */
+/**
+ * Records the first violation of a run, because the code under test may catch a Violation that is thrown through it.
+ */
 export class Verdict {
   violation: Violation | null = null;
 
-  /** Makes a violation, which the caller throws. */
+  /** Creates and records a violation, which the caller throws. */
   violate(oracle: Oracle, rule: string, detail: string, options?: ErrorOptions): Violation {
     const violation = new Violation(oracle, rule, detail, options);
     this.violation ??= violation;

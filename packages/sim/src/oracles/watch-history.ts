@@ -1,6 +1,7 @@
 /**
- * The oracle for one watcher, over all the streams on which it is resumed. The watcher must be told exactly the ledger's events that it
- * asked for: all of them, in order, once, and each revision in one response or in fragments that are marked as such.
+ * The oracle for one watcher, across all streams on which it is resumed. The watcher must receive exactly the matching
+ * events of the revision ledger: all of them, in order, once, and each revision in one response or in responses marked
+ * as fragments.
  */
 
 import { describeOptions, describeRange } from "./kv-formatting.ts";
@@ -32,7 +33,10 @@ export interface WatchedEvent extends KeyEvent {
 
 export class WatchHistory {
   readonly options: WatchOptions;
-  /** The first revision that the watcher has not been told about. 0 while it waits to hear where "from now on" begins. */
+  /**
+   * The first revision that the watcher has not received. 0 while a watcher without a start revision awaits its create
+   * response.
+   */
   next: number;
   readonly #name: string;
   readonly #ledger: Ledger;
@@ -56,7 +60,7 @@ export class WatchHistory {
     return `${describeRange(this.options)}${describeOptions(this.options)} from ${this.next === 0 ? "now" : this.next}`;
   }
 
-  /** A member that is at this revision has created the watcher. Fragments from an earlier stream are dropped. */
+  /** Records that a member at this revision has created the watcher. Drops any fragments from an earlier stream. */
   created(revision: number): void {
     if (this.next < 0) throw this.#violation("a negative revision is refused", "is created");
     if (this.next === 0) this.next = revision + 1;
@@ -80,7 +84,9 @@ export class WatchHistory {
     this.next = last + 1;
   }
 
-  /** The watcher is told that it has everything up to this revision, and would resume behind it. */
+  /**
+   * Checks a progress notification: the watcher must have all events up to this revision, and would resume after it.
+   */
   progressed(revision: number): void {
     const missing = this.expectedUpTo(revision);
     if (missing.length > 0 || revision < this.next - 1 || revision > this.#ledger.revision) {
@@ -101,7 +107,7 @@ export class WatchHistory {
     this.next = revision;
   }
 
-  /** The events up to this revision that the watcher still has to get. */
+  /** Returns the events up to this revision that the watcher has yet to receive. */
   expectedUpTo(last: number): WatchedEvent[] {
     const { options } = this;
     const due: WatchedEvent[] = [];
