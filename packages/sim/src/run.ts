@@ -37,15 +37,15 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 The exit code is 1 if a promise was broken.`;
 
 const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
-/** The processor time that shrinking may take. */
+/** The CPU time limit for shrinking. */
 const SHRINK_SECONDS = 30;
-/** The story of a shrunk world is cut to its last lines. */
+/** The trace of a shrunk run is limited to this many final lines. */
 const TRACE_LINES = 150;
-/** One in so many seeds of a range is also simulated with observers. */
+/** One in this many seeds of a range is also simulated with observers. */
 const OBSERVED_EVERY = 4;
-/** One in so many also has its life-cycle world simulated; each has with --theme lifecycle. */
+/** One in this many seeds also gets a life-cycle run. With --theme lifecycle every seed does. */
 const LIFECYCLE_EVERY = 2;
-/** These options would do nothing in the other kinds of run. */
+/** The modes in which each option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
   counts: ["--seeds"],
@@ -154,7 +154,10 @@ async function followUp(failure: Outcome): Promise<void> {
   if (values["no-shrink"] !== true) await shrinkAndPrint(failure);
 }
 
-/** The world is kept unshrunk: the numbers of single steps mean less after every change of the code. */
+/**
+ * Appends the failing run to the regression seeds if --keep is set. The run is stored unshrunk, because step numbers
+ * lose their meaning when the code changes.
+ */
 function keepIfAsked({ spec, violation }: Outcome): void {
   if (values.keep !== true) return;
   const line = `${formatRunSpec(spec)}  ${violation?.rule}`;
@@ -169,7 +172,7 @@ async function shrinkAndPrint(failure: Outcome): Promise<void> {
   await printTrace(small.spec, lastLines ?? TRACE_LINES);
 }
 
-/** Prints the story of a world: its first line, which describes it, and the others or the last of them. */
+/** Replays a run and prints its trace: the configuration, followed by all lines or the last `lineCount` lines. */
 async function printTrace(spec: RunSpec, lineCount: number | null): Promise<void> {
   const lines: string[] = [];
   const outcome = await simulate(spec, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
@@ -201,7 +204,7 @@ function printJson({ spec, violation }: Outcome, runs: number): void {
   if (violation !== null) process.exitCode = 1;
 }
 
-/** What all threads of this process have used since it started. */
+/** Returns the CPU time that all threads of this process have used since it started. */
 function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;

@@ -1,6 +1,6 @@
 /**
- * Simulates whole clusters under faults, one for each seed. A failure names its world, which `npm run sim -- WORLD --shrink` replays.
- * .ci/run adds new seeds for each commit.
+ * Simulates whole clusters under faults, one for each seed. A failure prints its run spec, which `npm run sim -- SPEC
+ * --shrink` replays. .ci/run adds new seeds for each commit.
  *
  * covers: X-04, X-09
  * covers: AP-01, RA-01, RA-02, RA-03, RA-04, RA-08, RA-09, RA-11, RA-12, RA-19, SN-01, WA-08
@@ -30,12 +30,12 @@ async function expectNoViolation(spec: RunSpec): Promise<Outcome> {
   return outcome;
 }
 
-test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async () => {
+test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, async () => {
   const happened = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, SECONDS))).counts)) happened.add(name);
   }
-  // A world in which nothing happens would break no promise either.
+  // A run in which nothing happens would also pass, so check that the runs reached these situations.
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
     leasesRenewed leasesExpired locksHeld fencedOff usersDenied leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
     installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared
@@ -48,7 +48,7 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
   assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);
 });
 
-test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, async () => {
+test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`, async () => {
   const happened = new Set<string>();
   for (const seed of OBSERVED_SEEDS) {
     for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, OBSERVED_SECONDS, true))).counts))
@@ -61,7 +61,7 @@ test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, a
   );
 });
 
-test(`no promise is broken in ${RUNS_PER_INCIDENT} life-cycle worlds for each incident`, async () => {
+test(`no guarantee is violated in ${RUNS_PER_INCIDENT} life-cycle runs for each incident`, async () => {
   const happened = new Set<string>();
   const seeds = Array.from({ length: 500 }, (_each, at) => at + 1);
   const chosen = INCIDENTS.flatMap((incident) =>
@@ -80,12 +80,12 @@ test(`no promise is broken in ${RUNS_PER_INCIDENT} life-cycle worlds for each in
   );
 });
 
-test("the worlds that have failed before keep every promise", async () => {
+test("the regression seeds pass", async () => {
   const specs = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
   for (const spec of specs) await expectNoViolation(parseRunSpec(spec)!);
 });
 
-test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {
+test("a run replays exactly, line by line, regardless of earlier runs and of tracing", async () => {
   for (const spec of [runSpecOf(2, 8), runSpecOf(3, 8, true), lifecycleRunSpecOf(1, 1)]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(spec);
@@ -98,7 +98,7 @@ test("a world replays exactly, line by line, however many ran before, and a trac
   }
 });
 
-test("the page on reliability has a promise for each oracle, and for no other", () => {
+test("the documentation lists a guarantee for exactly the oracles that exist", () => {
   const named = textOf("../../../docs/concepts/how-it-is-tested.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
   assert.deepEqual(named.sort(), [...ORACLES].sort());
 });

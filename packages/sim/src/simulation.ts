@@ -1,11 +1,12 @@
 /**
- * Runs one world: a cluster of real members on simulated machines, with its clients, its operator and its faults. One event happens
- * at a time, in an order that the recipe decides, and the oracles look after each. So a recipe replays exactly.
+ * Executes one run: a cluster of real members on simulated machines, with its clients, operator and faults. Events
+ * happen one at a time, in an order that the run spec determines, and the oracles check after each event. A run spec
+ * therefore replays exactly.
  *
- *   calls and faults ──▶ all heals ──▶ every voter serves ──▶ the clients stop ──▶ at rest ──▶ the whole run is judged
- *     recipe.seconds                   SERVES_WITHIN_MS                            RESTS_WITHIN_MS
+ *   calls and faults ──▶ faults heal ──▶ every voter serves ──▶ the clients stop ──▶ quiescent ──▶ final checks
+ *     spec.seconds                       SERVES_WITHIN_MS                            QUIESCES_WITHIN_MS
  *
- * Only the opening of a member is asynchronous; it continues in the microtasks between two events.
+ * Only the opening of a member is asynchronous. It continues in the microtasks between two events.
  */
 import type { ActiveCluster, Actor, PendingCondition } from "./actor.ts";
 import { Cluster } from "./cluster/cluster.ts";
@@ -21,26 +22,29 @@ import type { Violation } from "./oracles/verdict.ts";
 
 export interface Outcome {
   readonly spec: RunSpec;
-  /** Null: every promise was kept. */
+  /** The first violation, or null if the run passed. */
   readonly violation: Violation | null;
   readonly events: number;
-  /** Until the end or the violation. */
+  /** The simulated time until the end of the run or the violation. */
   readonly simulatedMs: number;
-  /** How long after the last fault every voter had served; null if the run did not get there. */
+  /** The time from the end of the faults until every voter had served, or null if the run failed earlier. */
   readonly servedAfterMs: number | null;
   readonly steps: readonly Step[];
   readonly counts: Readonly<Record<string, number>>;
-  /** See Coverage. */
+  /** The situations that the run reached; see Coverage. */
   readonly reached: ReadonlyMap<number, number>;
 }
 
 const SERVES_WITHIN_MS = 60_000;
 const QUIESCES_WITHIN_MS = 60_000;
-/** How often the actors are asked whether they still wait. */
+/** The interval at which the actors are polled for pending conditions. */
 const POLL_EVERY_MS = 50;
-/** More than an opening needs before it waits for an event. */
+/**
+ * The number of microtask rounds to run after an event. It exceeds what opening a member needs before it waits for
+ * another event.
+ */
 const OPENING_MICROTASKS = 50;
-/** So many events without time passing are taken for a loop without end. */
+/** This many events within one simulated millisecond are reported as an infinite loop. */
 const EVENTS_PER_MS_MAX = 20_000;
 
 export async function simulate(spec: RunSpec, listener: TraceListener | null = null): Promise<Outcome> {
@@ -105,7 +109,7 @@ class Simulation implements ActiveCluster {
     const { time, verdict } = this.sim;
     const untilMs = time.nowMs + limitMs;
     for (;;) {
-      // All are asked, because asking may set something going.
+      // Poll every actor, because polling can have side effects, such as sending a probe.
       const [pending] = this.actors.flatMap((actor) => ask(actor) ?? []);
       if (pending === undefined) return;
       if (time.nowMs > untilMs) throw verdict.violate(pending.oracle, pending.rule, pending.detail);
@@ -113,7 +117,7 @@ class Simulation implements ActiveCluster {
     }
   }
 
-  /** Lets the events of so much time happen. */
+  /** Runs all events of the next `forMs` of simulated time. */
   async #advance(forMs: number): Promise<void> {
     const { time, verdict } = this.sim;
     let isOver = false;

@@ -10,7 +10,7 @@ function endpointOf(id: bigint, owner: Partial<PeerNetworkCallbacks>): SimEndpoi
   return new SimEndpoint({} as MessageCarrier, node as SimNode, owner as PeerNetworkCallbacks);
 }
 
-test("the snapshot file of a removed sender is passed to the member, which alone deletes such files", () => {
+test("the snapshot file of a removed sender is passed to the member, which is responsible for deleting it", () => {
   const heard: string[] = [];
   const sender = endpointOf(1n, { removedFromCluster: (by) => heard.push(`removed, says ${by}`) });
   const receiver = endpointOf(2n, {

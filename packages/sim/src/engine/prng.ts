@@ -1,6 +1,7 @@
 /**
- * All randomness of a world. Each generator has a name and draws from the seed and that name alone, so what one part of the
- * simulation draws does not change what another does. That lets a failing world lose steps and still fail.
+ * All randomness of a run. Each PRNG has a name, and is seeded only from the run's seed and that name, so draws in one
+ * part of the simulation do not affect another part. That is why steps can be removed from a failing run while it still
+ * fails.
  */
 import type { Random } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -20,27 +21,27 @@ export class Prng implements Random {
     return this.#random.below(bound);
   }
 
-  /** True once in `times`; never if that is 0. */
+  /** Returns true with probability 1 / `times`, and never if `times` is 0. */
   oneIn(times: number): boolean {
     return times > 0 && this.#random.below(times) === 0;
   }
 
-  /** Uniform in [low, high). */
+  /** Returns a uniformly distributed number in [low, high). */
   between(low: number, high: number): number {
     return low + ((high - low) * this.#random.below(2 ** 20)) / 2 ** 20;
   }
 
-  /** The list must not be empty. */
+  /** Returns a random element. The list must not be empty. */
   pick<T>(list: readonly T[]): T {
     return list[this.#random.below(list.length)]!;
   }
 
-  /** Null if the list is empty. */
+  /** Returns a random element, or null if the list is empty. */
   pickIfAny<T>(list: readonly T[]): T | null {
     return list.length === 0 ? null : this.pick(list);
   }
 
-  /** Picks in proportion to the weights; null if all are 0. */
+  /** Returns a random element in proportion to the weights, or null if all weights are 0. */
   weighted<T>(list: readonly T[], weightOf: (each: T) => number): T | null {
     const total = list.reduce((sum, each) => sum + weightOf(each), 0);
     let left = this.between(0, total);
@@ -62,7 +63,7 @@ export class PrngRegistry {
     this.#seed = seed;
   }
 
-  /** The generator of this name, the same at every call. A branch reseeds it. */
+  /** Returns the PRNG with this name, creating it on first use. {@link branch} reseeds it. */
   get(name: string): Prng {
     let get = this.#named.get(name);
     if (get === undefined) {
@@ -72,31 +73,31 @@ export class PrngRegistry {
     return get;
   }
 
-  /** A new generator for the choices of one step. */
+  /** Returns a new PRNG for the choices of one step. */
   forStep(actor: string, number: number): Prng {
     return new Prng(mix(hashOf(this.#seed, actor), number));
   }
 
-  /** Chooses a property of the world. The same name always gives the same, also after a branch. */
+  /** Chooses a fixed parameter of the run. The same name always gives the same choice, even after a branch. */
   parameter<T>(name: string, choices: readonly T[]): T {
     return new Prng(hashOf(this.#runSeed, name)).pick(choices);
   }
 
-  /** From here on all generators draw from another seed. */
+  /** Reseeds all PRNGs, so that the run takes a different course from here on. */
   branch(seed: number): void {
     this.#seed = mix(this.#seed, seed);
     for (const [name, get] of this.#named) get.reseed(hashOf(this.#seed, name));
   }
 }
 
-/** A 32-bit hash of a number and a text. */
+/** Returns a 32-bit hash of a number and a string. */
 export function hashOf(seed: number, text: string): number {
   let hash = mix(seed, text.length);
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x0100_0193);
   return mix(hash, seed);
 }
 
-/** A 32-bit hash of two numbers, in which their order counts. */
+/** Returns an order-dependent 32-bit hash of two numbers. */
 export function mix(a: number, b: number): number {
   let hash = Math.imul(a ^ (a >>> 16), 0x85eb_ca6b) + Math.imul(b + 1, 0x9e37_79b9);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);

@@ -1,50 +1,51 @@
 /**
- * What a seed decides about its world before anything happens: a theme, the size of the cluster, its settings, and the speed of
- * machines and links. Limits are tiny, so that logs are cut, files sealed and windows filled all the time.
+ * The configuration that a seed determines before its run starts: a fault profile, the cluster size, member settings,
+ * and the speed of machines and links. Limits are tiny, so that logs are truncated, files are sealed and flow control
+ * windows fill up all the time.
  *
- * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
- * far, so each world has some troubles often and others not at all.
+ * Clients and faults choose their own parameters, depending on the fault profile. A cluster in which everything fails
+ * at once makes no progress, so each run has some faults often and others not at all.
  */
 import type { MachineSettings, RaftLimits, ReplicationStreamLimits, WatchLimits } from "@quorate/member/testing";
 import type { PrngRegistry } from "./prng.ts";
 
-/** A seed draws one of these. */
+/** The fault profiles from which a seed chooses. */
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
-/** Every seed also has a world about the life cycle of members. */
+/** All fault profiles. Every seed also has a "lifecycle" run, which tests member identity and data directories. */
 export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle"];
 export type FaultProfile = (typeof SEED_PROFILES)[number] | "lifecycle";
 
-/** How the links behave; "one in" 0 means never. */
+/** The behavior of the network links. A "one in" value of 0 means never. */
 export interface NetworkConditions {
-  /** The mean time that a message takes. */
+  /** The mean message latency. */
   delayMs: number;
-  /** How far that varies: 0.5 is from half of it to one and a half times. */
+  /** The relative variation of the latency: 0.5 means from half to one and a half times `delayMs`. */
   jitter: number;
   lostOneIn: number;
   duplicatedOneIn: number;
   /** One in this many messages may arrive before earlier ones of its link. */
   reorderedOneIn: number;
-  /** One in this many messages takes up to `lateMs` instead of the ordinary time. */
+  /** One in this many messages is delayed by up to an additional `lateMs`. */
   lateOneIn: number;
   lateMs: number;
   snapshotBrokenOneIn: number;
 }
 
-/** How fast a machine's disk and storage are. Faults change it while the machine runs. */
+/** The latencies of a machine's event loop, disk and storage engine. Faults change them while the machine runs. */
 export interface MachineTiming {
-  /** What has arrived waits up to this long for the next turn of the loop. On a busy machine much gathers meanwhile. */
+  /** The maximum delay until the next event-loop turn. On a busy machine, many inputs accumulate in that time. */
   turnMs: number;
   /** A durable write takes between a third of this and three times as long. */
   diskMs: number;
-  /** How long a step of the storage takes. A commit has two: the work, and its answer. */
+  /** The typical duration of a storage engine step. A commit has two steps: the work and its completion. */
   storageMs: number;
-  /** One in this many takes a hundred times as long; 0: none. */
+  /** One in this many disk or storage operations takes a hundred times as long. 0 means never. */
   stallOneIn: number;
 }
 
 export interface RunConfig {
   readonly profile: FaultProfile;
-  /** A third of the worlds about storage go to extremes: they have settings, faults and a client of their own. */
+  /** True in a third of the "storage" runs, which have extreme settings, their own faults and an additional client. */
   readonly isExtreme: boolean;
   readonly memberCount: number;
   readonly heartbeatMs: number;
@@ -52,22 +53,25 @@ export interface RunConfig {
   readonly settings: Partial<MachineSettings>;
   readonly raftLimits: Partial<RaftLimits>;
   readonly segmentBytes: number;
-  /** The size at which the storage seals a file. A record takes 30 to 100 bytes. */
+  /** The size at which the storage engine seals a file. A record takes 30 to 100 bytes. */
   readonly fileBytes: number;
-  /** What members apply in one turn, in entries and keys. */
+  /** The work that a member applies in one event-loop turn, counted in entries and keys. */
   readonly applyBudget: number;
-  /** How long a leader keeps the entries behind a snapshot. With the usual time a follower needs one snapshot a world at most. */
+  /**
+   * How long a leader retains the entries that follow a snapshot. With the production value, a follower needs at most
+   * one snapshot per run.
+   */
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
-  /** Undefined: those of real members. */
+  /** The flow control limits of replication streams. Undefined selects the production limits. */
   readonly streamLimits: ReplicationStreamLimits | undefined;
   readonly network: Readonly<NetworkConditions>;
   readonly machine: Readonly<MachineTiming>;
-  /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
+  /** The maximum drift of a machine's clock: 0.02 means up to 2 % fast or slow. */
   readonly clockDrift: number;
 }
 
-/** A window holds eight frames. */
+/** Replication stream limits under which a window holds only eight frames. */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
@@ -77,9 +81,9 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
   const heartbeatMs = parameter("heartbeat", [50, 100, 100, 100, 100, 100]);
   const electionTicks = parameter("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
-  // Hundreds of leases at once need members that send and apply many entries at a time.
+  // Bursts of hundreds of leases need members that replicate and apply many entries at a time.
   const hasLargeBatches = profile === "leases" && parameter("roomy", [true, false, false]);
-  // Members whose clocks, disks and links are all alike do the same at the same time, such as standing for election.
+  // Members with identical clocks, disks and links act simultaneously, for example when they campaign.
   const isLockstep = isAboutRaft && parameter("lockstep", [true, false, false, false, false, false]);
   const isUnreliable = !isLockstep && parameter("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? parameter(name, choices) : 0);
@@ -132,7 +136,7 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
       lostOneIn: oneIn("lost", [0, 20, 100]),
       duplicatedOneIn: oneIn("doubled", [0, 20, 100]),
       reorderedOneIn: oneIn("overtaken", [0, 3, 20]),
-      // A late message holds up those behind it, so very late ones are rare.
+      // A late message delays all later messages on its link, so long delays are made rare.
       lateOneIn: oneIn("late", [0, 40 * lateTimeouts, 200 * lateTimeouts]),
       lateMs: electionMs * lateTimeouts,
       snapshotBrokenOneIn: parameter("broken snapshots", [0, 2, 5]),
@@ -150,8 +154,9 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
 }
 
 /**
- * Entries come in small batches, and the database commits each entry sooner than the log can write the mark of the last. So marks queue
- * up between saves, and the log is cut amid a batch.
+ * Returns the extreme variant of a configuration. Entries arrive in small batches, and the database commits each entry
+ * faster than the WAL can write the previous entry's snapshot marker. Markers therefore queue up between WAL writes,
+ * and the log is truncated in the middle of a batch.
  */
 function extremeOf(usual: RunConfig): RunConfig {
   return {
@@ -167,8 +172,9 @@ function extremeOf(usual: RunConfig): RunConfig {
 }
 
 /**
- * A third of these worlds have slow links, with round trips of 0.5 or 1.2 s and timeouts that are set for them. Links lose nothing unless
- * they are cut, as over TCP, so that an oracle knows when two machines can talk.
+ * Returns the life-cycle variant of a configuration. A third of these runs have slow links, with round trips of 0.5 or
+ * 1.2 s and matching timeouts. As with TCP, links lose nothing unless they are cut, so that an oracle knows when two
+ * machines can communicate.
  */
 function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   const delayMs = prngs.parameter("distance", [0.5, 5, 25, 25, 250, 600]);
@@ -190,13 +196,16 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   };
 }
 
-/** How far apart the writes of each of several clients may be without the log falling ever further behind. */
+/**
+ * Returns an interval between the writes of each of several clients that the cluster can sustain without a growing
+ * backlog.
+ */
 export function writeIntervalMsOf({ heartbeatMs, raftLimits, network, machine }: RunConfig): number {
   const roundTripMs = 2 * network.delayMs + machine.diskMs;
   return Math.max(heartbeatMs, raftLimits.maxInflightMessages === 1 ? 10 * roundTripMs : 0);
 }
 
-/** Describes the scenario in a few lines. */
+/** Formats the run's configuration as a few lines of text. */
 export function describeRunConfig(config: RunConfig): string {
   const {
     profile,

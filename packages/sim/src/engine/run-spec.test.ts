@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { formatRunSpec, parseRunSpec, runSpecOf } from "./run-spec.ts";
 
-test("a recipe reads back as it was written", () => {
+test("a run spec round-trips through parsing and formatting", () => {
   for (const text of [
     "42",
     "o42",
@@ -19,7 +19,7 @@ test("a recipe reads back as it was written", () => {
   assert.deepEqual(parseRunSpec("1@a.3-5.1")?.only, new Map([["a", [1, 3, 4, 5]]]));
 });
 
-test("what is no recipe, or would fill the memory, is refused", () => {
+test("an invalid run spec, or one that would exhaust memory, is rejected", () => {
   const texts = ["", "x", "-1", "1.5", "4294967296", "1:8", "1:99999999s", "1/5", "1@a", "1@a.1,", "1@a.1-99999999999"];
   assert.deepEqual(
     texts.filter((text) => parseRunSpec(text) !== null),

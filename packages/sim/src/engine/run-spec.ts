@@ -1,33 +1,34 @@
 /**
- * A recipe says which world to simulate. It is written as one word, which `npm run sim` takes and every failure prints:
+ * A run spec identifies one simulation run. It is written as one word, which `npm run sim` accepts and every failure
+ * prints:
  *
  *   42                        seed 42, with 60 seconds of calls and faults
- *   o42                       the same world with observers
- *   l42                       the life-cycle world of the same seed
- *   42:8s                     the same world, in which everything heals after 8 seconds
- *   42:8s/5120=7              the same until 5,120 ms, when all chance is drawn anew from seed 7
- *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are taken, and none of any other actor
+ *   o42                       the same run with observers
+ *   l42                       the life-cycle run of the same seed
+ *   42:8s                     seed 42, but all faults heal after 8 seconds
+ *   42:8s/5120=7              the same until 5,120 ms, when all PRNGs are reseeded with seed 7
+ *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are executed, and none of any other actor
  */
 
 export interface Branch {
-  /** A whole number. */
+  /** The simulated time at which the PRNGs are reseeded, in whole milliseconds. */
   readonly atMs: number;
   readonly seed: number;
 }
 
-/** By actor, the numbers of its steps, ascending. */
+/** The step numbers of each actor, in ascending order. */
 export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 
 export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
-  /** Its theme is "lifecycle", whatever the seed's own theme is. It has no observers. */
+  /** If true, the fault profile is "lifecycle", whatever profile the seed would choose. Such a run has no observers. */
   readonly isLifecycle: boolean;
-  /** How long clients call and faults strike before everything heals. */
+  /** The duration of the fault phase, after which all faults heal. */
   readonly seconds: number;
-  /** In the order of their times. */
+  /** The points at which the PRNGs are reseeded, in time order. */
   readonly branches: readonly Branch[];
-  /** Null: all steps are taken. */
+  /** The steps to execute, or null for all steps. */
   readonly only: StepNumbers | null;
 }
 
@@ -45,7 +46,7 @@ export function lifecycleRunSpecOf(seed: number, seconds: number = DEFAULT_SECON
   return { ...runSpecOf(seed, seconds), isLifecycle: true };
 }
 
-/** Null if the text is no recipe. */
+/** Parses a run spec. Returns null if the text is invalid. */
 export function parseRunSpec(text: string): RunSpec | null {
   const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RUN_SPEC.exec(text) ?? [];
   if (seed === undefined || Number(seed) >= 2 ** 32 || Number(seconds) > SECONDS_MAX) return null;
@@ -91,7 +92,7 @@ function parseSteps(text: string): StepNumbers | null {
   return only;
 }
 
-/** 1, 2, 3, 7 becomes "1-3", "7". */
+/** Collapses consecutive numbers into ranges: 1, 2, 3, 7 becomes "1-3", "7". */
 function rangesOf(numbers: readonly number[]): string[] {
   const ranges: string[] = [];
   for (let start = 0, end = 0; start < numbers.length; start = ++end) {

@@ -1,6 +1,6 @@
 /**
- * The simulation's clock and its queue of events. They happen by their time, at equal times in the order they were set, and
- * only they move time on.
+ * The simulation's clock and event queue. Events run in time order, and in scheduling order at equal times. Time
+ * advances only by running events.
  */
 import { assert } from "@quorate/platform";
 
@@ -9,26 +9,26 @@ export interface SimEvent {
   readonly number: number;
   readonly run: () => void;
   /**
-   * The process it happens to: it waits while that is suspended, and is dropped after its end. Null: it concerns no
-   * process.
+   * The process that the event belongs to, or null. The event is held while the process is suspended, and dropped after
+   * it exits.
    */
   readonly process: Suspendable | null;
   isCancelled: boolean;
-  /** The member that it comes from, or any other name for a way on which events keep their order. */
+  /** The sending member's ID, or the name of another channel. Events from the same source keep their order. */
   source: bigint | string;
 }
 
 export interface Suspendable {
   readonly isEnded: boolean;
   readonly isSuspended: boolean;
-  /** Keeps an event that came while the process was suspended until it goes on. */
+  /** Queues an event that became due while the process was suspended, until the process resumes. */
   hold(event: SimEvent): void;
-  /** One of its events is over. */
+  /** Called after each event of the process. */
   afterEvent(): void;
 }
 
 export class SimTime {
-  /** The process whose event is happening, or happened last; null if that event concerns none. */
+  /** The process of the current or most recent event, or null if that event belongs to no process. */
   process: Suspendable | null = null;
   #nowMs = 0;
   #count = 0;
@@ -51,7 +51,7 @@ export class SimTime {
     return event;
   }
 
-  /** Moves on to the next event and lets it happen; false if there is none. */
+  /** Advances the clock to the next event and runs it. Returns false if the queue is empty. */
   step(): boolean {
     for (let event = this.#pop(); event !== undefined; event = this.#pop()) {
       if (event.isCancelled || event.process?.isEnded === true) continue;
@@ -68,12 +68,12 @@ export class SimTime {
     return false;
   }
 
-  /** Asks that promises may settle before the next event. */
+  /** Requests that microtasks run before the next event, so that promises can settle. */
   wantMicrotasks(): void {
     this.#wantsMicrotasks = true;
   }
 
-  /** Whether that was asked since the last call. */
+  /** Returns whether {@link wantMicrotasks} was called since the last call, and clears that request. */
   takeMicrotasks(): boolean {
     const wants = this.#wantsMicrotasks;
     this.#wantsMicrotasks = false;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { parseRunSpec } from "./run-spec.ts";
 import { SimRun } from "./simulation-run.ts";
 
-/** Each step of two actors in the first 20 seconds, with its time and its first random choice. */
+/** Returns each step of two actors in the first 20 seconds, with its time and its first random choice. */
 function stepsOf(spec: string): string[] {
   const sim = new SimRun(parseRunSpec(spec)!, null);
   const steps: string[] = [];
@@ -16,7 +16,7 @@ function stepsOf(spec: string): string[] {
   return steps;
 }
 
-test("the steps that a recipe keeps have the times and choices that they have among all", () => {
+test("omitting steps does not change the times and random choices of the remaining steps", () => {
   const kept = stepsOf("7").filter((step) => /^(a\.[25]|b\.3) /.test(step));
   assert.equal(kept.length, 3);
   assert.deepEqual(stepsOf("7@a.2.5,b.3"), kept);

@@ -1,13 +1,14 @@
 /**
- * What everything in one simulation shares: time, chance, the trace, the verdict, and the steps of the actors.
+ * The state that all components of one run share: time, PRNGs, the trace, the verdict, and the actors' steps.
  *
- * An actor is a client, the operator or the source of faults. Whatever it begins by itself is a *step*, with a number, a time
- * and random choices that depend on no other step. So a recipe can leave steps out, and the others stay what they were.
+ * An actor is a client, the operator or a fault injector. Each action that it initiates is a *step*, whose number, time
+ * and random choices depend on no other step. A run spec can therefore omit steps without changing the remaining ones.
  *
- *   weather   storm ─ calm ─ storm ─ still ─ … │ healing │ stopped
- *                            recipe.seconds ───┘
+ *   load   high ─ low ─ high ─ idle ─ … │ healing │ stopped
+ *                       spec.seconds ───┘
  *
- * Steps are dense in a storm and sparse in a calm. While it is still there are none, so that what waits for the next write shows.
+ * Steps are frequent under high load and rare under low load. Idle periods have none, which exposes anything that makes
+ * progress only on the next write.
  */
 import { Verdict } from "../oracles/verdict.ts";
 import { Coverage } from "../search/coverage.ts";
@@ -17,16 +18,19 @@ import type { RunSpec } from "./run-spec.ts";
 import { SimTime } from "./simulated-time.ts";
 import { Trace, type TraceListener } from "./trace.ts";
 
-/** Faults strike in the first phase alone. Clients go on calling in the second, and begin nothing in the third. */
+/**
+ * Faults are injected only in the "faults" phase. Clients keep calling during "healing", and start no calls once
+ * "stopped".
+ */
 export type Phase = "faults" | "healing" | "stopped";
 
-/** A step that was taken. */
+/** A step that was executed. */
 export interface Step {
   readonly actor: string;
   readonly number: number;
 }
 
-/** Steps are this many times as far apart in a calm as in a storm. */
+/** Steps are this many times further apart under low load than under high load. */
 const LOW_LOAD_FACTOR = 12;
 
 export class SimRun {
@@ -36,11 +40,14 @@ export class SimRun {
   readonly prngs: PrngRegistry;
   readonly config: RunConfig;
   readonly trace: Trace;
-  /** How often things have happened, by name. Tests look here to see that worlds get as far as they should. */
+  /** Event counters by name. Tests check them to confirm that runs reach the intended situations. */
   readonly counts: Record<string, number>;
   readonly steps: Step[];
   phase: Phase = "faults";
-  /** Stands for the history ID that members and observers store. Only life-cycle worlds run the code that keeps it. */
+  /**
+   * A substitute for the history ID that members and observers store. Only life-cycle runs execute the code that
+   * maintains the real one.
+   */
   historyId = 1n;
   #load: "storm" | "calm" | "still" = "storm";
   #areActorsPaused = false;
@@ -48,7 +55,7 @@ export class SimRun {
   readonly #numbers: Map<string, number>;
   readonly #spec: RunSpec;
 
-  /** `before` is for {@link forNextCluster}. */
+  /** `before` is the previous cluster's run state; see {@link forNextCluster}. */
   constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
     this.#spec = spec;
     this.time = before?.time ?? new SimTime();
@@ -74,13 +81,16 @@ export class SimRun {
     return this.#load === "storm" && this.phase === "faults";
   }
 
-  /** Stops this world for its cluster's actors. Returns the world of the cluster that takes its place, with a phase and weather of its own. */
+  /**
+   * Stops this cluster's actors, and returns the run state for the cluster that replaces it, with its own phase and
+   * load pattern.
+   */
   forNextCluster(): SimRun {
     this.phase = "stopped";
     return new SimRun(this.#spec, null, this);
   }
 
-  /** Makes the world still until the returned function is called. */
+  /** Keeps the actors from taking periodic steps in the fault phase, until the returned function is called. */
   pauseActors(): () => void {
     this.#areActorsPaused = true;
     return () => {
@@ -93,8 +103,9 @@ export class SimRun {
   }
 
   /**
-   * Calls `act` for each step of the actor until the world has stopped, or until `act` returns false. The steps come `meanMs` apart
-   * in a storm, whether or not the one before has ended. The actor's name consists of letters and digits.
+   * Calls `act` for each step of the actor, until the run has stopped or `act` returns false. Under high load, steps
+   * are `meanMs` apart on average, whether or not the previous step has completed. The actor's name must consist of
+   * letters and digits.
    */
   every(actor: string, meanMs: number, act: (rng: Prng) => unknown): void {
     const timing = this.prngs.get(`timing of ${actor}`);
@@ -107,7 +118,7 @@ export class SimRun {
     this.time.after(timing.between(0, 2 * meanMs), tick);
   }
 
-  /** Begins the actor's next step, and returns the generator for its choices; null if the recipe leaves the step out. */
+  /** Begins the actor's next step, and returns the PRNG for its choices, or null if the run spec omits the step. */
   step(actor: string): Prng | null {
     const number = (this.#numbers.get(actor) ?? 0) + 1;
     this.#numbers.set(actor, number);

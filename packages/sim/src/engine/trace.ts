@@ -1,8 +1,8 @@
-/** Writes down what happens, for a person who wants to understand a world. Without a listener no line is built. */
+/** Writes a human-readable trace of a run. Without a listener no line is formatted. */
 import type { SimTime } from "./simulated-time.ts";
 
 export interface TraceListener {
-  /** Whether it wants every message between members too, and not only the story. */
+  /** True if the trace should also include every message between members. */
   readonly wantsDetails: boolean;
   write(line: string): void;
 }
@@ -17,14 +17,14 @@ export class Trace {
   }
 
   /**
-   * Adds a line to the story: a fault, a call, an answer, a new leader. `who` is the name of a member or client, or empty if the
-   * line concerns none in particular. `text` must draw no random number.
+   * Adds a line to the trace, such as a fault, a call, a response or a new leader. `who` is the name of a member or
+   * client, or empty if the line concerns none in particular. `text` must not draw random numbers.
    */
   line(who: string, text: () => string): void {
     this.#listener?.write(`${this.#time.nowMs.toFixed(1).padStart(9)} ${who.padEnd(6)} ${text()}`);
   }
 
-  /** Adds a line that the story leaves out. */
+  /** Adds a line that appears only in a detailed trace. */
   detail(who: string, text: () => string): void {
     if (this.#listener?.wantsDetails === true) this.line(who, text);
   }

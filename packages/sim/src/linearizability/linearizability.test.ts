@@ -8,7 +8,7 @@ import { generateHistory, seeded } from "./testing/random-history.ts";
 
 let client = 0;
 
-/** An operation of a client of its own from `call` to `end`; no output: of unknown outcome. */
+/** Returns an operation of a new client, from `call` to `end`. Without an output, its outcome is unknown. */
 function op(call: number, end: number | null, input: KvInput, output: KvOutput | null = null): Operation {
   return { client: client++, call, return: end, input, output };
 }
@@ -112,15 +112,15 @@ describe("linearizability of one key", () => {
     it(`accepts ${name}`, () => assert.equal(checkKv(history).kind, "ok"));
   }
   for (const [name, history] of Object.entries(illegal)) {
-    it(`refuses ${name}`, () => assert.equal(checkKv(history).kind, "illegal"));
+    it(`rejects ${name}`, () => assert.equal(checkKv(history).kind, "illegal"));
   }
 
-  it("agrees with the exhaustive twin on those", () => {
+  it("agrees with the brute-force checker on the example histories", () => {
     for (const history of Object.values(legal)) assert.equal(isLinearizable(history), true);
     for (const history of Object.values(illegal)) assert.equal(isLinearizable(history), false);
   });
 
-  it("agrees with the exhaustive twin on small histories, straight and bent", () => {
+  it("agrees with the brute-force checker on small random histories, both correct and mutated", () => {
     let rejected = 0;
     let count = 0;
     const seeds = fc.record({ seed: fc.integer({ min: 1, max: 2 ** 30 }), bends: fc.integer({ min: 0, max: 2 }) });
@@ -145,7 +145,7 @@ describe("linearizability of one key", () => {
   });
 });
 
-/** Changes one answer by a little, or swaps when two operations happened. */
+/** Slightly alters one response, or shifts one operation in time. */
 function mutate(operations: readonly Operation[], random: () => number): Operation[] {
   const mutated = [...operations];
   const i = Math.floor(random() * mutated.length);
@@ -173,7 +173,7 @@ function mutate(operations: readonly Operation[], random: () => number): Operati
 }
 
 describe("linearizability of a whole history", () => {
-  it("names the key, the end of the longest order, and what does not fit", () => {
+  it("reports the key, the end of the longest valid order, and the operations that cannot follow", () => {
     const history = [
       op(0, 1, { kind: "put", key: "other", value: "x" }, { kind: "put", revision: 2 }),
       put(0, 1, "a", 3),
@@ -190,7 +190,7 @@ describe("linearizability of a whole history", () => {
     assert.match(verdict.explanation, /put k = b -> done at 4/);
   });
 
-  it("says unknown when the budget is spent, and illegal all the same if another key is", () => {
+  it("returns unknown when the step budget runs out, but illegal if another key is illegal", () => {
     const options = { operationCount: 200, keyCount: 1, clientCount: 8, unknownShare: 0.1, valueCount: 2 };
     const { operations } = generateHistory(options, seeded(3));
     assert.deepEqual(checkKv(operations, { budgetPerKey: 50 }), { kind: "unknown", key: "k0", steps: 51 });
@@ -198,11 +198,11 @@ describe("linearizability of a whole history", () => {
     assert.equal(verdict.kind === "illegal" && verdict.key, "k");
   });
 
-  it("decides 100,000 operations on 50 keys, some of unknown outcome, with hardly a wrong turn", () => {
+  it("checks 100,000 operations on 50 keys, some with unknown outcomes, with little backtracking", () => {
     const options = { operationCount: 100_000, keyCount: 50, clientCount: 20, unknownShare: 0.05, valueCount: 0 };
     const verdict = checkKv(generateHistory(options, seeded(1)).operations);
     assert.equal(verdict.kind, "ok");
-    // A step for each would be perfect; what a lost write left behind takes a search.
+    // One step per operation would be ideal, but writes with unknown outcomes require some search.
     assert.ok(verdict.steps < 400_000, `${verdict.steps} steps`);
   });
 

@@ -27,10 +27,10 @@ function rejected(verdict: RevisionVerdict, why: RegExp): void {
   assert.match(verdict.kind === "illegal" ? verdict.explanation : "ok", why);
 }
 
-describe("revisions over all keys", () => {
+describe("revisions across all keys", () => {
   const options = { operationCount: 5000, keyCount: 7, clientCount: 6, unknownShare: 0.05, valueCount: 0 };
 
-  it("of a store that does everything right are accepted", () => {
+  it("are accepted if they come from a correct store", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { operations, events } = generateHistory(options, seeded(seed));
       assert.deepEqual(checkRevisions(operations), { kind: "ok" });
@@ -38,11 +38,11 @@ describe("revisions over all keys", () => {
     }
   });
 
-  it("may not be given twice", () => {
+  it("must not be assigned to two writes", () => {
     rejected(checkRevisions([put("a", 0, 1, 2), put("b", 0, 1, 2)]), /two writes at revision 2/);
   });
 
-  it("may not go back in time on another key", () => {
+  it("must not decrease in real-time order, even across keys", () => {
     rejected(checkRevisions([put("a", 0, 1, 5), put("b", 2, 3, 4)]), /goes back in time/);
     rejected(checkRevisions([put("a", 0, 1, 5), get("b", 2, 3, 4)]), /goes back in time/);
     rejected(checkRevisions([get("a", 0, 1, 5), put("b", 2, 3, 5)]), /goes back in time/);
@@ -50,14 +50,14 @@ describe("revisions over all keys", () => {
     assert.equal(checkRevisions([put("a", 0, 1, 5), get("b", 2, 3, 5)]).kind, "ok");
   });
 
-  it("of what is found are not above the read's own, and belong to what was written", () => {
+  it("in a read result must not exceed the header revision, and must match the write at that revision", () => {
     rejected(checkRevisions([get("a", 0, 1, 4, { value: "x", modRevision: 5 })]), /its own future/);
     const write = put("a", 0, 1, 3, "x");
     rejected(checkRevisions([write, get("a", 2, 3, 4, { value: "y", modRevision: 3 })]), /did not write/);
     rejected(checkRevisions([write, get("b", 2, 3, 4, { value: "x", modRevision: 3 })]), /did not write/);
   });
 
-  it("of acknowledged writes are in the store's own history, and nothing else is", () => {
+  it("in the store's history must include every acknowledged write, and no write that was never requested", () => {
     const events: WatchEvent[] = [
       { revision: 2, key: "a", value: "a2" },
       { revision: 4, key: "a", value: null },
@@ -94,26 +94,26 @@ function wrong(sessions: WatchSession[], through?: number): string {
   return verdict.kind === "ok" ? "ok" : verdict.explanation;
 }
 
-describe("what watchers saw", () => {
-  it("may come in one session or several, in any number of responses", () => {
+describe("the events that watchers receive", () => {
+  it("may arrive in one session or several, in any number of responses", () => {
     assert.equal(wrong([session(1, [e2, e3, e5, e6a, e6b, e8])]), "ok");
     assert.equal(wrong([session(1, [e2], [e3]), session(4), session(4, [e5], [], [e6a, e6b]), session(7, [e8])]), "ok");
     assert.equal(wrong([session(5, [e5, e6a, e6b], [e8])]), "ok");
     assert.equal(wrong([session(9)]), "ok");
   });
 
-  it("may end early only behind the revision all must have reached", () => {
+  it("may stop early only after the revision that every watcher must reach", () => {
     assert.equal(wrong([session(1, [e2, e3])], 4), "ok");
     assert.match(wrong([session(1, [e2, e3])], 5), /never saw the delete of a at 5/);
     assert.match(wrong([session(1, [e2, e3])]), /never saw/);
   });
 
-  it("has no hole, whether within a session or where it reconnects", () => {
+  it("must have no gap, within a session or across a reconnect", () => {
     assert.match(wrong([session(1, [e2, e5])]), /saw the delete of a at 5 too early, b = 1 at 3 was due/);
     assert.match(wrong([session(1, [e2]), session(4, [e5])]), /session 2, from 4: .* too early/);
   });
 
-  it("has nothing twice, out of order, from before the start, or made up", () => {
+  it("must not be duplicated, out of order, before the start revision, or invented", () => {
     assert.match(wrong([session(1, [e2, e3], [e3])]), /saw b = 1 at 3 again/);
     assert.match(wrong([session(1, [e3, e2])]), /too early/);
     assert.match(wrong([session(1, [e2, e3]), session(4, [e3])]), /is before the start/);
@@ -121,12 +121,12 @@ describe("what watchers saw", () => {
     assert.match(wrong([session(9, [e8])]), /before the start/);
   });
 
-  it("has all events of one revision in one response", () => {
+  it("must arrive in one response per revision", () => {
     assert.match(wrong([session(5, [e5, e6a], [e6b, e8])]), /ends within revision 6, before the delete of b at 6/);
     assert.match(wrong([session(5, [e5, e6a]), session(7, [e8])]), /ends within revision 6/);
   });
 
-  it("is judged for each watcher, and the first that is wrong is named", () => {
+  it("are checked for each watcher, and the first failing watcher is reported", () => {
     const good = { name: "good", sessions: [session(6, [e6a, e6b, e8])] };
     const bad = { name: "bad", sessions: [session(6, [e6b, e6a, e8])] };
     const verdict = checkWatchers(history, [good, bad]);

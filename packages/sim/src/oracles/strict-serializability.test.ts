@@ -9,7 +9,7 @@ import { History, type KvRequest } from "./strict-serializability.ts";
 import { Verdict } from "./verdict.ts";
 import { type WatchedEvent, WatchHistory, type WatchOptions } from "./watch-history.ts";
 
-/** The ledger only passes it on to its listeners. */
+/** A placeholder node, which the ledger only passes to its listeners. */
 const NODE = new Cluster(new SimRun(runSpecOf(1, 1), null)).nodes[0]!;
 
 const A2: KeyState = { key: "ka", value: "1", lease: 0n, createRevision: 2, modRevision: 2, version: 1 };
@@ -31,7 +31,7 @@ const answer = (fields: Partial<Answer>): Answer => ({ ...EMPTY_ANSWER, ...field
 const GET: KvOperation = { kind: "range", key: "ka" };
 const DELETE: KvOperation = { kind: "delete", key: "ka" };
 
-/** A history in which these calls are made at revision `askedAt`, and the ledger then goes on to `upTo`. */
+/** Returns a history in which these calls are sent at revision `askedAt`, after which the ledger advances to `upTo`. */
 function asked(operations: KvOperation[], askedAt: number, upTo = 4): { history: History; questions: KvRequest[] } {
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
@@ -47,7 +47,7 @@ function validate(operation: KvOperation, askedAt: number, told: Partial<Answer>
   history.succeeded(questions[0]!, answer(told));
 }
 
-test("the model filters, sorts and limits a range, and counts it whole", () => {
+test("the model filters, sorts and limits a range, and counts all of its keys", () => {
   const range: KvOperation = { kind: "range", key: "k", end: "l", revision: 3, sortBy: "value", limit: 1 };
   const at = { revision: 4, compactRevision: 3 };
   const run = (operation: KvOperation): Execution => new Execution(fill(new Ledger()), operation, at);
@@ -66,14 +66,14 @@ test("in the model a range sees its transaction's changes, and a nested compare 
   assert.deepEqual(model.events, [{ key: "ka", state: A3 }]);
 });
 
-test("a read is refused if it is stale, from the future, or not what its revision holds", () => {
+test("a read is a violation if it is stale, from a future revision, or differs from the state at its revision", () => {
   validate(GET, 2, { revision: 2, keys: [A2], count: 1 });
   assert.throws(() => validate(GET, 3, { revision: 2, keys: [A2], count: 1 }), /never older/);
   assert.throws(() => validate(GET, 3, { revision: 5 }), /revisions that were applied/);
   assert.throws(() => validate(GET, 2, { revision: 3, keys: [A2], count: 1 }), /those of the model/);
 });
 
-test("an acknowledged write must be in the ledger, at a revision of its own that is newer than its call", () => {
+test("an acknowledged write must be in the ledger, at a unique revision that is newer than its call", () => {
   validate(put("ka", "1"), 1, { revision: 2 });
   assert.throws(() => validate(put("ka", "lost"), 1, { revision: 2 }), { oracle: "nothing-lost" });
   assert.throws(() => validate(put("ka", "1"), 2, { revision: 2 }), /never older/);
@@ -82,7 +82,7 @@ test("an acknowledged write must be in the ledger, at a revision of its own that
   assert.throws(() => history.succeeded(questions[1]!, answer({ revision: 4, count: 1 })), /share a revision/);
 });
 
-test("a refusal needs a revision between call and answer at which the model refuses", () => {
+test("a rejection is valid only if the model also rejects at some revision between call and response", () => {
   const refuse = (upTo: number): void => {
     const { history, questions } = asked([put("ka", null)], 2, upTo);
     history.rejected(questions[0]!, "KeyNotFound");
@@ -91,7 +91,7 @@ test("a refusal needs a revision between call and answer at which the model refu
   assert.throws(() => refuse(3), /refusals are those of the model/);
 });
 
-test("calls without an answer explain a revision each, unless they were refused or made later", () => {
+test("each call with an unknown outcome can explain one revision, unless it was rejected or sent later", () => {
   const all = [DELETE, txn(put("ka", "2"), put("kb", "0")), put("ka", "1")];
   asked(all, 1).history.verify();
   assert.throws(() => asked(all.slice(1), 1).history.verify(), /explain revision 4/);
@@ -101,7 +101,7 @@ test("calls without an answer explain a revision each, unless they were refused 
   assert.throws(() => history.verify(), /explain revision 3/);
 });
 
-test("a call that takes effect twice is found", () => {
+test("a call that takes effect twice is detected", () => {
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
   history.invoked({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
@@ -119,7 +119,7 @@ function event(state: KeyState, previous: KeyState | null = null): WatchedEvent 
   return { key: state.key, state, revision: state.modRevision, previous };
 }
 
-test("a watcher's events must be complete, ordered, new, and whole unless they are marked as fragments", () => {
+test("a watcher's events must be complete, ordered and unique, and split within a revision only as marked fragments", () => {
   const [a2, a3, b3] = [event(A2), event(A3), event(B3)];
   const fragmented = watcher({ fragment: true });
   fragmented.received([a2, a3], true);
@@ -134,7 +134,7 @@ test("a watcher's events must be complete, ordered, new, and whole unless they a
   assert.throws(() => watcher().received([a2], true), /only on request/);
 });
 
-test("progress may pass only events that are not wanted, and prev_kv may be missing only if it is compacted", () => {
+test("a progress notification may skip only filtered events, and prev_kv may be missing only if it is compacted", () => {
   watcher({ noPut: true }).progressed(3);
   assert.throws(() => watcher({ noPut: true }).progressed(4), /progress is honest/);
   const options = { key: "ka", end: "", prevKv: true };
@@ -143,7 +143,7 @@ test("progress may pass only events that are not wanted, and prev_kv may be miss
   assert.throws(() => watcher(options, 2).received([event(A2), event(A3)], false), /prev_kv/);
 });
 
-test("a watcher is cancelled only by a compaction that has happened, and beyond its place", () => {
+test("a watcher may be canceled only by a real compaction beyond its next revision", () => {
   watcher({}, 3).compacted(3);
   assert.throws(() => watcher({}, 3).compacted(4), /only a compaction/);
   assert.throws(() => watcher({}, 3).compacted(2), /only a compaction/);

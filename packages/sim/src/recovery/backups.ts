@@ -1,7 +1,8 @@
 /**
- * The client that saves snapshots, and the oracle for them. A download that ends without an error is whole: its digest fits, and it has
- * the keys and the history of one revision. As in etcd, the member asks no other for a snapshot. So that revision is at least the one
- * which this member had when it was asked, and with it every write that was acknowledged through this member.
+ * A client that saves snapshots, and the oracle that checks them. A download that completes without an error must be
+ * intact: its digest matches, and it has the keys and history of one revision. As in etcd, a member serves a snapshot
+ * from its local state. So that revision is at least the member's revision at the time of the request, and includes
+ * every write acknowledged through that member.
  */
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
@@ -24,7 +25,7 @@ const PATH = "/etcdserverpb.Maintenance/Snapshot";
 const DIGEST_BYTES = 32;
 
 export class Backups {
-  /** Oldest first. */
+  /** The saved backups, oldest first. */
   readonly saved: Backup[] = [];
   readonly #cluster: Cluster;
   readonly #equalState: EqualState;
@@ -44,14 +45,14 @@ export class Backups {
     const node = rng.pickIfAny(this.#cluster.operator.requests.reachable());
     if (node === null) return;
     this.#download(node, rng);
-    // Clients that ask at about the same time may share a file.
+    // Sometimes start a second download, because concurrent downloads may share one snapshot file.
     if (rng.oneIn(3)) time.after(rng.between(0, 10 * config.machine.storageMs), () => this.#download(node, rng));
   }
 
   #download(node: SimNode, rng: Prng): void {
     const { sim, calls } = this.#cluster;
     const { process } = node;
-    // A patient client waits to the end, and resource-leaks.ts with it.
+    // Most clients have no timeout, and oracles/resource-leaks.ts waits for their calls to complete.
     const timeoutMs = rng.oneIn(6) ? rng.between(0, 5 * sim.config.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;

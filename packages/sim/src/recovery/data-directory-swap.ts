@@ -1,9 +1,10 @@
 /**
- * A rescued member takes the survivor's place in its data directory, by the product's own supervisor and steps (staging.ts), while the power
- * fails or the process is killed between any two calls of the disk. Each time the next start goes on. In some worlds the log has a
- * directory of its own, as with --wal-dir.
+ * Replaces a survivor's data directory with the rescued member's, using the production supervisor and staging steps
+ * (staging.ts). Power failures and kills are injected between any two disk calls, and each restart must resume the
+ * swap. In some runs the WAL has a separate directory, as with --wal-dir.
  *
- * The oracle: in the end the successor's files are in place, and the survivor's are kept aside, both byte for byte.
+ * The oracle: at the end the new member's files are in place and the survivor's files are quarantined, both byte for
+ * byte.
  */
 
 import { adopt, type Files, type Host, type MemberPaths, Supervisor, stage } from "@quorate/lifecycle";
@@ -19,7 +20,10 @@ const WAL = `${MEMBER_DIRECTORY}/wal`;
 const BUILT = `${DATA}/recovering/member`;
 const CRASHED_ATTEMPTS = 8;
 
-/** `survivor` and `successor` have the two members in their member directories. They are only read. */
+/**
+ * Runs the swap on a scratch disk. The disks `survivor` and `successor` hold the two member directories, and are only
+ * read.
+ */
 export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDisk, successor: SimDisk): Promise<void> {
   const disk = new SimDisk({ random: rng });
   const walDirectory = rng.pick([WAL, "/log"]);
@@ -35,7 +39,7 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   const files = filesOn(disk);
   let isOffered = false;
   const proceed = async (): Promise<void> => {
-    // The operator calls the command again until it has said that it is done.
+    // The operator reruns the command until it reports success.
     if (!isOffered && disk.exists(BUILT)) {
       stage(BUILT, DATA, "rescued", files);
       isOffered = true;
@@ -72,7 +76,7 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   );
 }
 
-/** A start, up to the point at which the member would be opened. */
+/** Runs the supervisor's startup, up to the point at which it would open the member. */
 async function startUntilOpen({ time }: SimRun, paths: MemberPaths, files: Files): Promise<void> {
   const perform: Host["perform"] = async (action) => {
     time.wantMicrotasks();
@@ -87,7 +91,7 @@ async function startUntilOpen({ time }: SimRun, paths: MemberPaths, files: Files
   if ("error" in exit) throw exit.error;
 }
 
-/** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
+/** Runs `work`, and crashes it before a randomly chosen disk write, unless it completes first. */
 async function crashDuring(sim: SimRun, rng: Prng, disk: SimDisk, work: () => Promise<void>): Promise<void> {
   let left = rng.below(rng.pick([8, 30]));
   let cut = "";

@@ -1,9 +1,10 @@
 /**
- * Ends a cluster, and lets a new one with a cast of its own take its place: by a restore, by --force-new-cluster, or by a rescue.
+ * Destroys a cluster and replaces it with a new cluster that has its own actors. The recovery is a restore,
+ * --force-new-cluster, or a rescue.
  *
- *   old cluster, old cast ──disaster──▶ the operator works ──▶ new cluster, new cast ──▶ … until all heals, or the next disaster
+ *   old cluster and actors ──disaster──▶ the operator recovers ──▶ new cluster and actors ──▶ … until healing, or the next disaster
  *
- * The old cast begins nothing more and is not waited for. Its oracles still look at whatever the old members do.
+ * The old actors start no more steps and are not waited for. The old oracles still check whatever the old members do.
  */
 import type { Entry } from "@quorate/raft";
 import type { ActiveCluster, Actor } from "../actor.ts";
@@ -18,7 +19,7 @@ import { isIntact, type Recovered, type RecoveryMethod } from "./recovery.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
 
-/** The operator's tools end within this time. */
+/** The time limit for the operator's recovery tools. */
 const WORKS_WITHIN_MS = 120_000;
 
 export class Disaster implements Actor {
@@ -28,14 +29,14 @@ export class Disaster implements Actor {
   readonly #createActors: (cluster: Cluster) => Actor[];
   /** By index, the term of each entry that was applied. */
   readonly #terms: number[] = [];
-  /** The revision that the cluster began with. Indexes before it are those of another log. */
+  /** The cluster's initial revision. The log indexes of earlier revisions belong to a previous cluster's log. */
   readonly #firstRevision: number;
-  /** When the disaster struck (ms); null before that. */
+  /** The time of the disaster, or null before it. */
   #startedMs: number | null = null;
-  /** The dice of a disaster that waits for the next write; null if none does. */
+  /** The PRNG of a disaster that is deferred until the next write, or null if none is pending. */
   #pendingRng: Prng | null = null;
 
-  /** `createActors` makes the cast of the new cluster. */
+  /** `createActors` creates the actors of the new cluster. */
   constructor(cluster: Cluster, active: ActiveCluster, backups: Backups, createActors: (cluster: Cluster) => Actor[]) {
     const { sim } = cluster;
     const { profile, electionMs } = sim.config;
@@ -48,7 +49,7 @@ export class Disaster implements Actor {
     const timeouts = sim.prngs.parameter("disaster after", profile === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
     cluster.listen(this);
-    // Just after a write, followers have it in their logs and do not know that it is committed.
+    // Just after a write, the followers have its entry but do not know yet that it is committed.
     const isAfterWrites = sim.prngs.parameter("disaster after a write", [true, false]);
     sim.every("disaster", timeouts * electionMs, (rng) => {
       if (isAfterWrites) this.#pendingRng = rng;
@@ -92,13 +93,13 @@ export class Disaster implements Actor {
       .catch((cause) => sim.verdict.violate("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
   }
 
-  /** Null if the way that the dice choose is not open at the moment. */
+  /** Chooses a recovery method at random. Returns null if the chosen method is not possible at the moment. */
   #chooseRecovery(rng: Prng): RecoveryMethod | null {
     const cluster = this.#cluster;
     const { saved } = this.#backups;
     const candidates = cluster.runningMembers().filter((node) => isIntact(cluster, node) && canSurvive(node));
     const survivor = rng.pickIfAny(candidates);
-    // Learners are rare, and a forced start has to remove them too.
+    // Favor --force-new-cluster if there is a learner: learners are rare, and a forced start must remove them too.
     const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
     const method = rng.pick([
       "restore",
@@ -110,7 +111,7 @@ export class Disaster implements Actor {
     ]);
     if (method === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
-    // The flag is refused where the log has the member's own removal, and the refusal advises a rescue.
+    // The server rejects the flag if the WAL contains the member's own removal, and advises a rescue instead.
     if (method === "force" && !cluster.operator.requests.mayBeRemoved(survivor.id))
       return (recovery) => forceNewCluster(recovery, survivor);
     const survivorsMax = Math.floor(survivor.member.state.membership.voters().length / 2);
@@ -141,7 +142,7 @@ export class Disaster implements Actor {
   }
 }
 
-/** An operator would not go on with a member that has no data yet, or that says that its data is damaged. */
+/** True if an operator would recover from this member: it has data, and does not report corruption. */
 function canSurvive({ id, member: { state } }: SimNode): boolean {
   return state.corruption.text === null && (state.membership.member(id)?.clientUrls.length ?? 0) > 0;
 }

@@ -1,9 +1,9 @@
-/** What an operator or a tool does with whole files and directories, on simulated disks. */
+/** File and directory operations on simulated disks, as an operator or a tool would perform them. */
 import type { Files } from "@quorate/lifecycle";
 import { silentLog } from "@quorate/platform";
 import type { SimDisk } from "@quorate/wal/testing";
 
-/** Copies durably, into a directory that exists. */
+/** Durably copies a directory's contents into an existing directory. */
 export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPath: string): void {
   for (const name of from.readDirectory(fromPath)) {
     const [source, target] = [`${fromPath}/${name}`, `${toPath}/${name}`];
@@ -15,12 +15,12 @@ export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPa
   to.syncDirectory(toPath);
 }
 
-/** The path exists. */
+/** True if the path, which must exist, is a directory. */
 export function isDirectory(disk: SimDisk, path: string): boolean {
   return !disk.paths().includes(path);
 }
 
-/** Replaces the file if it exists, and syncs it. */
+/** Writes and fsyncs a file, replacing any existing contents. */
 export function writeFile(disk: SimDisk, path: string, bytes: Uint8Array): void {
   const file = disk.open(path, disk.exists(path) ? "write" : "create");
   file.truncate(0);
@@ -29,7 +29,7 @@ export function writeFile(disk: SimDisk, path: string, bytes: Uint8Array): void 
   file.close();
 }
 
-/** Makes the directory and those missing above it. It may exist. */
+/** Durably creates a directory and its missing parents, like `mkdir -p`. */
 export function makeDurably(disk: SimDisk, directory: string): void {
   const parent = directory.slice(0, directory.lastIndexOf("/")) || "/";
   if (!disk.exists(parent)) makeDurably(disk, parent);
@@ -37,14 +37,17 @@ export function makeDurably(disk: SimDisk, directory: string): void {
   disk.syncDirectory(parent);
 }
 
-/** As `rm -rf`, which syncs nothing. */
+/** Removes a path recursively without any fsync, like `rm -rf`. */
 export function removeAll(disk: SimDisk, path: string): void {
   if (!disk.exists(path)) return;
   if (isDirectory(disk, path)) for (const name of disk.readDirectory(path)) removeAll(disk, `${path}/${name}`);
   disk.remove(path);
 }
 
-/** For staging, adopting and quarantining. Its clock only gives each quarantine directory another name. */
+/**
+ * Returns the file operations for staging, adopting and quarantining directories. Their clock only serves to give each
+ * quarantine directory a unique name.
+ */
 export function filesOn(disk: SimDisk): Files {
   let nowMs = 0;
   return {

@@ -1,8 +1,8 @@
 /**
- * --force-new-cluster, used well and by mistake.
+ * Simulates --force-new-cluster, used correctly and by mistake.
  *
- *   all but one are lost ─▶ that one starts with the flag ─▶ alone, with all that its log has ─▶ the flag may be forgotten in its unit file
- *   others run ───────────▶ one starts with the flag ──────▶ refused
+ *   all but one are lost ─▶ the survivor starts with the flag ─▶ runs alone, with its whole log ─▶ the flag may stay in its unit file
+ *   others are running ───▶ one member starts with the flag ───▶ the start is rejected
  */
 import { BootstrapError } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
@@ -13,7 +13,7 @@ import type { Prng } from "../engine/prng.ts";
 import { copyDirectory } from "./file-operations.ts";
 import { lose, type Recovered, type Recovery } from "./recovery.ts";
 
-/** The file by which a member knows that the flag has done its work. */
+/** The marker file that records that the flag has already taken effect. */
 const MARKER = `${MEMBER_DIRECTORY}/forced`;
 
 export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Promise<Recovered> {
@@ -24,7 +24,7 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   const next = new Cluster(sim, new Map([[survivor.name, identity]]));
   const node = next.nodes[0]!;
   copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
-  // A flag that was used before has to be left out for one start, which does no more than this.
+  // After an earlier forced start, the operator must start once without the flag. That start only removes the marker.
   if (node.disk.exists(MARKER)) node.disk.remove(MARKER);
   node.disk.syncDirectory(MEMBER_DIRECTORY);
   setFlag(node, true);
@@ -34,14 +34,17 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   return { next, actors: [new ForcedCluster(recovery, next, recovery.revisionHeldBy(survivor))] };
 }
 
-/** The operator of a forced cluster, the power failures while it begins, and the oracle for that beginning. */
+/**
+ * Operates a cluster created by --force-new-cluster, injects power failures during its first start, and checks its
+ * initial state.
+ */
 class ForcedCluster implements Actor {
   readonly #recovery: Recovery;
   readonly #next: Cluster;
   readonly #node: SimNode;
   readonly #heldRevision: number;
   readonly #isFlagForgotten: boolean;
-  /** The end of its log when it began; null before that. */
+  /** The survivor's last log index at its forced start, or null before that start. */
   #lastIndex: number | null = null;
   #isJudged = false;
 
@@ -62,7 +65,8 @@ class ForcedCluster implements Actor {
     const { serviceManager } = this.#next;
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
-      // A member that could not write its mark has told the operator to remove the flag.
+      // The operator may leave the flag set, unless the member could not write its marker and asked for the flag to be
+      // removed.
       setFlag(node, this.#isFlagForgotten && node.disk.exists(MARKER));
       if (node.machine.settings.forceNewCluster) sim.count("startsWithForgottenFlag");
     } else if (sim.phase === "faults" && rng.oneIn(2)) {
@@ -80,7 +84,7 @@ class ForcedCluster implements Actor {
     if (node !== this.#node || this.#lastIndex !== null) return;
     this.#lastIndex = node.raft.lastIndex;
     next.ledger.inheritedIndex = this.#lastIndex;
-    // The crash may have completed the installation of a snapshot.
+    // Use the store's actual revision: restarting after the crash may have completed a snapshot installation.
     const { revision, compactRevision } = node.member.state.store;
     next.ledger.continueFrom(old.ledger, { revision: Math.max(revision, this.#heldRevision), compactRevision });
     const { history } = next.operator;
@@ -108,13 +112,14 @@ class ForcedCluster implements Actor {
         detail,
       );
     }
-    // Its URLs and the removed ids depend on entries that the old cluster may never have committed.
+    // Take the peer URLs and removed IDs from the member, because they depend on entries that the old cluster may never
+    // have committed.
     const { history } = next.operator;
     const members = [{ id: node.id, peerUrls: membership.member(node.id)?.peerUrls ?? [], isLearner: false }];
     history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };
   }
 
-  /** The operator adds members again, and restarts the survivor at some time. Returns false when it has done both. */
+  /** Grows the cluster again, and restarts the survivor at some point. Returns false once both are done. */
   #regrow(rng: Prng): boolean {
     const { sim, operator, serviceManager } = this.#next;
     const node = this.#node;
@@ -129,10 +134,13 @@ class ForcedCluster implements Actor {
   }
 }
 
-/** An operator who starts a member with the flag while others run, and the oracle that this is refused. */
+/**
+ * An operator that starts a member with --force-new-cluster while other members are running, and the oracle that this
+ * start is rejected.
+ */
 export class MistakenForce implements Actor {
   readonly #cluster: Cluster;
-  /** The member that has the flag, or gets it at its next start. */
+  /** The member that has the flag, or will have it at its next start. */
   #node: SimNode | null = null;
 
   constructor(cluster: Cluster) {
@@ -148,7 +156,7 @@ export class MistakenForce implements Actor {
   opening(node: SimNode): void {
     if (node !== this.#node) return;
     const { sim, serviceManager } = this.#cluster;
-    // Where no other member can be found, the flag does what it is for.
+    // Set the flag only if another member is reachable. Otherwise the flag would legitimately take effect.
     const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARKER);
     setFlag(node, hasFlag);
     if (!hasFlag) {
@@ -163,7 +171,7 @@ export class MistakenForce implements Actor {
   }
 
   started(node: SimNode): void {
-    // A member whose log is empty has nobody to throw out.
+    // A member with an empty WAL has no other members to remove, so it may start.
     if (node !== this.#node || !node.machine.resources.isInitialized) return;
     const rule = "--force-new-cluster is refused while another member runs";
     throw this.#cluster.sim.verdict.violate("one-cluster", rule, `${node.name} has started`);
@@ -177,7 +185,8 @@ export class MistakenForce implements Actor {
 
   #step(rng: Prng): void {
     const { sim, serviceManager } = this.#cluster;
-    // With entries yet to apply, the member might rightly find that it is alone.
+    // Choose a member that has applied its whole log. Unapplied removals could legitimately leave it as the only
+    // member.
     const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
       member.state.membership.members().length > 1 &&
       member.consensus.appliedIndex === raft.lastIndex &&

@@ -1,4 +1,7 @@
-/** Revokes the leases that a new cluster has from the old one, once all is well. Their checkpoints would keep it from coming to rest. */
+/**
+ * Revokes the leases that a recovered cluster has inherited, after the faults heal. Their checkpoints would keep the
+ * cluster from becoming quiescent.
+ */
 import { LeaseRevokeRequest } from "@quorate/api/messages";
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";

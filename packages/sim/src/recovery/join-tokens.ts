@@ -1,9 +1,10 @@
 /**
- * Machines that ask to be let in by an invitation, and the oracle that a code is good once and only until it ends. The server's own
- * JoinService answers them, at any member. Several machines have each code, as when somebody pastes it twice. They ask again and again,
- * also after a refusal and after the code has ended. Certificates play no part here: every member has the secret that proves a code.
+ * Machines that join with join tokens, and the oracle that a token is valid only once and only until it expires. The
+ * production JoinService handles the requests, on any member. Several machines share each token, as when an operator
+ * pastes it twice. They keep retrying, even after a rejection and after the token has expired. Certificates are not
+ * simulated: every member has the secret that verifies tokens.
  *
- *   code ─▶ "place" at any member ─▶ a learner, whose machine operator/machine-provisioning.ts starts ─▶ "vote" ─▶ a voter
+ *   token ─▶ "place" request to any member ─▶ a learner, started by operator/machine-provisioning.ts ─▶ "vote" request ─▶ a voter
  */
 
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
@@ -18,11 +19,11 @@ interface JoinToken {
   readonly code: string;
   readonly memberId: bigint;
   readonly untilMs: number;
-  /** The names of the machines that have the code. */
+  /** The names of the machines that have the token. */
   readonly holders: readonly string[];
-  /** The machine that was told that it has the place. */
+  /** The name of the machine that was admitted with the token, or null. */
   admitted: string | null;
-  /** Whether a member was asked before the code had ended by its clock. */
+  /** True if some member received the token before it had expired by that member's clock. */
   wasAskedInTime: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** The machine on which the operator's tools work. It runs no member. Its disk takes time, and loses what was not synced. */
+/**
+ * The machine that runs the operator's offline recovery tools. It runs no member. Its disk has latency, and loses
+ * unsynced data in a crash.
+ */
 
 import { buildMember, type Contents } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { applyWholeLog, type CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
@@ -25,7 +28,7 @@ export class OfflineTools {
     const { time, config } = sim;
     const { settings, segmentBytes, fileBytes } = config;
     const timing = { ...config.machine, stallOneIn: 0 };
-    // The tools are asynchronous functions, which go on in the microtasks after an event.
+    // The tools are asynchronous, so microtasks must run after each event.
     const process = new SimProcess(time, rng, { timing, clock: { rate: 1, wallAheadMs: 0 } }, () =>
       time.wantMicrotasks(),
     );
@@ -47,7 +50,10 @@ export class OfflineTools {
     return SNAPSHOT_PATH;
   }
 
-  /** Copies a member's files as they are at this moment, and applies all of its log. `options` are that member's. */
+  /**
+   * Copies a member's files in their current state, and applies its whole WAL to the copy. `options` are that member's
+   * options.
+   */
   async readCopy(
     from: SimDisk,
     options: MemberOptions,
@@ -72,7 +78,10 @@ export class OfflineTools {
     return { ...copy, file: Buffer.from(disk.contents(SNAPSHOT_PATH)) };
   }
 
-  /** Builds a member of a new cluster, and gives its files to `to`. Often the power fails as soon as the tool calls them durable. */
+  /**
+   * Builds a member of a new cluster, and copies its files to `to`. Half of the time the power fails as soon as the
+   * tool reports the files as durable.
+   */
   async build(contents: Contents, bootstrap: Bootstrap, to: SimDisk, toPath: string = MEMBER_DIRECTORY): Promise<void> {
     const { disk } = this.#machine;
     const storage = singleThreadPlatform({ disk, schedule: (run) => this.#process.storageDone(run) });

@@ -1,12 +1,14 @@
 /**
- * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each dials its peers, and a member of
- * the new cluster rejects that by the product's code (disaster-recovery/lineage.ts); this file carries the requests, and the supervisor acts.
+ * The members of a cluster that a rescue has replaced. The lost members restart, and may form a majority. Each dials
+ * its peers, and a member of the new cluster rejects the dial with the production code (disaster-recovery/lineage.ts).
+ * This file transports the requests, and the supervisor acts on the rejection.
  *
- *   starts ─▶ ready ─▶ asks the others ─▶ open to clients         told at any time ─┬─ it is expected ─▶ starts in the new cluster
- *      └─ dials its peers                                                           └─ it is not ──────▶ exits, and is not opened again
+ *   starts ─▶ ready ─▶ queries its peers ─▶ open to clients     rejected at any time ─┬─ listed in the new cluster ─▶ restarts in it
+ *      └─ dials its peers                                                             └─ not listed ─▶ exits, and never opens again
  *
- * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
- * or that one was down or too slow when it was asked. The product promises no more (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
+ * The oracle: a returning member accepts no write and exits, unless it does not know the address of the new cluster's
+ * first member, or that member was down or too slow when queried. Quorate guarantees no more than that
+ * (docs/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -22,16 +24,18 @@ import { copyDirectory, makeDurably } from "./file-operations.ts";
 interface Rescued {
   readonly old: Cluster;
   readonly next: Cluster;
-  /** The new cluster's member that was made of the rescued data. */
+  /** The member of the new cluster that was built from the rescued data. */
   readonly first: SimNode;
   readonly lost: readonly SimNode[];
 }
 
-/** One process of an old member. */
+/** The state of one process of an old member. */
 interface Running {
   readonly inquiry: LineageInquiry;
   isReady: boolean;
-  /** A question to the new cluster's first member has not got through. */
+  /**
+   * True if a query to the new cluster's first member has failed, so the old member may not know that it was replaced.
+   */
   isExcused: boolean;
 }
 
@@ -46,7 +50,7 @@ export class OldMembers implements Actor {
   readonly #first: SimNode;
   readonly #away: Set<SimNode>;
   readonly #running = new Map<SimNode, Running>();
-  /** Those that have heard that the new cluster goes on without them. */
+  /** The old members that have learned that the new cluster continues without them. */
   readonly #superseded = new Set<SimNode>();
 
   constructor({ old, next, first, lost }: Rescued) {
@@ -55,12 +59,12 @@ export class OldMembers implements Actor {
     this.#first = first;
     this.#away = new Set(lost);
     old.listen(this);
-    // The survivors have been open to clients all along.
+    // The survivors were never stopped, so they are already open to clients.
     for (const node of old.runningMembers()) this.#watch(node).isReady = true;
     next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#restart(rng));
   }
 
-  /** The service manager starts a superseded member once more, and then the operator scraps its machine. */
+  /** Expects the restart of a superseded member to fail, after which the operator decommissions its machine. */
   opening(node: SimNode): void {
     if (!this.#superseded.has(node)) return;
     const { sim } = this.#next;
@@ -123,12 +127,12 @@ export class OldMembers implements Actor {
       for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(node, inquiry, peer);
       process.after(DIAL_EVERY_MS, tick);
     };
-    // The member is started by an event that is yet to come.
+    // Start dialing in the next event-loop turn, because the member itself is started by a later event.
     process.nextTurn(tick);
     return running;
   }
 
-  /** The request for a stream has no time limit of its own, and its rejection carries the news. */
+  /** Requests a peer stream. The request has no timeout, and its rejection reports that the cluster was replaced. */
   #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
     const { time, config } = this.#next.sim;
     const { process, member } = node;
@@ -188,7 +192,10 @@ export class OldMembers implements Actor {
     sim.count("oldMembersEnded");
   }
 
-  /** The machine is another SimNode in the new cluster, which gets the staged directory and adopts it. */
+  /**
+   * Moves an old member into the new cluster. The machine is a different SimNode there, which receives the staged
+   * directory and adopts it.
+   */
   #follow(node: SimNode, memberId: string): void {
     const { sim, nodes, operator } = this.#next;
     node.retire();
@@ -197,7 +204,7 @@ export class OldMembers implements Actor {
       const rule = "a place in the new cluster is given once, to the member that was taken along";
       throw sim.verdict.violate("one-cluster", rule, `${node.name} is given ${memberId}`);
     }
-    // The operator may have given up on it meanwhile.
+    // The operator may have removed the member in the meantime.
     if (operator.history.member(successor.id) === undefined || sim.phase === "stopped") return;
     sim.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
     sim.count("oldMembersFollowed");
@@ -207,7 +214,7 @@ export class OldMembers implements Actor {
   }
 }
 
-/** Whether the running member has the other's address in its list of members. */
+/** True if the first node's member list contains the second node's address. */
 export function knows({ member }: SimNode, { name }: SimNode): boolean {
   return member.state.membership.members().some(({ peerUrls }) => peerUrls.includes(peerUrlOf(name)));
 }

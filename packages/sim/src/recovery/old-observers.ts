@@ -1,9 +1,11 @@
 /**
- * Observers that have outlived their cluster, and meet a new one with the same id. The new history may lead through their logs or not.
- * Either way they must not mix the two: each goes on with exactly the new cluster's keys, or fails with ObserverDiverged. Then its supervisor
- * resyncs it, and it has to serve the new cluster all the same.
+ * Observers that outlive their cluster and connect to a new cluster with the same ID. The new history may or may not
+ * extend their logs. Either way they must not mix the two histories: each continues with exactly the new cluster's
+ * keys, or fails with ObserverDiverged. Its supervisor then resyncs it, and it must still end up serving the new
+ * cluster.
  *
- * Their logs may hold what the new cluster never had, so they stand beside it, and no other oracle or client hears of them.
+ * Their logs may contain entries that the new cluster never had, so they run as detached nodes that no other oracle or
+ * client sees.
  */
 import { ObserverDiverged } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
@@ -14,12 +16,15 @@ import { copyDirectory } from "./file-operations.ts";
 import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;
-/** They come back within so many election timeouts, by when the new log may be shorter or longer than theirs. */
+/**
+ * An observer restarts within one of these numbers of election timeouts. By then the new log may be shorter or longer
+ * than its own.
+ */
 const RETURN_TIMEOUTS = [0, 2, 10];
 
 export class OldObservers implements Actor {
   readonly #next: Cluster;
-  /** Those that do not serve the new cluster yet. */
+  /** The observers that do not serve the new cluster yet. */
   readonly #undecided = new Set<SimNode>();
   readonly #nodes: SimNode[] = [];
 
@@ -34,7 +39,7 @@ export class OldObservers implements Actor {
     }
   }
 
-  /** The next disaster ends them. */
+  /** Retires the observers if another disaster has stopped the new cluster. */
   heal(): void {
     if (this.#next.sim.phase === "stopped") this.#endAll();
   }
@@ -62,7 +67,7 @@ export class OldObservers implements Actor {
     const [first] = next.runningMembers();
     if (sim.phase !== "faults") return;
     if (first === undefined) return void sim.time.after(sim.config.heartbeatMs, () => this.#restart(old));
-    // The server refuses the lines of another cluster by their headers.
+    // Skip a cluster with a different ID: the server would reject the replication stream by its headers.
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
     let judgedIndex = 0;
@@ -81,7 +86,8 @@ export class OldObservers implements Actor {
         throw sim.verdict.violate("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
-        // A resynced observer may apply entries from before the new cluster's ledger begins, so it is judged once it is ready.
+        // A resynced observer may apply entries from before the new cluster's reference history begins, so it is
+        // checked only once it is ready.
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
         judgedIndex = 0;
         this.#undecided.add(node);

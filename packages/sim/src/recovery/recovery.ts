@@ -1,4 +1,4 @@
-/** What the ways back from a disaster have in common: what they are given, and the oracle for how the new cluster begins. */
+/** The types that all disaster recovery methods share, and the oracle for the new cluster's initial state. */
 import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -9,25 +9,25 @@ import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, leasesAndUsersOf } from "./snapshot-file.ts";
 
 export interface Recovery {
-  /** Its faults are undone, and its actors begin nothing more. */
+  /** The destroyed cluster. Its faults are undone, and its actors start no more steps. */
   readonly old: Cluster;
-  /** The world of the new cluster. */
+  /** The run state of the new cluster. */
   readonly sim: SimRun;
   readonly rng: Prng;
-  /** The newest revision of the old cluster whose entry is in this member's durable log, or in its database. */
+  /** Returns the old cluster's newest revision whose entry is in this member's durable log or database. */
   revisionHeldBy(node: SimNode): number;
 }
 
 export interface Recovered {
-  /** Its disks and its ledger are ready, and no member has been started. */
+  /** The new cluster. Its disks and revision ledger are prepared, and no member has been started. */
   readonly next: Cluster;
-  /** They join its cast. */
+  /** Additional actors for the new cluster. */
   readonly actors: readonly Actor[];
 }
 
 export type RecoveryMethod = (recovery: Recovery) => Promise<Recovered>;
 
-/** What a cluster is made of. */
+/** The snapshot data from which a new cluster is built. */
 export interface Source {
   readonly revision: number;
   readonly compactRevision: number;
@@ -47,7 +47,10 @@ export class InitialStateOracle implements Actor {
   readonly #isBumped: boolean;
   readonly #unchecked: Set<SimNode>;
 
-  /** The ledger of `next` has the history up to the source's revision. Its machines that are not retired were built. */
+  /**
+   * The ledger of `next` must have the history up to the source's revision. All its machines that are not retired were
+   * built from the source.
+   */
   constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
     const { revision } = source;
     const { ledger, sim } = next;
@@ -57,7 +60,8 @@ export class InitialStateOracle implements Actor {
     this.#seenRevision = old.ledger.revision;
     this.#isBumped = bumpRevision > 0;
     this.#unchecked = new Set(next.live());
-    // As in etcd, the bump is added to the revision of the last record, and a store that was never written to has none.
+    // As in etcd, the revision bump is added to the revision of the last record, and a store that was never written to
+    // has no record.
     this.#firstRevision = (this.#isBumped && revision === FIRST_REVISION ? 0 : revision) + bumpRevision;
     const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
     ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
@@ -92,7 +96,9 @@ export class InitialStateOracle implements Actor {
     throw sim.verdict.violate("nothing-lost", rule, `${node.name} ${difference}`);
   }
 
-  /** A client of the old cluster asks for the revision that it saw last. */
+  /**
+   * Reads at the old cluster's last revision, as one of its clients would. After a revision bump that read must fail.
+   */
   #readOldRevision(rng: Prng): void {
     const { sim, calls } = this.#next;
     const node = rng.pickIfAny(this.#next.runningMembers());
@@ -111,7 +117,7 @@ function sorted(ids: readonly bigint[]): string {
   return String(ids.map((id) => id.toString(16)).sort());
 }
 
-/** The machine loses its power, and does not come back by itself. */
+/** Cuts the machine's power, and keeps the service manager from restarting it. */
 export function lose(cluster: Cluster, node: SimNode): void {
   cluster.sim.trace.line(node.name, () => "IS LOST");
   if (node.process.isEnded) node.disk.crash();
@@ -119,7 +125,7 @@ export function lose(cluster: Cluster, node: SimNode): void {
   node.retire();
 }
 
-/** Whether the machine is a member's that has run, and no fault has destroyed its data. */
+/** True if the machine belongs to a current member that has run, and no fault has destroyed its data. */
 export function isIntact({ operator, durability }: Cluster, node: SimNode): boolean {
   const { id } = node;
   const hasRun = (durability.logOf(id)?.lastIndex ?? 0) > 0;

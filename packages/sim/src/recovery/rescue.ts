@@ -1,10 +1,11 @@
 /**
- * `quorate cluster rescue`: the majority is lost, and the survivor with the best log becomes the first member of a new cluster. The other
- * survivors are taken along. The lost machines come back later (old-members.ts).
+ * Simulates `quorate cluster rescue`, the recovery from quorum loss. The survivor with the most up-to-date log becomes
+ * the first member of a new cluster, and the other survivors follow it there. The lost machines restart later
+ * (old-members.ts).
  *
- *   machines are lost ─▶ the survivors notice ─▶ the best log is applied ─▶ a member is built ─▶ it takes the survivor's place
+ *   machines are lost ─▶ the survivors notice ─▶ the best log is applied ─▶ a member is built ─▶ it replaces the survivor
  *
- * The operator here stands in for the command, which asks members over sockets: it chooses the survivor and the first revision.
+ * The real command queries members over sockets, so this file chooses the survivor and the first revision in its place.
  */
 import { compareLogEnds } from "@quorate/health";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
@@ -19,15 +20,15 @@ import { InitialStateOracle, isIntact, lose, type Recovered, type Recovery, type
 import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
 const RAISED_BY = 1_000_000_000;
-/** A leader without a majority has stepped down after so many election timeouts. */
+/** A leader without a quorum has stepped down after this many election timeouts. */
 const NOTICED_TIMEOUTS = 2.5;
 
-/** `survivors` run, and are at least one. */
+/** Runs a rescue. `survivors` must be running, and must not be empty. */
 export async function rescue(recovery: Recovery, survivors: readonly SimNode[]): Promise<Recovered> {
   const { old, sim, rng } = recovery;
   const lost = old.live().filter((node) => !survivors.includes(node));
   for (const node of lost) lose(old, node);
-  // No late message adds to a survivor's log while the logs are compared.
+  // Stall the links, so that no delayed message extends a survivor's log while the logs are compared.
   for (const from of old.nodes) for (const to of survivors) if (from !== to) old.network.stall(from.id, to.id);
   await pause(sim, NOTICED_TIMEOUTS * sim.config.electionMs);
 
@@ -63,7 +64,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     initialMembers.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
   const next = new Cluster(sim, initialMembers);
   const first = next.nodes[0]!;
-  // The other machines are the new cluster's once their old members have heard of it.
+  // The other machines join the new cluster only after their old members have learned of it.
   for (const node of next.nodes.slice(1)) node.retire();
   const { history } = next.operator;
   history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
@@ -81,8 +82,9 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
 }
 
 /**
- * Judges the rescued data, and begins the new ledger with it. The data may go beyond `heldRevision`, by entries that were never
- * committed or that nobody has applied yet. Their effects are one change in the new ledger, whose history is compacted anyway.
+ * Checks the rescued data, and starts the new revision ledger from it. The data may extend beyond `heldRevision`,
+ * through entries that were never committed or not yet applied. Their effects become a single change in the new ledger,
+ * whose history is compacted anyway.
  */
 function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
   const { sim, ledger } = next;

@@ -1,15 +1,19 @@
-/** `quorate utl snapshot restore`: all machines are lost, and each member of a new cluster is made of the same backup. */
+/**
+ * Simulates `quorate utl snapshot restore`: all machines are lost, and each member of a new cluster is built from the
+ * same backup.
+ */
 import { Cluster, initialMembersOf } from "../cluster/cluster.ts";
 import type { Backup } from "./backups.ts";
 import { OfflineTools } from "./offline-tools.ts";
 import { InitialStateOracle, lose, type Recovered, type Recovery } from "./recovery.ts";
 
-/** `backups` are the old cluster's, oldest first, and at least one. */
+/** Runs a restore. `backups` are the old cluster's backups, oldest first, and must not be empty. */
 export async function restore(recovery: Recovery, backups: readonly Backup[]): Promise<Recovered> {
   const { old, sim, rng } = recovery;
   for (const node of old.live()) lose(old, node);
   const backup = rng.oneIn(2) ? backups.at(-1)! : rng.pick(backups);
-  // The operator knows how far the old cluster has come. A store that was never written to needs one more.
+  // The smallest bump that exceeds the old cluster's revision, which the operator knows. A store that was never written
+  // to needs one more.
   const leastBump = old.ledger.revision - backup.revision + 2;
   const bumpRevision = rng.pick([0, 0, leastBump, leastBump + 1_000_000_000]);
   const bump = bumpRevision === 0 ? "" : `, with --bump-revision ${bumpRevision} --mark-compacted`;
@@ -18,12 +22,13 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   sim.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
   if (backup.revision < backups.at(-1)!.revision) sim.count("restoresOfOlderBackups");
 
-  // With the old token, members at the old addresses get the old ids.
-  // Only then does the new cluster have the old one's id too, and let its observers in.
+  // With the old cluster token, members at the old addresses get their old IDs. Only then does the new cluster also
+  // have the old cluster ID, and admit the old observers.
   const initialMembers = sim.hasObservers
     ? initialMembersOf(sim.config.memberCount)
     : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
-  // After a bump, observers have to notice by their positions alone, as those without a history ID do.
+  // After a bump, keep the history ID, so that observers must detect the restore from log positions alone, like
+  // observers without a history ID.
   if (bumpRevision === 0) sim.historyId++;
   const next = new Cluster(sim, initialMembers);
   for (const { name, disk } of next.nodes) {

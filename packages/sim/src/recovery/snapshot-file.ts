@@ -1,4 +1,4 @@
-/** Reads a snapshot file, and holds what it or a member has against the ledger. */
+/** Reads a snapshot file, and compares its contents, or a member's, with the revision ledger. */
 import { KeyValue } from "@quorate/api/messages";
 import { AppliedState } from "@quorate/member";
 import { BboltStorage, type Storage, type Store } from "@quorate/mvcc";
@@ -18,7 +18,10 @@ import {
   textOf,
 } from "../oracles/revision-ledger.ts";
 
-/** No lease of a file expires, so these do not matter. With so short a heartbeat no TTL is raised. */
+/**
+ * The options for opening a snapshot. Leases never expire here, so the values hardly matter. The short heartbeat keeps
+ * any TTL from being raised to the minimum.
+ */
 const OPTIONS = {
   clusterId: 0n,
   clock: { monotonicMs: () => 0, wallMs: () => 0 },
@@ -28,7 +31,7 @@ const OPTIONS = {
   log: silentLog,
 };
 
-/** Throws if the bytes are no database. */
+/** Opens a snapshot. Throws if the bytes are not a bbolt database. */
 export function openSnapshot(bytes: Buffer): AppliedState {
   const storage = new BboltStorage("the snapshot", {
     sizeBytes: () => bytes.length,
@@ -45,7 +48,7 @@ export function keysOf(store: Store, revision: number = store.revision): KeyStat
   });
 }
 
-/** The rows of leases, users and roles, in one text. */
+/** Returns the rows of the lease, auth, user and role tables as one string, for comparison. */
 export function leasesAndUsersOf(storage: Storage): string {
   const rows: string[] = [];
   for (const table of ["lease", "auth", "authUsers", "authRoles"] as const) {
@@ -54,7 +57,7 @@ export function leasesAndUsersOf(storage: Storage): string {
   return JSON.stringify(rows.sort());
 }
 
-/** Says how two lists of keys differ; null if they do not. */
+/** Describes the difference between two lists of keys, or returns null if they are equal. */
 export function differenceOfKeys(found: readonly KeyState[], due: readonly KeyState[]): string | null {
   if (isSameList(found, due, isSameKey)) return null;
   const without = (keys: readonly KeyState[], others: readonly KeyState[]): string =>
@@ -62,7 +65,10 @@ export function differenceOfKeys(found: readonly KeyState[], due: readonly KeySt
   return `has [${without(found, due)}], due is [${without(due, found)}]`;
 }
 
-/** Says how the store's keys at `revision`, or its history up to there, differ from the ledger's; null if they do not. */
+/**
+ * Describes how the store's keys at `revision`, or its history up to that revision, differ from the ledger. Returns
+ * null if they match.
+ */
 export function differenceFromLedger(store: Store, ledger: Ledger, revision: number): string | null {
   const keys = differenceOfKeys(keysOf(store, revision), ledger.keysAt(revision));
   if (keys !== null) return `at revision ${revision} it ${keys}`;

@@ -1,12 +1,13 @@
 /**
- * The situations that one world has been in, and when it first was. A situation is anything that a part of the simulation finds
- * worth telling apart: a state of raft, a fault that meets an operation. search.ts goes on from those that few worlds reach.
+ * Records the situations (coverage points) that one run has reached, and when it first reached each. A situation is
+ * anything that the simulation finds worth distinguishing, such as a Raft state or a fault that hits an operation.
+ * search.ts branches from situations that few runs reach.
  */
 import { hashOf } from "../engine/prng.ts";
 import type { SimTime } from "../engine/simulated-time.ts";
 
 export class Coverage {
-  /** The time in ms, by the hash of the situation. */
+  /** The time at which each situation was first reached, by the situation's hash. */
   readonly reached: Map<number, number> = new Map();
   readonly #time: SimTime;
 
@@ -14,7 +15,7 @@ export class Coverage {
     this.#time = time;
   }
 
-  /** The text must name a kind of situation, and so hold no index, time or key. */
+  /** Records a situation. The text must name a kind of situation, so it must contain no index, time or key. */
   reach(situation: string): void {
     this.reachHash(hashOf(0, situation));
   }

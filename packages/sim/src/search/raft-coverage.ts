@@ -1,6 +1,7 @@
 /**
- * Watches raft in all members, for the search and for the faults. The search is told the state of the group in outline: who has
- * which role, and whose term and log are ahead or differ. The faults are told the moments at which that changes.
+ * Observes Raft on all members, for the search and for triggered faults. It records an abstract state of the Raft group
+ * as coverage: the members' roles, and whose term and log are ahead or diverge. It also fires triggers for notable Raft
+ * messages.
  */
 import { EntryType, index, type Message, MessageType, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
@@ -40,7 +41,7 @@ export class RaftCoverage implements Actor {
     this.#cluster.sim.coverage.reachHash(this.#groupOutline());
   }
 
-  /** A hash in which the members' names, their order and the size of the numbers do not count. */
+  /** Returns a hash of the group's state that ignores member names, member order and absolute terms and indexes. */
   #groupOutline(): number {
     const nodes = this.#cluster.runningMembers();
     const term = Math.max(...nodes.map(({ raft }) => raft.term));
@@ -59,7 +60,7 @@ export class RaftCoverage implements Actor {
       ];
       return claims.reduce((bits, claim) => 2 * bits + Number(claim), Math.min(2, term - raft.term));
     });
-    // Members in the same state count as one, or larger clusters would have all the rare situations.
+    // Members in the same state count once. Otherwise large clusters would account for all the rare situations.
     return [...new Set(outlines)].sort((a, b) => a - b).reduce(mix, 0);
   }
 }

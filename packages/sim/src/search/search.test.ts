@@ -6,7 +6,7 @@ import { simulate } from "../simulation.ts";
 import { Search } from "./search.ts";
 import { shrink } from "./shrink.ts";
 
-test("a search goes on from situations of earlier worlds, and the same seed gives the same worlds", async () => {
+test("a search branches from situations of earlier runs, and the same seed gives the same runs", async () => {
   const runs: string[][] = [[], []];
   for (const names of runs) {
     const search = new Search(5, true, ["elections"]);
@@ -19,8 +19,8 @@ test("a search goes on from situations of earlier worlds, and the same seed give
   );
 });
 
-test("a failing world shrinks to a few steps, of which it needs each, and its name replays it", async (t) => {
-  // The planted fault shows when a follower has fallen so far behind that it needs a snapshot.
+test("a failing run shrinks to a few steps that are all necessary, and its run spec replays it", async (t) => {
+  // The injected bug triggers when a follower lags so far that it needs a snapshot.
   t.mock.method(RawNode.prototype, "reportSnapshot", () => assert.fail("planted"));
   const search = new Search(1, true, ["elections"]);
   let failure = await search.next();

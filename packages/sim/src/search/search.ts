@@ -1,10 +1,10 @@
 /**
- * Looks for a world in which a promise is broken. Blind chance seldom brings several rare things together, so the search remembers
- * which situations (coverage.ts) its worlds have been in, and how often. Besides trying new worlds, it replays one up to a situation
- * that few have reached, and goes on from there with another seed.
+ * A coverage-guided search for a run that violates a guarantee. Random seeds seldom combine several rare events, so the
+ * search counts how often its runs reach each situation (coverage.ts). Besides trying new seeds, it replays a run up to
+ * a rare situation and branches from there with another seed.
  *
- * Work is counted in events, and every theme gets the same share: dear worlds must not crowd out cheap ones. No clock is asked, so
- * the same seed gives the same sequence of worlds on every machine.
+ * Work is measured in events, and every fault profile gets an equal share, so that expensive runs do not crowd out
+ * cheap ones. The search reads no clock, so a seed gives the same sequence of runs on every machine.
  */
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
@@ -13,29 +13,38 @@ import { lifecycleRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
-  /** The world that reached it soonest, and when (ms). */
+  /** The run that reached the situation earliest. `atMs` is the time at which it did. */
   spec: RunSpec;
   atMs: number;
-  /** How many worlds have reached it by themselves, and how many were made to go on from it. */
+  /** The number of runs that reached the situation, plus the number of branches started from it. */
   visits: number;
 }
 
-/** Lengths are in election timeouts. A world begins with a storm, so short ones waste least; some faults take a long one. */
+/**
+ * The durations of new runs, in election timeouts. A run begins under high load, so short runs are the most efficient,
+ * but some faults need a long run.
+ */
 const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
-/** One incident begins in this time, and is seen through however long it takes. */
+/**
+ * The duration of a life-cycle run's fault phase. One incident starts in this time, and runs to completion however long
+ * it takes.
+ */
 const LIFECYCLE_SECONDS = 1;
 const BRANCH_TIMEOUTS = [4, 8, 12];
-/** Later situations cost too much to get back to. */
+/**
+ * The search branches only from situations reached within this many election timeouts. Later ones are too expensive to
+ * replay.
+ */
 const BRANCH_UNTIL_TIMEOUTS = 20;
-/** The share of the work that goes on from rare situations. */
+/** The fraction of the work that is spent on branches from rare situations. */
 const BRANCH_SHARE = 1 / 3;
-/** The rarest of so many random situations is gone on from. */
+/** A branch starts from the rarest of this many randomly drawn situations. */
 const TOURNAMENT = 12;
 
 export class Search {
   readonly #profiles: readonly ProfileSearch[];
 
-  /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
+  /** If `isSteered` is false, the search tries only new seeds, which gives a baseline for the coverage guidance. */
   constructor(
     seed: number,
     isSteered = true,
@@ -50,12 +59,12 @@ export class Search {
       );
   }
 
-  /** How many situations the worlds so far have been in. */
+  /** The number of distinct situations that the runs have reached so far. */
   get situations(): number {
     return new Set(this.#profiles.flatMap((profile) => [...profile.known.keys()])).size;
   }
 
-  /** Simulates the next world. */
+  /** Simulates the next run. */
   next(): Promise<Outcome> {
     return this.#profiles.reduce((least, each) => (each.events < least.events ? each : least)).next();
   }

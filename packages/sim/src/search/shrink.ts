@@ -1,6 +1,6 @@
 /**
- * Makes a failing world small enough to read: it leaves out steps, whole actors first, then halves, quarters and at last single
- * steps, for as long as the same rule is still broken. Each attempt is a whole run.
+ * Shrinks a failing run until its trace is short enough to read. It removes steps (first whole actors, then halves,
+ * quarters and finally single steps) as long as the same rule is still violated. Each attempt is a full run.
  */
 
 import type { RunSpec } from "../engine/run-spec.ts";
@@ -9,8 +9,8 @@ import type { Violation } from "../oracles/verdict.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 /**
- * Returns the outcome of the smallest world found. No single step can be left out of it, unless `hasTime`, which is asked before
- * each attempt, has returned false.
+ * Returns the outcome of the smallest failing run found. No single step can be removed from it, unless `hasTime`, which
+ * is called before each attempt, has returned false.
  */
 export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<Outcome> {
   const symptom = symptomOf(failure.violation);
@@ -37,7 +37,7 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
       await attemptWith(best.steps.filter((step) => step.actor !== actor));
     }
     for (let size = Math.ceil(best.steps.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      // Late steps go first: leaving one out cannot change what came before it.
+      // Remove late steps first, because that cannot change anything that happened earlier.
       for (let end = best.steps.length; end > 0; end = Math.min(end - size, best.steps.length)) {
         await attemptWith(best.steps.filter((_step, at) => at < end - size || at >= end));
       }
@@ -46,14 +46,16 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
   return best.spec.only === null ? best : { ...best, spec: withOnly(best, best.steps) };
 }
 
-/** The world of an outcome with only these steps, and without the time after its violation. */
+/** Returns the outcome's run spec, restricted to these steps and cut off shortly after the violation. */
 function withOnly({ spec, simulatedMs }: Outcome, steps: readonly Step[]): RunSpec {
   const only = new Map<string, number[]>();
   for (const { actor, number } of steps) only.set(actor, [...(only.get(actor) ?? []), number]);
   return { ...spec, seconds: Math.min(spec.seconds, Math.floor(simulatedMs / 1000) + 1), only };
 }
 
-/** Equal for two violations that count as the same: the rule, and the error behind it without its numbers. */
+/**
+ * Returns a string that is equal for equivalent violations: the rule, plus the underlying error without its numbers.
+ */
 function symptomOf(violation: Violation | null): string {
   return violation === null ? "" : `${violation.rule} ${String(violation.cause).replace(/\d+/g, "")}`;
 }
