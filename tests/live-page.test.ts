@@ -122,7 +122,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
   it("may read nothing else and write nothing, even if its user may write", async () => {
     await grant("READWRITE");
     for (const path of ["secrets/key", "secrets/key?history", "secrets/?wait", "?list", "?watch", "flags?list"]) {
-      assert.match(await fetched(`/kv/${path}`), /^401 .* count as the user "pages", who may not read/, path);
+      assert.match(await fetched(`/kv/${path}`), /^401 .* run as the user "pages", who may not read/, path);
     }
     for (const request of [{ method: "PUT", body: "x" }, { method: "DELETE" }]) {
       assert.match(await fetched("/kv/flags/dark", request), /^401 the request has no credentials/);

@@ -40,7 +40,7 @@ test("the commands name what fills the quota and the history, and free it", asyn
   assertEnd(await quorate("space", "free", "", "--yes"), 128, /the prefix is empty/);
   assertEnd(await quorate("space", "free", "ap/", "--yes"), 1, /no key begins with ap\//);
   assertEnd(await quorate("space", "free", "app/logs/"), 1, /39 keys, 3\.9 MB.*ALL history.*no terminal/s);
-  assertEnd(await quorate("space", "free", "tmp/", "--yes"), 1, /Deleted 1 key.*app\/logs\/.*still refused/s);
+  assertEnd(await quorate("space", "free", "tmp/", "--yes"), 1, /Deleted 1 key.*app\/logs\/.*still rejected/s);
   assertEnd(await quorate("space", "free", "app/logs/", "--yes"), 0, /Deleted 39 keys.*Writes work/s);
 
   await fill(calls, () => "counter");

@@ -28,7 +28,7 @@ test("calls by gRPC, JSON and keys' URLs are shown with their program, prefix an
   await quorate("del", "--prefix", "flags/");
   const { code, stdout } = await quorate("top", "--since=yesterday", "--limit=20");
   assert.equal(code, 0);
-  assert.match(stdout, /^m3 knows nothing before /m);
+  assert.match(stdout, /^m3 has no statistics before /m);
   assert.match(stdout, /^json\/1 +127\.0\.0\.1 +Put +\/registry\/pods\/\* +m2 +1 .* 1$/m);
   assert.match(stdout, /^curl\/8 +127\.0\.0\.1 +Put +flags\/\* +m3 +1 .* 1$/m);
   assert.match(stdout, /^quorate del +127\.0\.0\.1 +DeleteRange +flags\/\* +m1 +1 .* 1$/m);

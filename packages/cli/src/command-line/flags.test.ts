@@ -95,7 +95,7 @@ const script = { npm_package_name: "quorate", npm_lifecycle_event: "quorate" };
 test("a flag that npm kept is named, with what to type", () => {
   assert.equal(
     flagConsumedByNpmError(["members", "base-port"], { ...script, npm_config_base_port: "7000" }),
-    'npm kept --base-port: write -- before the arguments, as in "npm run quorate -- ... --base-port"',
+    'npm consumed --base-port: write -- before the arguments, as in "npm run quorate -- ... --base-port"',
   );
 });
 

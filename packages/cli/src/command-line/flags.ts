@@ -204,7 +204,7 @@ export function flagConsumedByNpmError(
   const command = script === "start" ? "npm start" : "npm run quorate";
   for (const name of names) {
     if (NPM_SETTINGS.includes(name) || environment[`npm_config_${name.replaceAll("-", "_")}`] === undefined) continue;
-    return `npm kept --${name}: write -- before the arguments, as in "${command} -- ... --${name}"`;
+    return `npm consumed --${name}: write -- before the arguments, as in "${command} -- ... --${name}"`;
   }
   return null;
 }

@@ -31,7 +31,7 @@ test("where nothing listens, people are told how to name another place", () => {
 test("the flags for a second cluster are named as such", () => {
   const text = "the member does not accept the certificate in tls.cert; pass it as tls.ca";
   const expected =
-    "the member does not accept the certificate in --dest-cert; name the authority's certificate with --dest-cacert";
+    "the member does not accept the certificate in --dest-cert; name the CA certificate with --dest-cacert";
   assert.equal(withFlagNames(text, "dest-"), expected);
 });
 

@@ -85,8 +85,11 @@ test("periods that cannot be meant are refused", async () => {
   assert.throws(() => boundaries("--since=1m", "--until=1h"), /ends before it begins/);
   assert.throws(() => boundaries("--revision=9-7"), /ends before it begins/);
   assert.throws(() => boundaries("--revision=7", "--since=1h"), /takes the place/);
-  await assert.rejects(places("--since=13"), /yet to come: the store is at 11/);
-  await assert.rejects(periodOf({ moment: async () => null }, boundaries("--since=1h"), 11), /keeps no times/);
+  await assert.rejects(places("--since=13"), /in the future: the store is at 11/);
+  await assert.rejects(
+    periodOf({ moment: async () => null }, boundaries("--since=1h"), 11),
+    /records no revision times/,
+  );
 });
 
 test("backups are read from the last before the period to the first that has all that is compacted", async () => {

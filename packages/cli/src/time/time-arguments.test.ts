@@ -94,7 +94,7 @@ test("what means no time is refused with examples and the cause, and so is the f
   for (const [cause, texts] of Object.entries(causes)) {
     for (const typed of texts) assert.throws(() => pastTimeOf("since", typed, NOW), RegExp(cause), typed);
   }
-  assert.throws(() => pastTimeOf("until", "today 10:00", NOW), /--until 2026-03-30 10:00:00 is yet to come/);
+  assert.throws(() => pastTimeOf("until", "today 10:00", NOW), /--until 2026-03-30 10:00:00 is in the future/);
 });
 
 /** Changes of the clock: by an hour, at midnight, by half an hour, and by a whole day. */

@@ -41,7 +41,7 @@ const VIEW: View = { nowMs: 1e12, lastMs: 3_600_000, limit: 1, sort: undefined, 
 test("the members' rows are summed, and the text says who is missing and who knows less than was asked", () => {
   assert.deepEqual(textOf(ANSWERS, VIEW).split("\n").slice(0, 7), [
     `Calls at m1, m2 since ${timeText(1e12 - 3_600_000)} (60 min)`,
-    `m2 knows nothing before ${timeText(1e12 - 60_000)}: a record begins with each start, and is kept for two days.`,
+    `m2 has no statistics before ${timeText(1e12 - 60_000)}: they are reset at each start, and kept for two days.`,
     "m3 does not answer",
     "",
     "PROGRAM    ADDRESS   METHOD  PREFIX  AT     CALLS   TIME  IN     OUT  SCANNED  CHANGES",

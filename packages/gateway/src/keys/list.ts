@@ -210,7 +210,7 @@ interface ListPage {
  * later one about twice as many. So a page costs little more than its entries, whatever lies below them.
  *
  * A search for names that contain a text has to go through all of them. It ends after so many bytes, with or without entries, and the
- * next page resumes from there. With a delimiter, groups then end at the first one behind the text.
+ * next page goes on from there. With a delimiter, groups then end at the first one behind the text.
  */
 class ListPageReader implements StreamReader {
   /** The stream pauses after each chunk, for the next one may not be needed. */

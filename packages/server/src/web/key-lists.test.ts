@@ -467,9 +467,9 @@ test("what cannot be meant is refused, and the answer says what can be", async (
     ["/kv/?list&delimiter=/&values", /leave out/],
     ["/kv/b?list&after=a", /begins with the same path/],
     ["/kv/?list&after=%x", /two hexadecimal digits/],
-    ["/kv/?list&revision=99", /at revision 2 and has not come to 99/],
+    ["/kv/?list&revision=99", /at revision 2 and has not reached 99/],
     ["/kv/?history", /names no key/],
-    ["/kv/a?watch&revision=99", /read the keys anew/],
+    ["/kv/a?watch&revision=99", /read the keys again/],
     ["/kv/a?wait&timeout=2h", /at most 3600/],
     ["/kv/a?wait&timeout=soon", /30s/],
   ] as const) {

@@ -242,7 +242,7 @@ test("requests that cannot be meant are refused, and the answer says what can be
     ["GET", "/kv/a?revsion=2", {}, 400, /"revsion"; known here: revision, serializable/],
     ["GET", "/kv/a?revision=2&revision=3", {}, 400, /twice/],
     ["GET", "/kv/a?revision=0", {}, 400, /above zero/],
-    ["GET", "/kv/a?revision=99", {}, 400, /not come to that revision/],
+    ["GET", "/kv/a?revision=99", {}, 400, /not reached that revision/],
     ["GET", "/kv/a?serializable=false", {}, 400, /takes no value/],
     ["GET", "/kv/a", { "if-none-match": "x" }, 400, /If-None-Match is \*/],
     ["GET", "/kv/a", {}, 404, /no such key\n/],

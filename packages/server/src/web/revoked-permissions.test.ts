@@ -158,7 +158,7 @@ test("streams without a user end when authentication is turned on, and bother no
   root.call("AuthEnable", AuthEnableRequest, {}, AuthEnableResponse);
   cluster.advance(100);
   assert.deepEqual([feed.isEnded, wait.status], [true, 401]);
-  assert.match(feed.text, /does not say which user asks/);
+  assert.match(feed.text, /has no credentials/);
 });
 
 test("a user whose rights suffice goes on, though its token has expired and authentication was off for a while", async () => {

@@ -98,7 +98,7 @@ export class WatchHistory {
     this.next = revision + 1;
   }
 
-  /** The watcher is cancelled because of a compaction, and resumes from there. */
+  /** The watcher is cancelled because of a compaction, and goes on from there. */
   compacted(revision: number): void {
     if (revision <= this.next || revision > this.#ledger.compactRevision) {
       const detail = `is told that ${revision} is compacted, and ${this.#ledger.compactRevision} is`;

@@ -57,7 +57,7 @@ test("a snapshot may replace a file, or get a new name", () => {
 
 test("a snapshot never takes the place of a device", () => {
   for (const path of ["/dev/null", "/dev/stdout", "/dev/../dev/new"])
-    assert.match(invalidTargetReason(path)!, /is no file/);
+    assert.match(invalidTargetReason(path)!, /is not a regular file/);
 });
 
 const PAGES = Buffer.alloc(1024, "page");
