@@ -1,15 +1,18 @@
 /**
- * Runs a compiled file of this program, and keeps what V8 has made of it for the next run. Node's compile cache has only what is
- * compiled before a file runs, which is hardly a function, and Node 20 has none at all.
+ * Runs a bundle of this program, and caches the code that V8 compiles from it for the next run. Node's built-in compile
+ * cache holds only what is compiled before a file runs, which excludes almost all functions, and Node 20 has no such
+ * cache.
  *
- * The code is kept with the installation, because others could write to a shared directory, or where NODE_COMPILE_CACHE says. V8
- * checks little of it and ends the process over damaged code, so it gets its name only when it is on disk, the name says to which
- * builds it belongs, and a checksum of it and of the file's text follows it.
+ * The cache is stored in the installation directory, because other users could write to a shared directory, or else in
+ * NODE_COMPILE_CACHE. V8 barely validates cached code and crashes on corrupt data. So a cache file is renamed into
+ * place only after an fsync, its name identifies the builds that it belongs to, and it ends with a checksum over the
+ * code and the bundle's source.
  */
 import { basename, join } from "node:path";
 import type { Script as VmScript } from "node:vm";
 
-// Not imported, which would load all that these modules can offer: with node:fs its promises, streams and node:readline.
+// Not imported, because an ES import loads all of a module's lazy exports: for node:fs that includes promises, streams
+// and node:readline.
 const { accessSync, constants, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } =
   process.getBuiltinModule("node:fs");
 const { createRequire } = process.getBuiltinModule("node:module");
@@ -17,28 +20,34 @@ const { pathToFileURL } = process.getBuiltinModule("node:url");
 const { Script } = process.getBuiltinModule("node:vm");
 
 const CHECKSUM_BYTES = 4;
-/** So many files are kept for one program, for different texts, versions of Node and options. The oldest give way. */
+/**
+ * The maximum number of cache files per bundle, for different sources, Node versions and options. The oldest are
+ * evicted.
+ */
 const CACHE_FILES_MAX = 8;
 
 export interface CompiledFile<Exports> {
   readonly exports: Exports;
-  /** Keeps the code, unless there was some. The functions that were called so far are in it. Where it cannot be written, none is kept. */
+  /**
+   * Saves the compile cache, unless a valid one was loaded. It includes all functions called so far. Does nothing if
+   * the cache directory is not writable.
+   */
   saveCache(): void;
 }
 
-/** What a compiled file knows of itself, as an ES module does by `import.meta`. */
+/** The bundle's replacement for `import.meta`. */
 export interface ModuleMeta {
   readonly url: string;
   readonly filename: string;
   readonly dirname: string;
-  /** For packages that are ES modules. */
+  /** The bundle's replacement for dynamic `import()`, to load packages that are ES modules. */
   import(name: string): Promise<unknown>;
 }
 
 /**
- * `path`: a file of UTF-8 text, which is a function of `require`, `module` and {@link ModuleMeta}. Its name has a hash behind its last "-".
- * `installation`: the folder with which its code is kept. `variant`: a {@link versionTag}, where
- * looking for it is worth the time.
+ * Loads and runs a bundle. `path` is a UTF-8 file that evaluates to a function of `require`, `module` and
+ * {@link ModuleMeta}; its name has a content hash after the last "-". `installation` is the directory under which the
+ * cache is stored. `variant` is a {@link versionTag}, for callers that can afford the time to compute one.
  */
 export function runCompiled<Exports>(path: string, installation: string, variant = ""): CompiledFile<Exports> {
   const cachePath = cachePathOf(path, installation, variant);
@@ -60,7 +69,10 @@ export function runCompiled<Exports>(path: string, installation: string, variant
   };
 }
 
-/** A function of its own, because closures of its caller would keep the bytes of text and code in memory: 4 MB of a member. */
+/**
+ * A separate function, because the caller's closures would otherwise retain the source and cache buffers: 4 MB for a
+ * member.
+ */
 function compile(
   path: string,
   cachePath: string | null,
@@ -68,7 +80,7 @@ function compile(
   const text = readFileSync(path);
   const textChecksum = cachePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
   const code = cachePath === null ? null : readIfIntact(cachePath, textChecksum);
-  // Both encodings read ASCII alike, and Node decodes Latin-1 by a plain copy.
+  // ASCII is the same in both encodings, and Node decodes Latin-1 with a plain copy.
   const encoding = process.getBuiltinModule("node:buffer").isAscii(text) ? "latin1" : "utf8";
   const script = new Script(text.toString(encoding), {
     filename: path,
@@ -77,22 +89,25 @@ function compile(
   return { script, textChecksum, isCached: code !== null && script.cachedDataRejected === false };
 }
 
-/** Differs with V8's version and with those options of Node that change what V8 makes, such as a limit of its memory. */
+/**
+ * Returns a tag that changes with the V8 version and with Node options that affect compiled code, such as a heap limit.
+ */
 export function versionTag(): string {
   return `-${process.getBuiltinModule("node:v8").cachedDataVersionTag()}`;
 }
 
-/** Null if none is to be kept. */
+/** Returns the path of the cache file, or null if caching is disabled or impossible. */
 function cachePathOf(path: string, installation: string, variant: string): string | null {
   const { NODE_DISABLE_COMPILE_CACHE, NODE_COMPILE_CACHE } = process.env;
   if (NODE_DISABLE_COMPILE_CACHE) return null;
   try {
-    // Two builds of one version, such as those for musl and glibc, do not understand each other's code. Their sizes tell them apart.
+    // Two builds of one Node version, such as musl and glibc, have incompatible caches. The size of the executable
+    // distinguishes them.
     const { size } = statSync(process.execPath);
     const directory = NODE_COMPILE_CACHE || join(installation, "node_modules/.cache/quorate");
     return join(directory, `${basename(path)}-${process.version}-${process.arch}-${size}${variant}`);
   } catch {
-    // Where there is no /proc, Node does not know its own path.
+    // Without /proc, Node does not know the path of its executable.
     return null;
   }
 }
@@ -114,17 +129,17 @@ function checksumOf(code: Uint8Array, textChecksum: number): Buffer {
   return checksum;
 }
 
-/** `codeOf` is called only where the file can be written, since it takes a while. */
+/** Writes the cache file atomically. `codeOf` is slow, so it is called only if the directory is writable. */
 function writeCache(path: string, textChecksum: number, codeOf: () => Buffer): void {
   const directory = join(path, "..");
   try {
     mkdirSync(directory, { recursive: true });
     accessSync(directory, constants.W_OK);
   } catch {
-    // The installation belongs to another user. Everything works without kept code.
+    // The installation belongs to another user. The program works without the cache.
     return;
   }
-  // Several threads of a process may do this at once.
+  // The temporary name includes the thread ID, because several threads of one process may write concurrently.
   const unfinished = `${path}.${process.pid}-${process.getBuiltinModule("node:worker_threads").threadId}`;
   try {
     const code = codeOf();
@@ -132,12 +147,12 @@ function writeCache(path: string, textChecksum: number, codeOf: () => Buffer): v
     renameSync(unfinished, path);
     removeOldest(directory, basename(path).replace(/-[^-]*\..*/, "-"));
   } catch {
-    // The disk is full.
+    // Most likely the disk is full.
     rmSync(unfinished, { force: true });
   }
 }
 
-/** `program`: what the names of its kept code begin with. */
+/** Evicts the oldest cache files of one bundle. `program` is the common prefix of their names. */
 function removeOldest(directory: string, program: string): void {
   const cached = readdirSync(directory)
     .filter((name) => name.startsWith(program))

@@ -1,10 +1,13 @@
-/** Takes the place of ctl/ctl.ts in the compiled command, where `quorate ctl` is a file whose code is kept (build/build.js). */
+/**
+ * Replaces ctl/ctl.ts in the build, where `quorate ctl` is a separate bundle that is loaded through the compile cache
+ * (build/build.js).
+ */
 import { subscribe } from "node:diagnostics_channel";
 import { join } from "node:path";
 import { runCompiled } from "./compile-cache.ts";
 import type * as start from "./ctl/ctl.ts";
 
-/** The name of that file beside this one, which build.js puts here. */
+/** The file name of the `ctl` bundle, which is in the same directory. build.js substitutes the value. */
 declare const CTL_FILE: string;
 
 const ctl = runCompiled<typeof start>(join(import.meta.dirname, CTL_FILE), join(import.meta.dirname, ".."));
@@ -15,7 +18,8 @@ export async function startCtl(...typed: Parameters<typeof start.startCtl>): Pro
     hasConnected = true;
   });
   const exitCode = await ctl.exports.startCtl(...typed);
-  // A command that a member has answered has called nearly all that others will. One that has shown its help has not.
+  // Save the cache only after a successful request, which compiles nearly all the code that other commands need.
+  // Printing help does not.
   if (hasConnected && exitCode === 0) ctl.saveCache();
   return exitCode;
 }

@@ -1,20 +1,23 @@
 /**
- * What a start through the shell's lines at the head of the command (build/head.sh) tells by variables, because it would get lost on the
- * way from whoever started the command to the programs that the command starts.
+ * Restores process state that the launcher script (build/head.sh) passes in environment variables, because Node or the
+ * shell would otherwise lose it before child processes can inherit it.
  */
 
 /**
- * SIGHUP comes when a terminal closes, and `nohup` has a program ignore it. Node resets that before it runs any program, and again for
- * each that it starts.
+ * True if the command was started with SIGHUP ignored, as by `nohup`. Node resets that disposition at startup, and
+ * again for every child process.
  */
 export const ignoresHangup: boolean = (process.env.QUORATE_NOHUP ?? "") !== "";
 
-/** What to spawn instead of a program, so that it ignores SIGHUP if this process does. */
+/** Returns the program and arguments to spawn, wrapped so that the child ignores SIGHUP if this process does. */
 export function withInheritedNohup(program: string, args: readonly string[]): readonly [string, readonly string[]] {
   return ignoresHangup ? ["/bin/sh", ["-c", `trap '' HUP; exec "$0" "$@"`, program, ...args]] : [program, args];
 }
 
-/** Brings back the variables that the shell has dropped, for their names. Called once, at the start. */
+/**
+ * Restores the environment variables that the shell dropped because their names are not valid shell identifiers. Called
+ * once, at startup.
+ */
 export function restoreDroppedEnvironment(): void {
   const { QUORATE_DROPPED: dropped } = process.env;
   if (dropped === undefined) return;

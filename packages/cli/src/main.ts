@@ -1,40 +1,42 @@
 /**
- * The `quorate` command: finds the subcommand and passes it the other arguments.
+ * The entry point of the `quorate` command: selects the subcommand and passes it the remaining arguments.
  *
- * Compiling the program (and stripping its types, if the sources run unbuilt) takes longer than the rest of a start. Node's
- * compile cache makes only the first start pay for that, so it is turned on before anything but Node's own modules and a list of
- * words is imported. The cache is kept with the installation, because others could write to a shared directory.
+ * Compiling the program (and stripping its types, when it runs from source) takes longer than the rest of startup. With
+ * Node's compile cache only the first start pays that cost, so the cache is enabled before anything is imported except
+ * Node's own modules and the list of subcommands. The cache is stored in the installation directory, because other
+ * users could write to a shared directory.
  */
 import { basename, join } from "node:path";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
-// etcd survives these signals. Node opens its debugger for the first, and ends for the others, such as a `kill -USR2` that is
-// meant to rotate a log. They are ignored here because they may come while the program is being loaded. Node's profiler needs
-// SIGPROF, so that is not among them.
+// etcd survives these signals. Node would open its debugger on SIGUSR1 and exit on the others, for example on a `kill
+// -USR2` meant to rotate a log file. They are ignored this early because they may arrive while the program is loading.
+// SIGPROF is not listed, because Node's profiler needs it.
 const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGIO", "SIGPWR", "SIGXCPU"] as const;
 for (const signal of IGNORED_SIGNALS) process.on(signal, () => {});
 if (ignoresHangup) process.on("SIGHUP", () => {});
 restoreDroppedEnvironment();
 
-// Node 20.16 and 22.3 brought this function, which many files call while they are loaded.
+// This function was added in Node 20.16 and 22.3, and many modules call it at load time.
 if (process.getBuiltinModule === undefined) {
   process.stderr.write(`quorate: needs Node 20.16, 22.3 or newer; this is ${process.version}\n`);
   process.exit(1);
 }
-// An import of node:fs would load all that it can offer, such as its promises, streams and node:readline. That takes 6 ms.
+// Importing node:fs would load all of its lazy exports, such as promises, streams and node:readline, which takes 6 ms.
 const { writeFileSync } = process.getBuiltinModule("node:fs");
 
-// Linux shows this name in `top` and systemd, and `pkill` and `killall` go by it. Node calls every program "MainThread".
+// Set the process name that `top`, systemd, `pkill` and `killall` use on Linux. Node names every process "MainThread".
 if (process.platform === "linux") {
   try {
     writeFileSync("/proc/self/comm", /(^|\/)etcd$/.test(process.argv0) ? "etcd" : "quorate");
   } catch {
-    // A sandbox may not allow it, and nothing depends on it.
+    // A sandbox may forbid this write, and nothing depends on the name.
   }
 }
 
-// Process 1 of a container ignores a signal unless it has a listener. A command that adds its own listener ends in its own way.
+// As PID 1 in a container, the process ignores signals that have no handler. A command that adds its own handler
+// controls its own exit.
 if (process.pid === 1) {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.on(signal, () => {
@@ -43,9 +45,9 @@ if (process.pid === 1) {
   }
 }
 
-// dist/quorate.js or packages/cli/src/main.ts
+// This file is either dist/quorate.js or packages/cli/src/main.ts.
 const installation = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "../../.." : "..");
-// Node 20 has no such function.
+// Node 20 does not have `enableCompileCache`.
 process.getBuiltinModule("node:module").enableCompileCache?.(join(installation, "node_modules/.cache/quorate"));
 
 const USAGE = `Quorate is a strongly consistent, replicated key-value store that speaks the API of etcd.
@@ -63,7 +65,10 @@ const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:
   the gateway         "quorate gateway start" forwards TCP connections, if clients only need one address
 `;
 
-/** The first is the name of a file to which this one is linked, the second that of Node in the archive for machines without it. */
+/**
+ * The names under which the program was invoked: that of a symlink to this file, and that of the Node binary in the
+ * standalone archive.
+ */
 const NAMES = [process.argv[1] ?? "", process.argv0].map((path) => basename(path));
 const IS_ETCDCTL = NAMES.includes("etcdctl");
 const IS_ETCD = NAMES.includes("etcd");
@@ -73,7 +78,7 @@ function commandLineArguments(): string[] {
   if (IS_ETCDCTL) return ["ctl", ...words];
   if (IS_ETCD && words[0] !== COMPLETION_REQUEST && (words[0] ?? "-").startsWith("-")) return ["serve", ...words];
   if (words[0] !== COMPLETION_REQUEST) return expandShortcuts(words);
-  // The part of the program that is typed tells what may follow in it.
+  // Each subcommand supplies its own completions.
   const [subcommand, ...rest] = expandShortcuts(words.slice(1)) as [string, ...string[]];
   return rest.length === 0 || ["version", "help"].includes(subcommand)
     ? words
@@ -82,14 +87,17 @@ function commandLineArguments(): string[] {
 
 function expandShortcuts(words: string[]): string[] {
   const [first = "", second = ""] = words;
-  // The program `etcd` runs `quorate serve` with its arguments.
+  // The `etcd` wrapper runs `quorate serve` with its arguments, so `etcd gateway` arrives as `serve gateway`.
   if (first === "serve" && ["gateway", "grpc-proxy"].includes(second)) return words.slice(1);
-  // What works on a file with a snapshot is a command of `quorate utl`.
+  // Commands that operate on a snapshot file belong to `quorate utl`, not to `quorate ctl`.
   const isOffline = first === "snapshot" && ["restore", "status"].includes(second);
   return SHORT_COMMANDS.includes(first) && !isOffline ? ["ctl", ...words] : words;
 }
 
-/** Loads parts of the server, so only commands that need these certificates pay for that. */
+/**
+ * Imported lazily, because it loads parts of the server, which only commands that need these certificates should pay
+ * for.
+ */
 async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
   return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
@@ -110,7 +118,7 @@ switch (command) {
       break;
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
-    // Only npm's scripts can have lost flags, so that only they load this.
+    // Only npm scripts can lose flags to npm, so load this check only under npm.
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
@@ -123,7 +131,7 @@ switch (command) {
     break;
   }
   case COMPLETION_REQUEST: {
-    // Most of what may be the first word is a command of `quorate ctl`.
+    // Most top-level words are `ctl` commands, so `ctl` completes the first word.
     const { startCtl } = await import("./ctl/ctl.ts");
     process.exitCode = await startCtl([COMPLETION_REQUEST, ...args], "quorate");
     break;
@@ -136,7 +144,7 @@ switch (command) {
   case "exec": {
     const { exec } = await import("./exec/command.ts");
     const { terminal } = await import("./ctl/terminal.ts");
-    // Nothing else has its output, so everybody is told what helps.
+    // `exec` has no etcdctl output to match, so it always shows hints.
     process.exitCode = await exec(args, { ...terminal({ showsHints: true }), certificatesFor });
     break;
   }
@@ -188,5 +196,5 @@ switch (command) {
     process.exitCode = 2;
   }
 }
-// A worker or a closing socket that a stopped server has left must not keep the process alive.
+// Exit explicitly: a worker thread or a closing socket left by a stopped server must not keep the process alive.
 process.exit();

@@ -1,25 +1,25 @@
 /**
- * Takes the place of the server's modules in the compiled program, where the server is one file whose code is kept
- * (build/build.js). Most of a start is compiling otherwise.
+ * Replaces the server's modules in the build, where the server is one bundle that is loaded through the compile cache
+ * (build/build.js). Without the cache, compilation dominates the startup time.
  */
 import { join } from "node:path";
 import type * as server from "@quorate/server";
 import { disableV8HelperThreads } from "@quorate/server/main-thread";
 import { runCompiled, versionTag } from "./compile-cache.ts";
 
-/** The name of that file beside this one, which build.js puts here. */
+/** The file name of the server bundle, which is in the same directory. build.js substitutes the value. */
 declare const SERVER_FILE: string;
 
 /**
- * Making the code stops the event loop for some tens of milliseconds, once for each installation. By now a member has called what
- * a start needs, and few clients depend on it.
+ * The delay before the compile cache is saved. Saving blocks the event loop for tens of milliseconds, once per
+ * installation. After this delay a member has run all of its startup code, and few clients depend on it yet.
  */
 const SAVE_CACHE_AFTER_MS = 3000;
 
 const { isMainThread } = process.getBuiltinModule("node:worker_threads");
 const { subscribe } = process.getBuiltinModule("node:diagnostics_channel");
 
-// In another program's process a member is a thread, and that program's main thread is none of our business.
+// An embedded member runs in a worker thread, and must not change the settings of the host program's main thread.
 if (isMainThread) disableV8HelperThreads();
 const compiled = runCompiled<typeof server>(
   join(import.meta.dirname, SERVER_FILE),

@@ -1,7 +1,7 @@
 /**
- * Finds and runs a command in a tree of commands, as etcd's tools do: names may be abbreviated, and flags may stand anywhere. Exit
- * codes are those of etcd's tools, so that scripts cannot tell ours apart. How a program describes itself and refuses arguments is
- * its {@link HelpFormatter}.
+ * Finds and runs a command in a command tree, as etcd's tools do: command names may be abbreviated, and flags may
+ * appear anywhere. Exit codes are the same as those of etcd's tools, so that scripts behave identically. A program's
+ * {@link HelpFormatter} formats its help pages and usage errors.
  *
  *   utl ─┬─ snapshot ─┬─ status <filename>
  *        │            └─ restore <filename> [flags]
@@ -20,7 +20,7 @@ export const EXIT = {
   badArguments: 128,
 } as const;
 
-/** The command cannot be carried out. The message is printed in one line, and the process exits with the code. */
+/** A command failed. The message is printed on one line, and the process exits with `code`. */
 export class CommandError extends Error {
   readonly kind = "Command";
   readonly code: number;
@@ -32,55 +32,63 @@ export class CommandError extends Error {
 
 export interface Command {
   readonly name: string;
-  /** The operands in the usage line: "<filename>". Missing, as the flags may be: there are none. */
+  /**
+   * The operands as the usage line shows them, such as "<filename>". Undefined if the command takes none; the same goes
+   * for `flags`.
+   */
   readonly operands?: string;
   readonly summary: string;
-  /** What its help says, if that is more than the summary. */
+  /** The long description on the help page. Default: the summary. */
   readonly description?: string;
-  /** Lines to type, each with what it does. */
+  /** Example command lines for the help page, each with an explanation. */
   readonly examples?: string;
   readonly flags?: readonly Flag[];
-  /** The usage line leaves out "[flags]". */
+  /** If true, the usage line omits "[flags]". */
   readonly hidesFlags?: boolean;
-  /** What the first operand may be, if that is known. */
+  /** The valid values of the first operand, for shell completion. */
   readonly choices?: readonly string[];
-  /** Checked before the command runs, unless it checks the number itself. */
+  /**
+   * The required number of operands, checked before the command runs. Undefined if the command validates its operands
+   * itself.
+   */
   readonly operandCount?: number;
   /**
-   * Throws or rejects with CommandError, or with another error that has a `kind`: its message is printed, and the exit code
-   * is 1. `dashAt`: how many operands come before `--`; null without it.
+   * Runs the command. It fails by throwing CommandError, or another error with a `kind`, whose message is printed and
+   * whose exit code is 1. `dashAt` is the number of operands before `--`, or null if there is no `--`.
    */
   run(values: FlagValues, operands: readonly string[], dashAt: number | null): Promise<void> | void;
 }
 
-/** Commands with a common first word, such as `snapshot`. */
+/** A group of subcommands with a common first word, such as `snapshot`. */
 export interface CommandGroup {
   readonly name: string;
   readonly summary: string;
   readonly description?: string;
   readonly examples?: string;
-  /** Taken by each of the commands. */
+  /** Flags that every command in the group inherits. */
   readonly flags?: readonly Flag[];
   readonly commands: readonly (Command | CommandGroup)[];
 }
 
-/** A program's words for itself and for arguments that it refuses. */
+/** Formats a program's help pages and usage errors. */
 export interface HelpFormatter {
-  /** The page for `--help`. `flags`: those that the command takes besides its own. */
+  /** Returns the `--help` page of a command. `flags` are the flags that the command inherits. */
   commandHelp(command: Command, path: string, flags: readonly Flag[]): string;
   groupHelp(group: CommandGroup, path: string, flags: readonly Flag[], isRoot: boolean): string;
-  /** The part of a page that is shown to who has asked for a page that there is not. */
+  /** Returns the usage section of a help page, which is printed for an unknown help topic. */
   usage(page: string): string;
-  /** Arguments are refused; `help` is the page of the command. */
+  /** Formats the error for invalid arguments. `help` is the command's help page. */
   usageError(message: string, help: string): string;
   unknownCommand(word: string, root: CommandGroup, path: string): string;
-  /** What to print behind an error of the command at `path`, which takes `flags`; "" for nothing. */
+  /**
+   * Returns a hint to print after an error of the command at `path`, which accepts `flags`, or "" if there is no hint.
+   */
   hint?(error: unknown, path: string, flags: readonly Flag[]): string;
 }
 
 export interface Program {
   readonly root: CommandGroup;
-  /** The words that users type for `root`. */
+  /** The words that users type to invoke `root`, such as "quorate utl". */
   readonly path: string;
   readonly globalFlags: readonly Flag[];
   readonly formatter: HelpFormatter;
@@ -91,7 +99,7 @@ export interface Output {
   readonly stderr: (text: string) => void;
 }
 
-/** Runs the command that the arguments name. Resolves with the exit code. */
+/** Runs the command that `args` name. Resolves with the exit code. */
 export async function runCommand(program: Program, args: readonly string[], output: Output): Promise<number> {
   const { root, path, formatter } = program;
   let group = root;
@@ -107,7 +115,7 @@ export async function runCommand(program: Program, args: readonly string[], outp
     if (word === undefined) break;
     const found = findCommand(group, word);
     if (found === null) {
-      // A group under the root shows its help instead.
+      // For an unknown subcommand, a group below the root prints its help instead of an error.
       if (group !== root) break;
       if (wantsHelp) return unknownTopic(program, rest.slice(at), output);
       output.stderr(formatter.unknownCommand(word, root, path));
@@ -127,8 +135,8 @@ export async function runCommand(program: Program, args: readonly string[], outp
 }
 
 /**
- * Index of the first argument that is neither a flag nor a flag's value; the number of arguments if there is none. Empty ones are
- * no words: scripts pass variables that may be empty.
+ * Returns the index of the first argument that is neither a flag nor a flag's value, or `args.length` if there is none.
+ * Empty arguments are skipped, because scripts pass shell variables that may be empty.
  */
 export function firstWord(args: readonly string[], flags: readonly Flag[]): number {
   for (let i = 0; i < args.length; i++) {
@@ -138,7 +146,7 @@ export function firstWord(args: readonly string[], flags: readonly Flag[]): numb
     if (arg === "--") return args.length;
     const isWhole = arg.startsWith("--") ? !arg.includes("=") : arg.length === 2;
     const flag = [...flags, HELP].find(({ name, short }) => arg === `--${name}` || arg === `-${short}`);
-    // A flag that only the command knows is taken for one with a value.
+    // A flag that is not known at this level belongs to a subcommand, and is assumed to take a value.
     if (isWhole && flag?.type !== "bool") i++;
   }
   return args.length;
@@ -183,7 +191,7 @@ function help(output: Output, text: string): number {
   return EXIT.ok;
 }
 
-/** Finds a command by its name, or by a beginning of the name that no other command shares. */
+/** Finds a command by its name, or by an unambiguous prefix of its name. */
 export function findCommand<Each extends { readonly name: string }>(
   { commands }: { readonly commands: readonly Each[] },
   word: string,
@@ -218,16 +226,16 @@ async function runOne(
       output.stderr(formatter.usageError(error.message, page()) + (formatter.hint?.(error, path, flags) ?? ""));
       return EXIT.error;
     }
-    // An error without a kind is a bug of ours, which must not look like the operator's mistake.
+    // An error without a `kind` is a bug in Quorate, and must not look like a user error.
     if (typeof (error as { kind?: unknown } | null)?.kind !== "string" && !isPlainError(error)) throw error;
-    // A command that has told already why it fails gives no message.
+    // The message is empty if the command has already reported why it failed.
     if ((error as Error).message !== "") output.stderr(`Error: ${(error as Error).message}\n`);
     output.stderr(formatter.hint?.(error, path, flags) ?? "");
     return error instanceof CommandError ? error.code : EXIT.error;
   }
 }
 
-/** Invalid URLs are refused with a plain Error. */
+/** True for a plain Error (not a subclass), which is what URL validation throws. */
 function isPlainError(error: unknown): boolean {
   return error instanceof Error && error.constructor === Error;
 }
@@ -243,13 +251,13 @@ function checkRequired({ flags = [] }: Command, values: FlagValues): void {
   throw new FlagError(`required flag(s) ${missing.map(({ name }) => `"${name}"`).join(", ")} not set`);
 }
 
-/** Shows the help of the command before it. */
+/** The `--help` flag, which every command and group accepts. */
 export const HELP: Flag = { name: "help", short: "h", type: "bool", default: "", help: "" };
 
-/** Found by the tree of commands itself. */
+/** The built-in `help` command, which {@link runCommand} handles itself. */
 export const HELP_COMMAND = { name: "help", summary: "Help about any command" } as const;
 
-/** A line for each command, sorted by name, as pages of help have them. */
+/** Formats the command list of a help page: one line per command, sorted by name. */
 export function commandList(commands: readonly { readonly name: string; readonly summary: string }[]): string {
   const width = Math.max(11, ...commands.map(({ name }) => name.length));
   return [...commands]
@@ -262,7 +270,7 @@ export function helpFlagOf(name: string): Flag {
   return { ...HELP, help: `help for ${name}` };
 }
 
-/** The process's own output, as commands without a session write it. */
+/** Writes to the process's stdout and stderr. Used by commands that have no session. */
 export const TERMINAL: Output = {
   stdout: (text) => void process.stdout.write(text),
   stderr: (text) => void process.stderr.write(text),

@@ -1,28 +1,28 @@
 /**
- * Reads and lists flags like Go's library pflag: `--name value`, `--name=value`, `-w json` and `-wjson`, before, between and
- * after operands; `--` ends them. Invalid values are refused here, in Go's words.
+ * Parses and lists flags like Go's pflag library: `--name value`, `--name=value`, `-w json` and `-wjson`, before,
+ * between or after operands. `--` ends the flags. Invalid values are rejected here, with Go's error messages.
  */
 export interface Flag {
   readonly name: string;
   readonly short?: string;
-  /** "strings": a list with commas. */
+  /** "strings" is a comma-separated list. */
   readonly type: "bool" | "string" | "strings" | "int" | "uint" | "duration";
-  /** As the list of flags shows it; an empty one is not shown. */
+  /** The default value, as the help page shows it. An empty default is not shown. */
   readonly default: string;
   readonly help: string;
   readonly isRequired?: boolean;
-  /** etcdctl's command of the same name does not have it. */
+  /** True for a Quorate extension: etcdctl's command of the same name does not have this flag. */
   readonly isAdded?: boolean;
-  /** What the value may be, if a shell should offer it. */
+  /** The values that shell completion suggests. */
   readonly choices?: readonly string[];
 }
 
-/** Short for a table of flags: name, type, help and default. */
+/** Shorthand for defining a flag by its name, type, help text and default value. */
 export function flag(name: string, type: Flag["type"], help: string, value = "", short?: string): Flag {
   return { name, type, default: value, help, ...(short === undefined ? {} : { short }) };
 }
 
-/** For commands that print results (result-printer.ts). */
+/** The `--write-out` flag, for commands that print results (result-printer.ts). */
 export const WRITE_OUT: Flag = {
   ...flag("write-out", "string", "set the output format (fields, json, protobuf, simple, table)", "simple", "w"),
   choices: ["fields", "json", "protobuf", "simple", "table"],
@@ -33,7 +33,7 @@ export class FlagError extends Error {
   readonly kind = "Flag";
 }
 
-/** The values of all flags: given ones, and defaults for the others. */
+/** The parsed values of all flags. A flag that was not given has its default value. */
 export class FlagValues {
   readonly #flags: readonly Flag[];
   readonly #given: ReadonlyMap<string, string>;
@@ -43,7 +43,7 @@ export class FlagValues {
     this.#given = given;
   }
 
-  /** A copy of these values, in which what was not given comes from `others`, if it is given there. */
+  /** Returns a copy in which flags that were not given take their values from `others`, if they were given there. */
   withDefaults(others: FlagValues): FlagValues {
     return new FlagValues(this.#flags, new Map([...others.#given, ...this.#given]));
   }
@@ -69,7 +69,10 @@ export class FlagValues {
 const TRUE: readonly string[] = ["1", "t", "T", "TRUE", "true", "True"];
 const FALSE: readonly string[] = ["0", "f", "F", "FALSE", "false", "False"];
 
-/** Throws {@link FlagError}. `dashAt`: how many operands come before `--`; null without it. */
+/**
+ * Parses arguments into flag values and operands. `dashAt` is the number of operands before `--`, or null if there is
+ * no `--`. Throws {@link FlagError}.
+ */
 export function readFlags(
   flags: readonly Flag[],
   args: readonly string[],
@@ -96,16 +99,16 @@ export function readFlags(
   return { values: new FlagValues(flags, given), operands, dashAt };
 }
 
-/** The value of a flag that was given again: lists grow, and of other flags the last value counts. */
+/** Returns the value of a repeated flag: list flags accumulate, and for other flags the last value wins. */
 function mergedValue(before: string | undefined, { type }: Flag, value: string): string {
   if (type !== "strings" || before === undefined) return value;
   return [before, value].filter((each) => each !== "").join(",");
 }
 
-/** The flag that an argument names, its form in error messages, and its value if that is in the same argument. */
+/** Parses one flag argument into the flag, its name for error messages, and its inline value, if any. */
 function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; written: string; value: string | null } {
   if (arg.startsWith("--")) {
-    // A value such as "-----BEGIN CERTIFICATE-----", which needs `--` before it.
+    // For example "-----BEGIN CERTIFICATE-----", a value that must be preceded by `--`.
     if (/^--[-=]/.test(arg)) throw new FlagError(`bad flag syntax: ${arg}`);
     const equals = arg.indexOf("=");
     const name = arg.slice(2, equals < 0 ? undefined : equals);
@@ -154,7 +157,7 @@ function problemOf({ type }: Flag, value: string): string | null {
 /** The syntax of Go's durations. The value is parsed later, by `parseDurationMs` in duration.ts. */
 const DURATION = /^[+-]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+)$/u;
 
-/** Go's words for the first part that is wrong. */
+/** Returns Go's error text for the first invalid part of a duration. */
 function durationProblem(value: string): string {
   const [, unit] =
     /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))*(?:\d+\.?\d*|\.\d+)([^\d.]*)/u.exec(value) ?? [];
@@ -170,7 +173,7 @@ function range(what: string, value: string): string {
   return `strconv.Parse${what}: parsing ${JSON.stringify(value)}: value out of range`;
 }
 
-/** One line for each flag, sorted by name, in columns. */
+/** Formats flags for a help page: one line per flag, sorted by name, in aligned columns. */
 export function flagUsages(flags: readonly Flag[]): string {
   const sorted = [...flags].sort((a, b) => (a.name < b.name ? -1 : 1));
   const heads = sorted.map((flag) => {
@@ -187,13 +190,17 @@ function defaultText({ type, default: value }: Flag): string {
   return type === "strings" ? ` (default [${value}])` : ` (default ${value})`;
 }
 
-/** npm's own settings of these names may come from its configuration, so nobody has typed them. */
+/**
+ * Names that are also npm settings. They may come from npm's configuration, so their presence does not mean that the
+ * user typed them.
+ */
 const NPM_SETTINGS: readonly string[] = ["cert", "force", "key", "help", "prefix", "version"];
 
 /**
- * What to tell whoever typed a flag of these names that never arrived, or null. Of `npm run quorate cluster up --members 5`, npm keeps
- * `--members`, as it keeps every flag before a `--` of its own, and tells the script of it in a variable. Going on without it could
- * mean another cluster than the one that was asked for. Only scripts of this repository are looked at.
+ * Returns an error message if npm consumed one of the flags `names`, or null. In `npm run quorate cluster up --members
+ * 5`, npm consumes `--members`, like every flag before `--`, and exposes it to the script as an environment variable.
+ * Continuing without the flag could start a different cluster than the user requested. Only this repository's npm
+ * scripts are checked.
  */
 export function flagConsumedByNpmError(
   names: Iterable<string>,

@@ -1,20 +1,25 @@
-/** Texts, numbers, errors and JSON as Go's libraries write and read them, for output that scripts take apart. */
+/**
+ * Formats and parses strings, numbers, errors and JSON as Go's libraries do, because scripts parse etcdctl's output.
+ */
 import type { Field, MessageType } from "@quorate/api/messages";
 
 export { escaped, losslessText, quoted } from "@quorate/platform";
 
-/** A number as Go's strconv reads it. Throws Error in Go's words. */
+/** Parses a signed 64-bit integer like Go's strconv.ParseInt. Throws an Error with Go's message. */
 export function parseInt64(text: string, radix: 10 | 16): bigint {
   return parse("ParseInt", text, radix, /^[+-]/, (value) => BigInt.asIntN(64, value) === value);
 }
 
-/** For revisions, versions and counts, none of which is ever larger than a number can tell exactly. */
+/**
+ * Clamps a bigint to the safe integer range. Used for revisions, versions and counts, whose real values never exceed
+ * that range.
+ */
 export function saturated(value: bigint): number {
   const most = BigInt(Number.MAX_SAFE_INTEGER);
   return Number(value > most ? most : value < -most ? -most : value);
 }
 
-/** A number as Go's strconv reads it. Throws Error in Go's words. */
+/** Parses an unsigned 64-bit integer like Go's strconv.ParseUint. Throws an Error with Go's message. */
 export function parseUint64(text: string, radix: 10 | 16): bigint {
   return parse("ParseUint", text, radix, null, (value) => value < 2n ** 64n);
 }
@@ -48,16 +53,18 @@ const REASONS: Readonly<Record<string, string>> = {
   EROFS: "read-only file system",
 };
 
-/** An error of the system in Go's words. */
+/** Returns Go's text for a system call error. */
 export function reasonOf({ code = "", syscall, message }: NodeJS.ErrnoException): string {
-  // Go looks at the target before it renames. The system has another code for "." than for other directories.
+  // Go checks the target before it renames, and reports EEXIST. The OS reports EBUSY for "." and EISDIR for other
+  // directories.
   if (syscall === "rename" && (code === "EISDIR" || code === "EBUSY")) return REASONS.EEXIST!;
   return REASONS[code] ?? message;
 }
 
 /**
- * A message as etcdctl prints it with `-w json`: by Go's encoder of plain structs, not by protobuf's JSON. Names are those of the
- * .proto files, zero values are left out, enums and 64-bit numbers are bare numbers, and bytes are base64.
+ * Formats a message as etcdctl prints it with `-w json`, which uses Go's encoding/json and not the protobuf JSON
+ * mapping. Field names are those of the .proto files, zero values are omitted, enums and 64-bit integers are unquoted
+ * numbers, and bytes are base64.
  */
 export function messageJson<T extends object>(type: MessageType<T>, message: T): string {
   const members: string[] = [];
@@ -69,7 +76,7 @@ export function messageJson<T extends object>(type: MessageType<T>, message: T):
   return `{${members.join(",")}}`;
 }
 
-/** A value of any shape. Objects keep the order of their members; `undefined` is left out. */
+/** Formats any value as Go-style JSON. Objects keep their property order, and `undefined` properties are omitted. */
 export function valueJson(value: unknown): string {
   if (typeof value === "bigint") return String(value);
   if (typeof value === "string") return textJson(value);
@@ -81,7 +88,7 @@ export function valueJson(value: unknown): string {
   return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${valueJson(member)}`).join(",")}}`;
 }
 
-/** JSON that is part of another value. */
+/** Already encoded JSON, which {@link valueJson} embeds verbatim. */
 export class RawJson {
   readonly json: string;
   constructor(json: string) {
@@ -102,7 +109,7 @@ function isZero(value: unknown): boolean {
   return (Array.isArray(value) || value instanceof Uint8Array) && value.length === 0;
 }
 
-/** Go also escapes what would mean something in HTML or end a line in JavaScript. */
+/** Formats a JSON string. Like Go, it also escapes HTML metacharacters and JavaScript line terminators. */
 function textJson(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029]/g,

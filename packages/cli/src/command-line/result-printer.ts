@@ -1,19 +1,19 @@
-/** Prints the results of commands in the format that --write-out names. */
+/** Prints command results in the format that --write-out selects. */
 import type { KeyValue, MessageType, ResponseHeader } from "@quorate/api/messages";
 import { CommandError, EXIT } from "./command-tree.ts";
 import { messageJson, quoted } from "./go-formatting.ts";
 
-/** Lines of text, and bytes as they are stored, which need not be text. */
+/** Chunks of output: strings, and raw key or value bytes, which need not be valid text. */
 export type OutputChunks = readonly (string | Uint8Array)[];
 
-/** What a command has to say, in each format that it has. `simple` and `fields` are whole lines. */
+/** A command's result, with one method per supported output format. `simple` and `fields` return complete lines. */
 export interface Result {
   simple(printer: Printer): OutputChunks;
-  /** Missing: the format is refused. */
+  /** If one of these optional methods is undefined, its format is rejected as unsupported. */
   fields?(printer: Printer): string;
   json?(printer: Printer): string;
   protobuf?(): Uint8Array;
-  /** Headings and rows. */
+  /** Returns the table's headings and rows. */
   table?(): readonly [readonly string[], readonly (readonly string[])[]];
 }
 
@@ -23,7 +23,7 @@ type Format = (typeof FORMATS)[number];
 export class Printer {
   readonly format: Format;
   readonly isHex: boolean;
-  /** Keys are left out of the format "simple". */
+  /** If true, the "simple" format omits keys (--print-value-only). */
   isValueOnly = false;
   readonly #write: (bytes: Uint8Array) => void;
 
@@ -51,13 +51,13 @@ export class Printer {
     }
   }
 
-  /** A key and its value, a line each. */
+  /** Formats a key and its value for the "simple" format, one line each. */
   keyValue({ key, value }: KeyValue): OutputChunks {
     const lines = [this.isHex ? hexText(value) : value, "\n"];
     return this.isValueOnly ? lines : [this.isHex ? hexText(key) : key, "\n", ...lines];
   }
 
-  /** A key and its value for the format "fields". */
+  /** Formats a key-value pair for the "fields" format. */
   keyValueFields(prefix: string, kv: KeyValue): string {
     const lease = this.isHex ? kv.lease.toString(16).padStart(16, "0") : kv.lease;
     return [
@@ -81,7 +81,7 @@ export class Printer {
   }
 }
 
-/** What all results that are one message have in common. */
+/** Builds the result for a single protobuf message, adding the JSON and protobuf formats to `texts`. */
 export function messageResult<T extends object>(
   type: MessageType<T>,
   message: T,
@@ -90,7 +90,10 @@ export function messageResult<T extends object>(
   return { ...texts, json: () => messageJson(type, message), protobuf: () => type.encode(message as never) };
 }
 
-/** A row of values. `cells` and `fields` have their names for the formats that show them. */
+/**
+ * Builds a result that consists of one row. The keys of `cells` are the table headings, and those of `fields` label the
+ * "fields" format.
+ */
 export function rowResult(
   cells: Readonly<Record<string, string>>,
   fields: Readonly<Record<string, string | number>>,
@@ -120,7 +123,7 @@ function hexText(bytes: Uint8Array): string {
     .replace(/../g, (digits) => `\\x${digits}`);
 }
 
-/** A table like etcd 3.7's: headings are centred, cells aligned to the right. */
+/** Formats a table like etcd 3.7: headings are centered, and cells are right-aligned. */
 function tableOf(headings: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = headings.map((heading, i) => Math.max(heading.length, ...rows.map((row) => row[i]!.length)) + 2);
   const rule = (left: string, middle: string, right: string): string =>
@@ -134,7 +137,7 @@ function tableOf(headings: readonly string[], rows: readonly (readonly string[])
   return rule("┌", "┬", "┐") + line(centered) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
 }
 
-/** "75 MB", "8.2 kB": powers of a thousand, with one decimal below ten, as in etcd's tools. */
+/** Formats a size like etcd's tools, such as "75 MB" or "8.2 kB": powers of 1,000, with one decimal below 10. */
 export function sizeText(bytes: number): string {
   if (bytes < 10) return `${bytes} B`;
   const step = Math.floor(Math.log(bytes) / Math.log(1000));
@@ -142,7 +145,7 @@ export function sizeText(bytes: number): string {
   return `${value < 10 ? value.toFixed(1) : halfToEven(value)} ${UNITS[step]}`;
 }
 
-/** Rounds as Go does when it prints no decimals. */
+/** Rounds half to even, as Go does when it prints a float without decimals. */
 function halfToEven(value: number): number {
   const below = Math.floor(value);
   if (value - below !== 0.5) return Math.round(value);

@@ -1,23 +1,24 @@
 /**
- * Tells what the last word of a line, which is not finished, may become. Completion scripts ask: ours with `__offer WORD...`, and those
- * of etcdctl, which are answered as etcdctl does, with `__complete WORD...`. Either gets a line for each offer, with what it means, and
- * a last one that says whether names of files may follow as well.
+ * Computes shell completion candidates for the last, incomplete word of a command line. Quorate's completion scripts
+ * call `__offer WORD...`. etcdctl's scripts call `__complete WORD...` and get the same output as from etcdctl. The
+ * output has one line per candidate, with a description, and a final directive that says whether file names may be
+ * completed too.
  */
 import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../command-line/command-tree.ts";
 import { type Flag, FlagError, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "../subcommands.ts";
 
-/** The second leaves out what the offers mean. */
+/** The hidden completion commands of etcdctl. The second one omits descriptions. */
 const COMPLETE: readonly string[] = ["__complete", "__completeNoDesc"];
 
-/** What a shell has to know of a command. */
+/** The parts of a command's definition that completion needs. */
 export interface CompletableCommand {
   readonly name: string;
   readonly summary: string;
-  /** Missing or empty if it takes none. */
+  /** Undefined or empty if the command takes no operands. */
   readonly operands?: string;
   readonly flags?: readonly Flag[];
-  /** What the first operand may be, if that is known. */
+  /** The valid values of the first operand, if they are known. */
   readonly choices?: readonly string[];
 }
 
@@ -28,7 +29,7 @@ export interface CompletableGroup {
   readonly commands: readonly (CompletableCommand | CompletableGroup)[];
 }
 
-/** Whether the arguments are a shell's question, which is then answered. */
+/** If `args` are a completion request from a shell, prints the candidates and returns true. */
 export function handleCompletionRequest(
   root: CompletableGroup,
   globalFlags: readonly Flag[],
@@ -47,16 +48,16 @@ export function handleCompletionRequest(
   return true;
 }
 
-/** A word, and behind a tab what it means. */
+/** Completion candidates. Each line is a word, optionally followed by a tab and a description. */
 export interface Candidates {
   readonly lines: readonly string[];
-  /** Names of files may follow as well. */
+  /** True if the shell may also complete file names. */
   readonly takesFiles: boolean;
-  /** Why nothing can be offered. */
+  /** The reason why there are no candidates, for debug output. */
   readonly problem?: string;
 }
 
-/** The text for the shell, and the one for people who look for an error. */
+/** Formats candidates: `out` is for the shell, and `err` is debug output. */
 export function formatCandidates(
   { lines, takesFiles, problem }: Candidates,
   isDescribed: boolean,
@@ -71,8 +72,9 @@ export function formatCandidates(
 }
 
 /**
- * `words`: what is typed behind the program's name; the last is "" if it is not begun. `isExtended`: two things are offered, too, that
- * etcdctl keeps to itself: global flags, and flags where nothing else can follow.
+ * Returns the candidates for the last of `words`, which are the arguments after the program name. The last word is ""
+ * if the user has not started typing it. `isExtended` adds two kinds of candidates that etcdctl omits: global flags,
+ * and flags at positions where nothing else can follow.
  */
 export function candidatesFor(
   root: CompletableGroup,
@@ -132,7 +134,7 @@ export function candidatesFor(
 
 const NOTHING: Candidates = { lines: [], takesFiles: true };
 
-/** The flag whose value is being typed: that of `--order=A`, or that of `--order A`. */
+/** Returns the flag whose value is being completed, as in `--order=A` or `--order A`. */
 function flagBefore(flags: readonly Flag[], words: readonly string[], last: string): Flag | undefined {
   const typed = last.startsWith("-") ? (/^(.*?)=/.exec(last)?.[1] ?? "") : (words.at(-1) ?? "");
   const flag = flags.find(({ name, short }) => typed === `--${name}` || (short !== undefined && typed === `-${short}`));
@@ -148,7 +150,7 @@ function commandsIn(node: CompletableCommand | CompletableGroup, root: Completab
     .sort();
 }
 
-/** Those that were not given yet. */
+/** Returns the flags that start with `prefix` and have not been given yet. */
 function flagsIn(flags: readonly Flag[], values: FlagValues, prefix: string): string[] {
   return [...flags]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -159,7 +161,10 @@ function flagsIn(flags: readonly Flag[], values: FlagValues, prefix: string): st
     });
 }
 
-/** What may follow `quorate` itself: its parts, and the commands that are found without the word `ctl`. */
+/**
+ * Returns the command tree of `quorate` itself: its subcommands, and the `ctl` commands that also work without the word
+ * `ctl`.
+ */
 export function withSubcommands(ctl: CompletableGroup): CompletableGroup {
   const parts = new Map<string, CompletableCommand>();
   for (const [words, does] of SUBCOMMANDS) {

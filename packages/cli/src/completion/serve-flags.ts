@@ -1,11 +1,14 @@
-/** Completes `quorate serve`, by the server's own table of flags. Those that have no effect here are accepted, but not offered. */
+/**
+ * Shell completion for `quorate serve`, based on the server's flag table. Flags that Quorate accepts but ignores are
+ * not suggested.
+ */
 import { FLAG_BY_NAME } from "@quorate/server";
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { type CompletableCommand, handleCompletionRequest } from "./candidates.ts";
 
-/** `words`: what is typed behind `serve`. `hidden`: flags that are not offered either. */
+/** Prints the candidates for `words`, the arguments after `serve`. Flags in `hidden` are not suggested. */
 export function completeServeFlags(
   words: readonly string[],
   hidden: readonly string[] = [],

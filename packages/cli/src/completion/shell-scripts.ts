@@ -1,15 +1,18 @@
 /**
- * `completion`: prints a script with which a shell completes commands and flags. There is one for all that `quorate` does, and one for
- * `etcdctl` where that is our name.
+ * The `completion` command, which prints a shell completion script. One script covers all of `quorate`, and another
+ * covers `etcdctl` when the program runs under that name.
  *
- * The scripts know no words: they run the program with what is typed, and show what it offers (candidates.ts). So they stay right when the
- * program is replaced by a newer one.
+ * The scripts contain no command names: they run the program with the typed words and show the candidates that it
+ * prints (candidates.ts). So they stay correct when the program is upgraded.
  */
 import type { Command } from "../command-line/command-tree.ts";
 import { FlagError } from "../command-line/flags.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 
-/** `path`: the words before the command: "quorate utl", or "etcdctl" if that is our name. */
+/**
+ * Creates the `completion` command. `path` is the command prefix: "quorate utl", or "etcdctl" if the program runs under
+ * that name.
+ */
 export function completion(path: string): Command {
   const [program] = path.split(" ") as [string];
   const shells = Object.keys(SCRIPTS);
@@ -72,9 +75,13 @@ PowerShell:
   # and source this file from your PowerShell profile.`;
 }
 
-/** By the name of the shell. `program`: the command that is completed, and that answers: "quorate" or "etcdctl". */
+/**
+ * The script generators, by shell name. `program` is the command to complete, which also prints the candidates:
+ * "quorate" or "etcdctl".
+ */
 export const SCRIPTS: Readonly<Record<string, (program: string) => string>> = {
-  // Bash cuts words at "=" and ":", and replaces the last piece only. Bash 3, which macOS has, knows neither compopt nor words[-1].
+  // Bash splits words at "=" and ":", and replaces only the last part. Bash 3, which macOS ships, supports neither
+  // compopt nor words[-1].
   bash: (program) => `_${program}() {
   local rest=\${COMP_LINE:0:COMP_POINT} words=() piece last line
   for piece in "\${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
@@ -100,7 +107,7 @@ export const SCRIPTS: Readonly<Record<string, (program: string) => string>> = {
 complete -o default -F _${program} ${program}
 `,
 
-  // A file of the function path is run as the function itself, when it is needed for the first time.
+  // zsh autoloads a file in its function path on first use, and runs the file as the function body.
   zsh: (program) => `#compdef ${program}
 compdef _${program} ${program}
 _${program}() {
@@ -136,7 +143,8 @@ complete -c ${program} -e
 complete -c ${program} -f -n __${program}_offers -a '$__${program}_offered'
 `,
 
-  // Older ones drop empty arguments. Any offers names of files if it is given nothing, so then it gets the word as it is.
+  // Older PowerShell versions drop empty arguments. All versions complete file names if there are no candidates, so the
+  // script then returns the word unchanged.
   powershell: (program) => `Register-ArgumentCompleter -Native -CommandName ${program} -ScriptBlock {
   param($wordToComplete, $commandAst, $cursorPosition)
   $words = @($commandAst.CommandElements | Select-Object -Skip 1 |

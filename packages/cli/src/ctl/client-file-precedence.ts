@@ -1,9 +1,10 @@
 /**
- * Decides for `quorate ctl`, `exec` and `cluster` alike where addresses and certificates come from. The first that has a setting counts:
+ * Defines the precedence of endpoint and certificate settings for `quorate ctl`, `exec` and `cluster`. The first source
+ * that has a setting wins:
  *
- *   its own flag ─▶ the file of --client-file ─▶ its ETCDCTL_ variable ─▶ the file of QUORATE_CLIENT_FILE
+ *   the flag ─▶ the file in --client-file ─▶ the ETCDCTL_ environment variable ─▶ the file in QUORATE_CLIENT_FILE
  *
- * So a variable that was forgotten in a shell does not lead a command away from the cluster that is typed.
+ * So a forgotten environment variable cannot redirect a command away from the cluster that the command line names.
  */
 import { clientFileIn } from "@quorate/client/client-file";
 
@@ -15,13 +16,13 @@ const OVERRIDDEN_BY_CLIENT_FILE: readonly string[] = [
 ];
 
 export interface ClientFileChoice {
-  /** A path, or the contents; undefined: there is no client file. */
+  /** The client file's path or contents; undefined if there is no client file. */
   readonly given: string | undefined;
-  /** The variables that count. */
+  /** The environment, without the variables that the client file overrides. */
   readonly environment: NodeJS.ProcessEnv;
 }
 
-/** `flag`: the value of --client-file. */
+/** Selects the client file. `flag` is the value of --client-file. */
 export function chooseClientFile(flag: string | undefined, environment: NodeJS.ProcessEnv): ClientFileChoice {
   if (flag === undefined) return { given: clientFileIn(environment), environment };
   const others = Object.entries(environment).filter(([name]) => !OVERRIDDEN_BY_CLIENT_FILE.includes(name));

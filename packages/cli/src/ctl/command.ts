@@ -1,4 +1,6 @@
-/** What the commands of `quorate ctl` have in common: each gets a session, and its errors are told as etcdctl tells them. */
+/**
+ * Shared code for the commands of `quorate ctl`: each command gets a session, and its errors are worded like etcdctl's.
+ */
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { isBehind, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
@@ -6,9 +8,11 @@ import { type Command, CommandError, type CommandGroup, EXIT } from "../command-
 import { type CommandIo, Session } from "./session.ts";
 
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
-  /** Variables that the command reads itself. */
+  /** ETCDCTL_ environment variables that the command reads itself, and that must not be reported as unrecognized. */
   readonly variables?: readonly string[];
-  /** `dashAt`: how many operands come before `--`; null without it. May throw CommandError or StoreError. */
+  /**
+   * `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw CommandError or StoreError.
+   */
   run(session: Session, operands: readonly string[], dashAt: number | null): Promise<void>;
 }
 
@@ -16,7 +20,7 @@ export interface CtlGroup extends Omit<CommandGroup, "commands"> {
   readonly commands: readonly CtlCommand[];
 }
 
-/** The command for the tree of commands. `words` are those that name it, behind "quorate". */
+/** Wraps a `ctl` command so that it runs with a session. `words` is the command's name as typed after "quorate". */
 export function inSession(command: CtlCommand, io: CommandIo, words: string = command.name): Command {
   return {
     ...command,
@@ -42,24 +46,28 @@ export function groupInSession(group: CtlGroup, io: CommandIo): CommandGroup {
   };
 }
 
-/** What etcdctl says if there was no answer in time, whatever the cause. */
+/** etcdctl's error text for any request that timed out, whatever the cause. */
 export const DEADLINE_EXCEEDED = "context deadline exceeded";
 
-/** etcdctl logs in before it runs a command, and takes a refusal for a bad connection. */
+/**
+ * Returns etcdctl's exit code for an error. etcdctl logs in before it runs a command, and treats a failed login as a
+ * bad connection.
+ */
 export function exitCodeOf({ cause }: StoreError): number {
   const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
   return kind === "AuthFailed" || kind === "NoPasswordUser" ? EXIT.badConnection : EXIT.error;
 }
 
 /**
- * etcdctl's words: a known error's own text, and gRPC's line for others. `needsLeader`: etcdctl asks members to refuse the call if
- * they have no leader, as it does for some streams. For others it waits in vain.
+ * Returns etcdctl's text for an error: the message of a known etcd error, or gRPC's status line for other errors.
+ * `needsLeader` is true where etcdctl sets the require-leader flag, as it does for some streams. Without that flag,
+ * etcdctl times out if there is no leader.
  */
 export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
   const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
-  // etcdctl has no bounds, and so no words of its own for a member that is behind one.
+  // etcdctl has no staleness bounds, so there is no etcdctl text for a member that lags beyond one.
   if (isBehind(cause)) return (cause as RpcError).message;
   if (error instanceof TimeoutError || error instanceof UnavailableError || error.code === "DEADLINE_EXCEEDED") {
     return DEADLINE_EXCEEDED;
@@ -67,7 +75,7 @@ export function textOf(error: StoreError, needsLeader = false): string {
   return cause instanceof RpcError && kind === undefined ? statusText(error, cause) : error.message;
 }
 
-/** Describes an error of a stream, which Go's client passes on as gRPC has them. */
+/** Returns the text of a stream error. etcd's Go client does not translate these, so they keep gRPC's format. */
 export function streamText(error: StoreError): string {
   const { cause } = error;
   return cause instanceof RpcError ? statusText(error, cause) : textOf(error);
@@ -79,13 +87,13 @@ function statusText({ code }: StoreError, cause: RpcError): string {
   return `rpc error: code = ${name} desc = ${cause.message}`;
 }
 
-/** For commands with one operand. Throws CommandError if there is none, or another. */
+/** Returns the only operand. Throws CommandError with `errorMessage` unless there is exactly one. */
 export function onlyOperand(operands: readonly string[], errorMessage: string): string {
   if (operands.length !== 1) throw badArguments(errorMessage);
   return operands[0]!;
 }
 
-/** `hint`: what to do about it, for people. Default: to look into the command's help. */
+/** Creates an error for invalid arguments. `hint` tells the user what to do. Default: refer to the command's help. */
 export function badArguments(message: string, hint?: string): CommandError {
   return new CommandError(EXIT.badArguments, message, hint === undefined ? {} : { cause: new Error(hint) });
 }

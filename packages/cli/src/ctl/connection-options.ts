@@ -1,6 +1,6 @@
 /**
- * Connections to clusters as the flags want them. What is wrong with addresses and files is told in the words of etcdctl, before a
- * member is asked.
+ * Creates cluster connections from the endpoint and TLS flags. Invalid addresses and certificate files are reported
+ * with etcdctl's messages, before any member is contacted.
  */
 import { readFileSync } from "node:fs";
 import { ClientFileSource, UnusableClientFile } from "@quorate/client/client-file";
@@ -22,13 +22,13 @@ export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
   readonly user: User | IssuedToken | null;
   readonly timeoutMs: number;
-  /** The name that `quorate top` shows. */
+  /** The program name that `quorate top` shows. */
   readonly program: string;
-  /** Has the certificates that no flag names. Default: none. */
+  /** Supplies the certificates that no flag sets. Default: no client file. */
   readonly clientFile?: ClientFileSource | null;
 }
 
-/** Throws CommandError if it cannot be used. */
+/** Loads a client file. Throws CommandError if it is unusable. */
 export function clientFileAt(given: string): ClientFileSource {
   try {
     return new ClientFileSource(given);
@@ -37,7 +37,10 @@ export function clientFileAt(given: string): ClientFileSource {
   }
 }
 
-/** A connection that is made with the first call. Throws CommandError for addresses and certificates that cannot be used. */
+/**
+ * Creates a cluster client, which connects on its first call. Throws CommandError for invalid addresses or
+ * certificates.
+ */
 export function clusterAt(endpoints: string, values: FlagValues, access: ClusterAccess): Cluster {
   const { flagPrefix, user, timeoutMs, clientFile = null } = access;
   const scheme = tlsOf(values, flagPrefix) === undefined && clientFile === null ? "http" : "https";
@@ -57,7 +60,10 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
   });
 }
 
-/** Undefined for 0, which leaves the limit to the members, and for less, which etcdctl takes for none. */
+/**
+ * Returns a size limit flag's value. Returns undefined for 0, which leaves the limit to the members, and for negative
+ * values, which etcdctl treats as unlimited.
+ */
 function limitOf(values: FlagValues, name: string): number | undefined {
   const limit = Number(values.integer(name));
   return limit > 0 ? limit : undefined;
@@ -69,7 +75,7 @@ function endpointsIn(text: string, scheme: "http" | "https"): Endpoint[] {
     return readEndpoints(addresses, scheme);
   } catch (error) {
     if (!(error instanceof InvalidEndpoint)) throw error;
-    // An address that cannot be used is like that of a member that is down: the others are asked.
+    // An invalid address is treated like a member that is down: the other addresses are used.
     const usable = addresses.filter((each) => isUsable(each, scheme));
     if (usable.length > 0 && usable.length < addresses.length) return readEndpoints(usable, scheme);
     const isNone = text === "";
@@ -79,7 +85,7 @@ function endpointsIn(text: string, scheme: "http" | "https"): Endpoint[] {
   }
 }
 
-/** As Go takes it: paths have no effect, and a port alone is one of this machine. */
+/** Normalizes an address as etcd's Go client does: a path is ignored, and a bare port means localhost. */
 function addressIn(text: string): string {
   return text.replace(/^(https?:\/\/[^/]+)\/.*/, "$1").replace(/^(https?:\/\/)?(?=:\d+$)/, "$1localhost");
 }
@@ -92,7 +98,10 @@ function isUsable(address: string, scheme: "http" | "https"): boolean {
   }
 }
 
-/** Undefined if no flag asks for TLS. What asks for it also means endpoints that are written without a scheme. */
+/**
+ * Returns the TLS options, or undefined if no flag enables TLS. With TLS enabled, endpoints without a scheme default to
+ * https.
+ */
 export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | undefined {
   const [cert, key, ca] = ["cert", "key", "cacert"].map((name) => values.text(prefix + name) || undefined);
   const insecureSkipVerify = prefix === "" && values.isTrue("insecure-skip-tls-verify");
@@ -101,7 +110,10 @@ export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | unde
   return { cert, key, ca, insecureSkipVerify };
 }
 
-/** The machine, with connections as the flags want them. Throws CommandError for flags and files that cannot be used. */
+/**
+ * Creates the client's platform with the TLS settings from the flags. Throws CommandError for invalid flags or unusable
+ * files.
+ */
 function platformOf(
   values: FlagValues,
   prefix: FlagPrefix,
@@ -161,10 +173,10 @@ function checkPair(cert: string, key: string, prefix: FlagPrefix): void {
   }
 }
 
-/** `message`: the client's refusal of its options. */
+/** Translates `message`, the client library's error about its TLS options, into etcdctl's error. */
 function tlsOptionError(message: string, prefix: FlagPrefix): CommandError {
   const cause = new Error(withFlagNames(message, prefix));
-  // etcdctl goes on, and then trusts no member.
+  // With an invalid CA file, etcdctl continues, trusts no member, and times out.
   if (message.startsWith("tls.ca")) return new CommandError(EXIT.error, "context deadline exceeded", { cause });
   const text = message.includes("must be PEM")
     ? `failed to find any PEM data in ${message.startsWith("tls.key") ? "key" : "certificate"} input`
@@ -172,10 +184,10 @@ function tlsOptionError(message: string, prefix: FlagPrefix): CommandError {
   return new CommandError(EXIT.badArguments, `tls: ${text}`, { cause });
 }
 
-/** What the names of the flags begin with: "dest-" for a second cluster. */
+/** The prefix of the connection flags: "dest-" for the destination cluster of `make-mirror`. */
 export type FlagPrefix = "" | "dest-";
 
-/** The client's words for its options, and those of the flags. */
+/** Maps the client library's option names in error messages to the equivalent flags. */
 const OPTION_TO_FLAG: readonly (readonly [RegExp, string])[] = [
   [/; tls\.serverName can say which to expect/g, "; connect to a name that is in it"],
   [/pass it as tls\.ca\b/g, "name the CA certificate with --cacert"],
@@ -185,7 +197,7 @@ const OPTION_TO_FLAG: readonly (readonly [RegExp, string])[] = [
   [/\btls\.(cert|key)\b/g, "--$1"],
 ];
 
-/** What the client says of its options, in the words of the flags. `prefix`: what their names begin with. */
+/** Replaces the client library's option names in `text` with flag names. `prefix` is the prefix of those flags. */
 export function withFlagNames(text: string, prefix: FlagPrefix = ""): string {
   const said = OPTION_TO_FLAG.reduce((before, [option, words]) => before.replace(option, words), text);
   return said.replace(/--(?=(?:cacert|cert|key)\b)/g, `--${prefix}`);

@@ -1,4 +1,7 @@
-/** `quorate ctl`: the commands of etcd's `etcdctl`, on our own client. This is the file that build/build.js compiles by itself. */
+/**
+ * `quorate ctl`: the commands of `etcdctl`, implemented on Quorate's client. This file is the entry point of a separate
+ * bundle (build/build.js).
+ */
 import { VERSIONS } from "@quorate/membership/versions";
 import { EXIT, runCommand } from "../command-line/command-tree.ts";
 import { type Flag, flagUsages } from "../command-line/flags.ts";
@@ -23,7 +26,7 @@ import { exactArguments } from "./input-parsing.ts";
 import { type CommandIo, outputOf } from "./session.ts";
 import { terminal } from "./terminal.ts";
 
-/** `quorate ctl version`, in the words of etcdctl, which scripts look for. */
+/** `quorate ctl version`. It prints etcdctl's text, because scripts match on it. */
 const version: CtlCommand = {
   name: "version",
   summary: "Prints the version of etcdctl",
@@ -44,7 +47,10 @@ const SECTIONS: readonly { readonly title: string; readonly commands: readonly (
   { title: "Utility commands", commands: [CHECK, makeMirror, version] },
 ];
 
-/** Resolves with the exit code, which is that of etcdctl. `path`: the words that users typed before the command. */
+/**
+ * Runs a `ctl` command, and resolves with the exit code that etcdctl would return. `path` is the command prefix that
+ * the user typed.
+ */
 export function ctl(args: readonly string[], path: string, io: CommandIo): Promise<number> {
   const globalFlags = path === "etcdctl" ? ETCDCTL_FLAGS : GLOBAL_FLAGS;
   const sections = SECTIONS.map(({ title, commands }) => ({
@@ -65,13 +71,16 @@ export function ctl(args: readonly string[], path: string, io: CommandIo): Promi
   return runCommand({ root, path, globalFlags, formatter }, args, output);
 }
 
-/** Runs the command that was typed; `args` are the process's last. Resolves with the exit code. `path`: the words before them. */
+/**
+ * Runs a `ctl` command on the process's terminal, and resolves with the exit code. `args` must be the last arguments of
+ * the process, and `path` is the words before them.
+ */
 export function startCtl(
   args: readonly string[],
   path: string,
   more: Pick<CommandIo, "certificatesFor"> = {},
 ): Promise<number> {
-  // Under the name etcdctl the output is etcdctl's at a terminal, too.
+  // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
   return ctl(exactArguments(args), path, { ...terminal({ isExact: path === "etcdctl" }), ...more });
 }
 

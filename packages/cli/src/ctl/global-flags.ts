@@ -1,7 +1,10 @@
-/** The flags that every command of `quorate ctl` takes: those of etcdctl, with their defaults and, but for one, words; and one of ours. */
+/**
+ * The global flags of `quorate ctl`: etcdctl's flags, with the same defaults and (except for one) the same help texts,
+ * plus --client-file.
+ */
 import { type Flag, flag, WRITE_OUT } from "../command-line/flags.ts";
 
-/** Each has a variable that begins with ETCDCTL_. */
+/** The flags shared with etcdctl. Each can also be set by an ETCDCTL_ environment variable. */
 export const SHARED_FLAGS: readonly Flag[] = [
   flag("endpoints", "strings", "gRPC endpoints", "127.0.0.1:2379"),
   flag("debug", "bool", "enable client-side debug logging", "false"),
@@ -53,7 +56,7 @@ export const GLOBAL_FLAGS: readonly Flag[] = [
   ),
 ];
 
-/** In the words of etcdctl throughout, for where that is our name. */
+/** The global flags with etcdctl's exact help texts, used when the program is invoked as etcdctl. */
 export const ETCDCTL_FLAGS: readonly Flag[] = SHARED_FLAGS.map((each) => {
   const help = "client-side request send limit in bytes (if 0, it defaults to 2.0 MiB (2 * 1024 * 1024).)";
   return each.name === "max-request-bytes" ? { ...each, help } : each;

@@ -1,8 +1,8 @@
 /**
- * How `quorate ctl` describes its commands, refuses arguments, and tells of errors: in the words of etcdctl.
+ * Formats the help pages, usage errors and error hints of `quorate ctl`, using etcdctl's wording.
  *
- * Behind an error stands what somebody at a terminal can do about it. Programs that read the output get etcdctl's words, and where
- * these hide the cause, as "context deadline exceeded" does, a line with the cause.
+ * In a terminal, an error is followed by a hint on what to do. Scripts get etcdctl's text, plus a line with the cause
+ * where that text hides it, as "context deadline exceeded" does.
  */
 import type { ErrorKind } from "@quorate/api";
 import { StoreError } from "@quorate/client";
@@ -23,7 +23,7 @@ import { isSimilar, suggestionFor } from "../typo-suggestions.ts";
 import { DEADLINE_EXCEEDED } from "./command.ts";
 import { withFlagNames } from "./connection-options.ts";
 
-/** Commands of the first level, in the order in which help shows them. */
+/** A titled group of top-level commands, in the order of the help page. */
 export interface Section {
   readonly title: string;
   readonly commands: readonly (Command | CommandGroup)[];
@@ -31,7 +31,10 @@ export interface Section {
 
 const ADDED = "\nFlags that etcdctl does not have:\n";
 
-/** `showsHints`: errors are followed by what can be done about them, and not by their causes alone. */
+/**
+ * Creates the formatter. If `showsHints`, errors are followed by hints on how to fix them, and not only by their
+ * causes.
+ */
 export function ctlFormatter(
   sections: readonly Section[],
   program: string,
@@ -44,13 +47,16 @@ export function ctlFormatter(
     const shown = own(flags);
     return shown.length === 0 ? "" : `\nGlobal Flags:\n${flagUsages(shown)}`;
   };
-  /** Texts of commands call the program as most people do. */
+  /** Help texts are written with "quorate ctl". This substitutes the name under which the program was invoked. */
   const inOwnName = (page: string): string => page.replaceAll("quorate ctl", program);
   const describe = ({ description, summary }: Command | CommandGroup): string => `${description ?? summary}\n\n`;
   const examplesOf = ({ examples }: Command | CommandGroup): string =>
     examples === undefined ? "" : `\nExamples:\n${examples.replace(/^/gm, "  ")}\n`;
 
-  /** The page without what stands before its usage and after it. Scripts get the very words of etcdctl, so added flags are left out. */
+  /**
+   * Extracts the usage section of a help page. Quorate's extra flags are omitted, so that scripts get etcdctl's exact
+   * text.
+   */
   const usage = (page: string): string => page.slice(page.indexOf("Usage:\n")).split(ADDED)[0]!.replace(closing, "");
 
   return {
@@ -96,7 +102,7 @@ export function ctlFormatter(
   };
 }
 
-/** For errors of members, whose own words say what is wrong but not what helps. */
+/** Hints for server errors, whose messages say what is wrong but not how to fix it. */
 const HINTS: Partial<Record<ErrorKind, string>> = {
   UserEmpty: "authentication is enabled on this cluster: log in with --user NAME",
   AuthFailed: "the user or the password is wrong: --user NAME prompts for the password, --user NAME:PASSWORD passes it",
@@ -115,10 +121,10 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
   RootUserNotExist: "create it with `quorate ctl user add root`",
 };
 
-/** A line for each cause that the error's own words hide; "" if they hide none. */
+/** Returns one line for each cause that the error message hides, or "" if it hides none. */
 function causeOf({ message, cause }: Error): string {
   if (cause instanceof AggregateError) return [...new Set(cause.errors.map(causeOf))].join("");
-  // Some errors have it in brackets behind their own words.
+  // Some messages end with the timeout text in parentheses.
   const isHidden =
     message.replace(/\)$/, "").endsWith(DEADLINE_EXCEEDED) &&
     cause instanceof Error &&
@@ -129,18 +135,18 @@ function causeOf({ message, cause }: Error): string {
 const ENDPOINTS_HINT =
   "if it listens elsewhere: set --endpoints HOST:PORT or the environment variable ETCDCTL_ENDPOINTS\n";
 
-/** For commands that take a revision which may be left out. */
+/** Hints that apply only to commands with an optional --rev flag. */
 const REVISION_HINTS: Partial<Record<ErrorKind, string>> = {
   Compacted: "that revision has been compacted: use a later one, or leave --rev out",
   FutureRevision: "there is no such revision yet: leave --rev out for the newest",
 };
 
-/** Exit codes for arguments that the command does not take. */
+/** The exit codes that mean invalid arguments. */
 const USAGE_EXIT_CODES: readonly number[] = [EXIT.badArguments, EXIT.badFeature];
 
 /**
- * One line for each thing that is wrong, or "" if there is nothing to add. `path`: the words that were typed for the command;
- * `flags`: those that it takes.
+ * Returns one hint line per problem, or "" if there is nothing to add. `path` is the command as typed, and `flags` are
+ * the flags that it accepts.
  */
 export function hintFor(error: unknown, path: string, flags: readonly Flag[]): string {
   if (error instanceof FlagError) return hintForFlag(error.message, flags);
@@ -151,17 +157,17 @@ export function hintFor(error: unknown, path: string, flags: readonly Flag[]): s
   if (reason === undefined) {
     return USAGE_EXIT_CODES.includes((error as CommandError).code) ? `\`${path} --help\` shows the usage\n` : "";
   }
-  // What the system has refused is told in the error itself.
+  // The error message already describes a system call error.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
   const kind = reason instanceof StoreError && reason.cause instanceof RpcError ? kindOf(reason.cause) : undefined;
   const hints = flags.some(({ name }) => name === "rev") ? { ...HINTS, ...REVISION_HINTS } : HINTS;
   const hint = kind === undefined ? withFlagNames(reason.message) : (hints[kind] ?? "");
-  // The error may have said the same already, behind gRPC's words.
+  // Skip the hint if the error message already ends with the same text, after gRPC's prefix.
   if (hint === "" || (error !== reason && (error as Error).message.endsWith(hint))) return "";
   return `${hint}\n${hint.includes("is the server running?") ? ENDPOINTS_HINT : ""}`;
 }
 
-/** Words of other programs for flags of ours. */
+/** Maps flag names of other tools to the equivalent flags of `quorate ctl`. */
 const FLAG_SYNONYMS: Readonly<Record<string, string>> = {
   recurse: "prefix",
   recursive: "prefix",
@@ -172,7 +178,7 @@ const FLAG_SYNONYMS: Readonly<Record<string, string>> = {
   "http-addr": "endpoints",
 };
 
-/** For flags that are refused. */
+/** Returns a hint for an unknown flag or an invalid flag value. */
 function hintForFlag(message: string, flags: readonly Flag[]): string {
   const [, number] = /missing unit in duration "(.*)"$/.exec(message) ?? [];
   if (number !== undefined) return `a duration needs a unit: ${number}s\n`;
@@ -181,7 +187,7 @@ function hintForFlag(message: string, flags: readonly Flag[]): string {
   if (typed === undefined) return "";
   const names = flags.map(({ name }) => name);
   const other = FLAG_SYNONYMS[typed];
-  // A single letter is the beginning of many.
+  // A single letter is a prefix of too many flags to suggest one.
   const near = typed.length === 1 ? [] : names.filter((name) => isSimilar(typed, name));
   const meant = other !== undefined && names.includes(other) ? [other] : near;
   if (meant.length > 0) return `did you mean ${meant.map((name) => `--${name}`).join(" or ")}?\n`;

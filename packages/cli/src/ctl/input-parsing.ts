@@ -1,17 +1,20 @@
 /**
- * Reads what people type as arguments and as lines of input. Keys and values need not be text.
+ * Parses command-line arguments and input lines in a binary-safe way, because keys and values need not be text.
  *
- * Node reads arguments as UTF-8 and puts U+FFFD where they are none, so that such a key would become another. Linux still has their
- * bytes. A byte that is no text is kept as a lone surrogate, U+DC80 to U+DCFF.
+ * Node decodes arguments as UTF-8 and replaces invalid bytes with U+FFFD, which would change the key. On Linux, /proc
+ * still has the raw bytes. Each invalid byte is preserved as a lone surrogate, U+DC80 to U+DCFF.
  *
- * Lines come as strings with one character for each byte ("latin1").
+ * Input lines are Latin-1 strings, with one character per byte.
  */
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { losslessText } from "../command-line/go-formatting.ts";
 
-/** `args`: the last ones of this process. On other systems than Linux they stay as Node has read them. */
+/**
+ * Restores the raw bytes of `args`, which must be the last arguments of this process. Outside Linux, returns them as
+ * Node decoded them.
+ */
 export function exactArguments(args: readonly string[]): readonly string[] {
   if (!args.some((arg) => arg.includes("\ufffd"))) return args;
   try {
@@ -21,16 +24,16 @@ export function exactArguments(args: readonly string[]): readonly string[] {
   }
 }
 
-/** `line`: all arguments, each with a zero byte behind it. */
+/** Returns the last `count` arguments of `line`, a command line in which each argument ends with a NUL byte. */
 export function lastArguments(line: Uint8Array, count: number): string[] {
   const texts = Buffer.from(line).toString("latin1").split("\0").slice(0, -1);
   return texts.slice(-count).map((text) => losslessText(Buffer.from(text, "latin1")));
 }
 
-/** An argument: as it was typed, or the bytes that a line of input has in its place. */
+/** An argument: a string from the command line, or raw bytes from an input line. */
 export type Word = string | Uint8Array;
 
-/** The bytes that were typed for a key or value. */
+/** Returns the raw bytes of a key or value argument. */
 export function bytesOf(argument: Word): Uint8Array {
   if (typeof argument !== "string") return argument;
   if (argument.isWellFormed()) return Buffer.from(argument);
@@ -40,18 +43,18 @@ export function bytesOf(argument: Word): Uint8Array {
   );
 }
 
-/** A byte order mark, with which some editors begin a file. */
+/** The UTF-8 byte order mark, which some editors put at the start of a file. */
 const BYTE_ORDER_MARK = Buffer.from("\ufeff").toString("latin1");
 
-/** Longer lines than members accept in a request are no requests. */
+/** The maximum line length. A longer line would exceed the request size that members accept. */
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Lines that are typed or piped in. */
+/** Reads lines from stdin, typed or piped. */
 export class InputLines {
   readonly #stream: Readable;
   readonly #chunks: AsyncIterator<Uint8Array | string>;
   #text = "";
-  /** There is no line's end before this place. */
+  /** The offset up to which the buffer is known to contain no newline. */
   #searched = 0;
   #isBegun = false;
 
@@ -60,7 +63,7 @@ export class InputLines {
     this.#chunks = stream[Symbol.asyncIterator]() as AsyncIterator<Uint8Array | string>;
   }
 
-  /** The next line without its end, which the last line need not have; null at the end of the input. */
+  /** Returns the next line without its newline, or null at EOF. The last line need not end with a newline. */
   async next(): Promise<string | null> {
     for (;;) {
       const end = this.#text.indexOf("\n", this.#searched);
@@ -79,7 +82,7 @@ export class InputLines {
     }
   }
 
-  /** Input that is still open would keep the process. */
+  /** Closes the input, which would otherwise keep the process alive. */
   close(): void {
     this.#stream.destroy();
   }
@@ -90,7 +93,7 @@ export class InputLines {
     return isMarked ? line.slice(BYTE_ORDER_MARK.length) : line;
   }
 
-  /** False at the end of the input. */
+  /** Appends the next chunk to the buffer. Returns false at EOF. */
   async #readMore(): Promise<boolean> {
     if (this.#text.length > LINE_BYTES_MAX) {
       throw new CommandError(EXIT.badInput, `a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`);
@@ -102,7 +105,7 @@ export class InputLines {
   }
 }
 
-/** A line, or a part of one, for people. */
+/** Decodes a Latin-1 input line, or part of one, as UTF-8 for display. */
 export function readable(latin1: string): string {
   return Buffer.from(latin1, "latin1").toString();
 }
@@ -110,8 +113,8 @@ export function readable(latin1: string): string {
 const WORD = /"(?:[^"\\]|\\[^\n])*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*/g;
 
 /**
- * The words of a typed line, as etcdctl parts them: blanks lie between them, single quotes hold text as it is, and double quotes hold
- * text with Go's escapes. Throws CommandError for an escape that Go does not have.
+ * Splits a line into words as etcdctl does: whitespace separates words, single quotes are literal, and double quotes
+ * allow Go's escape sequences. Throws CommandError for an invalid escape sequence.
  */
 export function wordsOf(line: string): string[] {
   return (line.match(WORD) ?? []).map((word) => {
@@ -123,7 +126,10 @@ export function wordsOf(line: string): string[] {
   });
 }
 
-/** The text in the quotes, double ones or backquotes, with which `input` begins, and what follows them; null if there is none. */
+/**
+ * Parses the double-quoted or backquoted string at the start of `input`. Returns its text and the remaining input, or
+ * null if there is no such string.
+ */
 export function quotedStart(input: string): { readonly text: string; readonly rest: string } | null {
   const quoted = /^(?:"((?:[^"\\]|\\.)*)"|`([^`]*)`)/s.exec(input);
   if (quoted === null) return null;
@@ -142,7 +148,7 @@ const CONTROLS: Readonly<Record<string, string>> = {
   v: "\v",
 };
 
-/** Null if an escape is none of Go's. */
+/** Decodes Go's escape sequences. Returns null if one is invalid. */
 function unescaped(text: string): string | null {
   if (text.replace(ESCAPE, "").includes("\\") || text.includes("\n")) return null;
   let isValid = true;

@@ -1,18 +1,23 @@
-/** Lets commands on a member's machine reach the other members with that member's certificates, as `quorate cluster status` does. */
+/**
+ * Lets a command on a member's machine connect to the other members with the local member's certificates, as `quorate
+ * cluster status` does.
+ */
 
 import { readCachedMemberList } from "@quorate/server/certificate-inspection";
 import { directoryWithCa, ownCertificates } from "@quorate/server/local-ca";
 
 /**
- * The flags --cacert, --cert and --key for `endpoints`, which are https URLs. Empty unless a member with a built-in CA is on this machine,
- * this user may read its key, and one of the endpoints is in its cluster: other servers are verified by the machine's CAs.
+ * Returns the --cacert, --cert and --key flags for `endpoints`, which are https URLs. Returns no flags unless this
+ * machine has a member with a built-in CA, the user can read that member's key, and one of the endpoints belongs to its
+ * cluster. Other servers are verified against the system's CAs.
  */
 export function localMemberCertificateFlags(endpoints: readonly string[]): string[] {
   const directory = directoryWithCa(process.env.ETCD_DATA_DIR || undefined, process.cwd());
   const files = directory === null ? null : ownCertificates(directory);
   if (directory === null || files === null) return [];
   const members = readCachedMemberList(directory)?.members ?? [];
-  // A member that has just joined may have no client URL in the roster yet, but it has a peer URL on the same host.
+  // A member that has just joined may have no client URL in the cached member list yet, but it has a peer URL on the
+  // same host.
   const hosts = members.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]).map(hostOf);
   if (!endpoints.map(hostOf).some((host) => host !== null && hosts.includes(host))) return [];
   return [`--cacert=${files.caFile}`, `--cert=${files.certFile}`, `--key=${files.keyFile}`];

@@ -1,13 +1,13 @@
-/** What commands have in common that hold a lock or lead: waiting for it, being told to stop, and giving it back. */
+/** Helpers for commands that hold a lock or leadership: reporting waits, handling stop signals, and releasing. */
 import type { Ahead, Hold } from "@quorate/client/recipes";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
-/** How long somebody is waited for without a word. */
+/** How long to wait for the current holder before printing a notice. */
 const REPORT_AFTER_MS = 5_000;
 
 /**
- * Tells at once of what has no lease, and so never goes by itself. Another holder is told of once, if the wait takes long. To be ended
- * with the wait.
+ * Tells the user what the command is waiting for. A blocking key without a lease is reported immediately, because it
+ * never expires. A normal holder is reported once, if the wait is long. Call `end` when the wait is over.
  */
 export class WaitNotifier {
   readonly #report: (text: string) => void;
@@ -16,7 +16,7 @@ export class WaitNotifier {
   #isLate = false;
   #isReported: boolean;
 
-  /** `isQuiet`: waits that will end by themselves are no news, however long they take. */
+  /** If `isQuiet`, holders with a lease are never reported, however long the wait takes. */
   constructor(report: (text: string) => void, isQuiet = false) {
     this.#report = report;
     this.#isReported = isQuiet;
@@ -26,7 +26,7 @@ export class WaitNotifier {
     }, REPORT_AFTER_MS);
   }
 
-  /** For a recipe's option of this name. */
+  /** Pass this as the `onWait` option of a lock or election recipe. */
   readonly onWait = (ahead: Ahead): void => {
     this.#holder = ahead.hasLease ? ahead : null;
     if (ahead.hasLease) this.#reportHolder();
@@ -45,10 +45,10 @@ export class WaitNotifier {
   }
 }
 
-/** How long a member is waited for. Without one, the others wait until the time of the lease is up. */
+/** The timeout for releasing. If no member is reachable, other waiters have to wait until the lease expires. */
 const RELEASE_TIMEOUT_MS = 3_000;
 
-/** Ends what a command held, and lets the next one have its turn, at once if a member can be asked. */
+/** Releases a lock or leadership. The next waiter gets it immediately, provided that a member is reachable. */
 export async function releaseHold(held: Hold): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<void>((resolve) => {
@@ -62,8 +62,8 @@ export async function releaseHold(held: Hold): Promise<void> {
 }
 
 /**
- * A signal that aborts, with the name as its reason, when the process is told to stop by Ctrl-C or SIGTERM. The process then has to
- * give back what it holds, and to end itself.
+ * Returns an AbortSignal that aborts on SIGINT or SIGTERM, with the signal name as its reason. The caller must then
+ * release what it holds and exit.
  */
 export function stopSignal(signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM"]): AbortSignal {
   const controller = new AbortController();
@@ -71,7 +71,7 @@ export function stopSignal(signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGT
   return controller.signal;
 }
 
-/** Resolves when one of the signals aborts, with the first that has. */
+/** Resolves with the first of the signals that aborts. */
 export function firstOf(...signals: readonly AbortSignal[]): Promise<AbortSignal> {
   return new Promise((resolve) => {
     for (const signal of signals) {
@@ -81,17 +81,20 @@ export function firstOf(...signals: readonly AbortSignal[]): Promise<AbortSignal
   });
 }
 
-/** For `catch`: what was given up because of a signal is told as etcdctl tells it. */
+/** Returns a `catch` handler that turns an abort by `stop` into etcdctl's "context canceled" error. */
 export function canceled(stop: AbortSignal): (error: unknown) => never {
   return (error) => {
     throw stop.aborted ? new CommandError(EXIT.error, "context canceled", { cause: error }) : error;
   };
 }
 
-/** How long a session outlives its last renewal if nobody says: as with etcd's client. */
+/** The default session TTL, the same as in etcd's client. */
 export const SESSION_TTL_SECONDS = 60;
 
-/** In milliseconds. Go's client warns of what is no time, and takes its own. */
+/**
+ * Converts a TTL to milliseconds. For a TTL of zero or less it uses the default, as etcd's Go client does (after a
+ * warning).
+ */
 export function ttlOf(seconds: bigint): number {
   return 1000 * (seconds > 0n ? Number(seconds) : SESSION_TTL_SECONDS);
 }

@@ -1,6 +1,6 @@
 /**
- * One run of a command of `quorate ctl`: its flags, its connection to the cluster, and its output. The connection is made when it
- * is first needed, so that wrong arguments are told without one.
+ * One run of a `quorate ctl` command: its flags, its connection to the cluster, and its output. The connection is
+ * opened lazily, so that invalid arguments are reported without connecting.
  */
 import type { Readable } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
@@ -18,40 +18,46 @@ import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts"
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { programNameOf } from "./user-agent.ts";
 
-/** The outside of a command. */
+/** A command's environment variables, input and output. Tests supply their own. */
 export interface CommandIo {
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
-  /** A person reads what goes to `err`, and not a program. */
+  /** True if errors are followed by hints, because a person reads stderr. */
   readonly showsHints: boolean;
-  /** That person types the input, and reads the output as well: they are told what a script should not be bothered with. */
+  /** True if stdin, stdout and stderr are all a terminal. Only then are notices printed that would disturb a script. */
   readonly isInteractive: boolean;
-  /** Draws progress among what `err` says. */
+  /** Draws progress indicators on stderr. */
   readonly progress: Screen;
   out(bytes: Uint8Array): void;
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;
-  /** Flags that lead to the cluster of this machine, for a run in which nothing names endpoints or certificates. Default: none. */
+  /**
+   * Returns the flags that connect to this machine's cluster. Used if no endpoints or certificates are configured.
+   * Default: no flags.
+   */
   localClusterFlags?(dataDirectory?: string): Promise<readonly string[]>;
-  /** Flags with the certificates of this machine's member, for https endpoints when nothing names certificates. Default: none. */
+  /**
+   * Returns flags with the local member's certificates. Used for https endpoints if no certificates are configured.
+   * Default: no flags.
+   */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
 }
 
-/** For pages of help, refusals and what shells ask, which need no session. */
+/** Returns the output for help pages, usage errors and shell completion, which need no session. */
 export function outputOf({ out, err }: CommandIo): Output {
   return { stdout: (text) => out(Buffer.from(text)), stderr: err };
 }
 
-/** Commands with a time limit end within this much after it, with an error of their own. */
+/** A command with a timeout fails with its own error within this margin after the timeout. */
 const TIMEOUT_MARGIN_MS = 1_000;
 
 const TLS_FLAGS: readonly string[] = ["cacert", "cert", "key", "insecure-skip-tls-verify"];
 
 export class Session {
   readonly io: CommandIo;
-  /** Variables that belong to the command itself. */
+  /** Environment variables that the command reads itself. */
   readonly #variables: readonly string[];
-  /** The words that name the command. */
+  /** The command's name, such as "lease grant". */
   readonly #words: string;
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
@@ -66,19 +72,20 @@ export class Session {
     this.#variables = variables;
   }
 
-  /** The flags; the environment's say is there once `connect` was called. */
+  /** The flag values. They include settings from environment variables only after `connect` has been called. */
   get values(): FlagValues {
     return this.#values;
   }
 
-  /** Null if there is none. Only after `connect`. */
+  /** The client file, or null if there is none. Valid only after `connect`. */
   get clientFile(): ClientFileSource | null {
     return this.#clientFile;
   }
 
   /**
-   * `timeoutMs`: how long calls may take that do not say; Infinity for no limit. Default: what --command-timeout says. Throws
-   * CommandError for flags and variables that cannot be used.
+   * Returns the session's connection, creating it on the first call. `timeoutMs` is the default timeout of calls;
+   * Infinity means no limit. Default: --command-timeout. Throws CommandError for invalid flags or environment
+   * variables.
    */
   async connect(timeoutMs?: number): Promise<Connection> {
     if (this.#connection !== null) return this.#connection;
@@ -98,7 +105,7 @@ export class Session {
     return this.#connection;
   }
 
-  /** Asks a member, and prints its answer with these texts. Rejects with StoreError. */
+  /** Sends a request and prints the response, using `textsOf` for the text formats. Rejects with StoreError. */
   async show<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
@@ -109,7 +116,7 @@ export class Session {
     connection.print(messageResult(method.response, response, textsOf(response)));
   }
 
-  /** Has a member change something, and prints no more than that it did. Rejects with StoreError. */
+  /** Sends a write request and prints the confirmation `done`. Rejects with StoreError. */
   change<Request extends object, Response extends { readonly header: ResponseHeader | undefined }>(
     method: Method<Request, Response>,
     request: Init<Request>,
@@ -121,18 +128,18 @@ export class Session {
     }));
   }
 
-  /** Says something to a person that is no error. */
+  /** Prints an informational message to stderr, but only in an interactive terminal. */
   notice(text: string): void {
     if (this.io.isInteractive) this.io.err(`${text}\n`);
   }
 
-  /** A connection to one member, which the caller closes. Only after `connect`. */
+  /** Opens a separate connection to one endpoint, which the caller must close. Call only after `connect`. */
   async connectTo(endpoint: string): Promise<Connection> {
     const { printer } = await this.connect();
     return new Connection(await this.#clusterAt(endpoint), printer);
   }
 
-  /** Fills in the flags that were not given, from variables and from the client file. */
+  /** Fills in the flags that were not given, from environment variables and from the client file. */
   #readSettings(): void {
     const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
     const { given, environment } = chooseClientFile(flag, this.io.environment);
@@ -155,7 +162,7 @@ export class Session {
     const { certificatesFor } = this.io;
     const urls = endpoints.split(",").map((each) => each.trim());
     const isChosen = this.#clientFile !== null || TLS_FLAGS.some((name) => values.isSet(name));
-    // Certificates would turn an endpoint without a scheme into an https one.
+    // Adding certificates would turn an endpoint without a scheme into an https endpoint.
     const wantsTls = urls.some((url) => url.startsWith("https://")) && urls.every((url) => url.includes("://"));
     if (certificatesFor === undefined || isChosen || !wantsTls) return values;
     return values.withDefaults(readFlags(SHARED_FLAGS, await certificatesFor(urls)).values);
@@ -188,8 +195,9 @@ export class Session {
 }
 
 /**
- * The user that --user and --password name. The password may stand behind the name, and `ask` asks for one that is nowhere. Null if no
- * user is named, and for users without a password, who are known by their certificates.
+ * Returns the credentials from --user and --password. The password may follow the name as `name:password`; if it is
+ * missing, `ask` prompts for it. Returns null if no user is given, and for an empty password, since such users
+ * authenticate by client certificate.
  */
 export async function userOf(user: string, password: string, ask: () => Promise<string>): Promise<User | null> {
   if (user === "") return null;
@@ -200,7 +208,7 @@ export async function userOf(user: string, password: string, ask: () => Promise<
   return name === "" || found === "" ? null : { name, password: found };
 }
 
-/** A cluster that a command talks to, and the printer for what it says. */
+/** A command's connection to a cluster, together with the printer for its results. */
 export class Connection {
   readonly cluster: Cluster;
   readonly printer: Printer;
@@ -210,7 +218,7 @@ export class Connection {
     this.printer = printer;
   }
 
-  /** Rejects with StoreError. */
+  /** Sends a unary request. Rejects with StoreError. */
   call<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
@@ -219,7 +227,7 @@ export class Connection {
     return this.cluster.call(method, request, limits);
   }
 
-  /** The store, for recipes. It ends with the connection. */
+  /** Returns the high-level client, for the lock and election recipes. It closes together with the connection. */
   store(): Store {
     return storeOn(this.cluster);
   }
@@ -229,12 +237,13 @@ export class Connection {
   }
 }
 
-/** What variables begin with that stand for the flags that every command takes. */
+/** The prefix of the environment variables that correspond to global flags. */
 const PREFIX = "ETCDCTL_";
 
 /**
- * The flags with what the environment says of those that were not given. Warns of unknown variables. Throws CommandError if a
- * setting is both a flag and a variable. A value that cannot be read has no effect, as in etcdctl.
+ * Returns the flag values, with flags that were not given taken from environment variables. Warns about unknown
+ * ETCDCTL_ variables. Throws CommandError if a setting is given both as a flag and as an environment variable. An
+ * invalid value is ignored, as in etcdctl.
  */
 export function withEnvironment(
   flags: readonly Flag[],
@@ -267,7 +276,7 @@ function variableOf({ name }: Flag): string {
   return PREFIX + name.toUpperCase().replaceAll("-", "_");
 }
 
-/** A line for each flag: the variable that stands for it, and its value. */
+/** Formats the --debug output: one `ETCDCTL_NAME=value` line per flag. */
 function variablesOf(flags: readonly Flag[], values: FlagValues): string {
   const lines = flags.map((flag) => {
     const text = flag.type === "bool" ? values.isTrue(flag.name) : values.text(flag.name);
@@ -285,7 +294,7 @@ function isReadable(flag: Flag, value: string): boolean {
   }
 }
 
-/** A line of etcdctl's log. */
+/** Formats a log line as etcdctl does. */
 function logLine(level: string, message: string, variable: string): string {
   const ts = new Date().toISOString();
   return `${JSON.stringify({ level, ts, msg: message, "environment-variable": variable })}\n`;
@@ -294,10 +303,11 @@ function logLine(level: string, message: string, variable: string): string {
 const POLL_MS = 500;
 
 /**
- * Some commands have no time limit, such as `watch` and `lock`. Whoever runs one is told once why it does not go on, each time that it
- * cannot; a script's log is often all that is left of it.
+ * Reports once per outage why no member is serving. Commands without a timeout, such as `watch` and `lock`, would
+ * otherwise hang silently, and a script's log is often the only evidence afterwards.
  *
- * `thresholdMs`: how long no member may serve before that is told. Returns what ends the looks, which keep no process alive.
+ * `thresholdMs` is how long an outage must last before it is reported. Returns a function that stops the polling. The
+ * timer does not keep the process alive.
  */
 export function reportOutages(
   cluster: Pick<Cluster, "problem">,

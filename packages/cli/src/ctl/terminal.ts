@@ -1,4 +1,4 @@
-/** The process's own environment, input and output, for commands that are typed. */
+/** Connects commands to the process's environment variables, stdin, stdout and stderr. */
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -6,9 +6,12 @@ import { escaped, losslessText } from "../command-line/go-formatting.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
-  /** What can be done about errors is told. Default: to people alone. */
+  /** If true, errors are followed by hints. Default: only if stderr is a terminal. */
   readonly showsHints?: boolean;
-  /** Everything is printed as it is, also to a terminal, which may belong to a program: `docker exec -t`. Default: false. */
+  /**
+   * If true, output is never escaped, even for a terminal, which may be read by a program (`docker exec -t`). Default:
+   * false.
+   */
   readonly isExact?: boolean;
 }
 
@@ -16,7 +19,7 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
   const [isOutShown, isErrShown] = [isatty(1) && !isExact, isatty(2) && !isExact];
   return {
     environment: process.env,
-    // Opened by commands that read it alone: opening changes a pipe for all programs that have it, such as the script around.
+    // Open stdin lazily: opening a pipe changes its mode for all processes that share it, such as the calling script.
     get stdin() {
       return process.stdin;
     },
@@ -24,7 +27,7 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
     isInteractive: isatty(0) && isOutShown && isErrShown,
     progress: {
       columns: isatty(2) ? process.stderr.columns : null,
-      // Without escapes: a progress bar returns to the beginning of its line, which other text must not do.
+      // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes),
@@ -34,8 +37,9 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
 }
 
 /**
- * Writes before it returns, because the process may end at once. Whoever reads may have enough: then the process ends, but goes on
- * without a reader of its errors. Throws CommandError if the output cannot be written, to a full disk for example.
+ * Writes synchronously, because the process may exit right afterwards. If the reader of stdout has closed the pipe, the
+ * process exits; write errors on stderr are ignored. Throws CommandError if stdout cannot be written, for example on a
+ * full disk.
  */
 function writeAll(descriptor: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) {
@@ -45,7 +49,7 @@ function writeAll(descriptor: number, bytes: Uint8Array): void {
       const { code } = error as NodeJS.ErrnoException;
       if (descriptor === 2 && code !== "EAGAIN") return;
       if (code === "EPIPE") process.exit(0);
-      // A pipe that is full; its reader is slow.
+      // EAGAIN means that the pipe is full because its reader is slow: wait and retry.
       if (code !== "EAGAIN") {
         throw new CommandError(EXIT.error, `the output cannot be written: ${(error as Error).message}`);
       }
@@ -58,11 +62,11 @@ function writeAll(descriptor: number, bytes: Uint8Array): void {
 const INTERRUPTED = 255;
 
 /**
- * Asks for a password. A person does not see what is typed, and is asked on standard error, because the output may go to a file. A
- * script pipes the password in and finds the question in the output, as from etcdctl. What follows its line stays in the pipe for
- * whoever reads next, be it another question or `txn`.
+ * Prompts for a password. In a terminal, input is not echoed and the prompt goes to stderr, because stdout may be
+ * redirected. If the password is piped in, the prompt goes to stdout, as with etcdctl. Input after the password line
+ * stays in the pipe for the next reader, such as another prompt or `txn`.
  *
- * Resolves with the line; the end of the input ends it, too. Rejects with CommandError after Ctrl-C.
+ * Resolves with the line, which may also end at EOF. Rejects with CommandError on Ctrl-C.
  */
 export async function askPassword(prompt: string): Promise<string> {
   const isTyped = isatty(0);
@@ -73,7 +77,10 @@ export async function askPassword(prompt: string): Promise<string> {
   return password;
 }
 
-/** Null after Ctrl-C. What came at once with the line, as from a script that plays a person, is left for the next question. */
+/**
+ * Reads one line from the terminal; null on Ctrl-C. Input that arrived together with the line, as from an expect
+ * script, is kept for the next prompt.
+ */
 function typedLine(): Promise<string | null> {
   const { createInterface } = process.getBuiltinModule("node:readline");
   return new Promise((resolve) => {
@@ -94,7 +101,7 @@ function typedLine(): Promise<string | null> {
   });
 }
 
-/** Reads byte by byte, because a pipe takes nothing back. */
+/** Reads one line from a pipe, byte by byte, because bytes cannot be pushed back into a pipe. */
 function pipedLine(): string {
   const bytes: number[] = [];
   const byte = Buffer.alloc(1);
@@ -103,27 +110,30 @@ function pipedLine(): string {
       if (readSync(0, byte) === 0 || byte[0] === 0x0a) return Buffer.from(bytes).toString().replace(/\r$/, "");
       bytes.push(byte[0]!);
     } catch (error) {
-      // Nothing has come yet.
+      // EAGAIN means that no input has arrived yet: wait and retry.
       if ((error as NodeJS.ErrnoException).code !== "EAGAIN") return "";
       sleepBriefly();
     }
   }
 }
 
-/** Where nobody reads the question, the answer may still come. */
+/** Writes a prompt and ignores write errors: the password may arrive even if nothing reads the prompt. */
 function report(isTyped: boolean, text: string): void {
   try {
     writeSync(isTyped ? 2 : 1, text);
   } catch {}
 }
 
-/** Controls except for ends of lines and tabs, what reverses the order of the text behind it, and bytes that are no text. */
+/**
+ * Matches control characters other than line endings and tabs, Unicode bidirectional controls, and bytes that are not
+ * valid UTF-8.
+ */
 const UNSAFE_CHARACTERS = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\udc80-\udcff]/gu;
 
 /**
- * Text for a terminal. Stored bytes may be anything, and a terminal obeys control characters: they could clear it, or make it show
- * what is not there. They are shown as escapes, as `-w fields` does. Text stays as it is, in any script. Bytes that are no UTF-8 become
- * \xNN.
+ * Escapes stored bytes for a terminal. Control characters could clear the screen or forge output, so they are shown as
+ * escape sequences, as with `-w fields`. Printable text in any alphabet is unchanged. Bytes that are not valid UTF-8
+ * become \xNN.
  */
 export function escapeForTerminal(bytes: Uint8Array): string {
   return losslessText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
@@ -131,7 +141,10 @@ export function escapeForTerminal(bytes: Uint8Array): string {
 
 const CELL: Int32Array = new Int32Array(new SharedArrayBuffer(4));
 
-/** Waits a millisecond for a pipe that is not ready, without a turn for other code: reading and writing here return when they are done. */
+/**
+ * Blocks the thread for one millisecond while a pipe is not ready. It does not yield to the event loop, because I/O
+ * here is synchronous.
+ */
 function sleepBriefly(): void {
   Atomics.wait(CELL, 0, 0, 1);
 }

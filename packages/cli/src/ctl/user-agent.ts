@@ -1,15 +1,18 @@
-/** The name by which a command introduces itself to members, and which `quorate top` shows: "quorate get (nightly.sh)". */
+/**
+ * Builds the program name that a command sends to members as its user agent, and that `quorate top` shows: "quorate get
+ * (nightly.sh)".
+ */
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
 
-/** `words` name the command. Its operands and flags are never told: they may be secret. */
+/** `words` is the command's name. Operands and flags are never included, because they may contain secrets. */
 export function programNameOf(words: string, parentLine: string = commandLineOf(process.ppid)): string {
   const [program = "", first = ""] = parentLine.split("\0");
   const isScript = /^((ba|da|k|z|a)?sh|python[\d.]*|perl|ruby)$/.test(basename(program)) && /^[^-]/.test(first);
   return `quorate ${words}${isScript ? ` (${basename(first)})` : ""}`;
 }
 
-/** The words of a process, each ended by a zero; "" where the system does not show them as Linux does. */
+/** Returns the NUL-separated command line of a process, or "" on systems without Linux's /proc. */
 function commandLineOf(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8");

@@ -1,8 +1,10 @@
 /**
- * A program that runs in this one's place: it has the same input and output, gets the same signals, and its end is this one's.
+ * Runs the child process of `quorate exec` transparently: the child inherits stdin, stdout and stderr, receives this
+ * process's signals, and determines its exit code.
  *
- * Without a terminal it leads a process group of its own, so that a signal reaches what it has started, too. With a terminal it has to
- * stay in the group that may read from it; Ctrl-C comes to all of that group by itself.
+ * Without a terminal, the child leads its own process group, so that signals also reach its descendants. With a
+ * terminal, the child must stay in the foreground process group to read input, and the terminal sends Ctrl-C to that
+ * whole group.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -12,12 +14,12 @@ import { reasonOf } from "../command-line/go-formatting.ts";
 import { ignoresHangup, withInheritedNohup } from "../launcher-environment.ts";
 
 const FORWARDED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
-/** Those that the terminal sends. */
+/** The signals that the terminal sends to the whole foreground process group. */
 const FROM_KEYBOARD: readonly string[] = ["SIGINT", "SIGQUIT"];
-/** Those that end a program which waits for its turn. */
+/** The signals that abort the wait for the lock, before the child has started. */
 const TERMINATING_SIGNALS: readonly string[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
-/** As shells have it. */
+/** The exit codes that shells use for a command that is missing or not executable. */
 const NOT_FOUND = 127;
 const NOT_EXECUTABLE = 126;
 
@@ -26,11 +28,11 @@ export class ChildProgram {
   readonly #killAfterMs: number;
   readonly #stopped: AbortController = new AbortController();
   readonly #hasTerminal: boolean = [0, 1, 2].some((descriptor) => isatty(descriptor));
-  /** Windows has no process groups that could be sent a signal. */
+  /** Windows has no process groups that can receive signals. */
   readonly #hasOwnGroup: boolean = !this.#hasTerminal && process.platform !== "win32";
   #child: ChildProcess | null = null;
 
-  /** `killAfterMs`: how long it may go on after it was told to end. */
+  /** `killAfterMs` is the grace period between SIGTERM and SIGKILL. */
   constructor(command: readonly string[], killAfterMs: number) {
     this.#command = command;
     this.#killAfterMs = killAfterMs;
@@ -39,12 +41,12 @@ export class ChildProgram {
     }
   }
 
-  /** Aborts with the name of a signal that came before the program was started. */
+  /** Aborts if a terminating signal arrives before the child has started. The reason is the signal's name. */
   get stopped(): AbortSignal {
     return this.#stopped.signal;
   }
 
-  /** Resolves with the exit code when the program has ended. */
+  /** Starts the child, and resolves with its exit code. */
   run(variables: NodeJS.ProcessEnv): Promise<number> {
     const [name, ...rest] = this.#command;
     const [program, args] = withInheritedNohup(name!, rest);
@@ -70,7 +72,7 @@ export class ChildProgram {
     });
   }
 
-  /** Tells the program to end, and kills it if it does not. */
+  /** Sends SIGTERM to the child, and SIGKILL after the grace period. */
   terminate(): void {
     this.#send("SIGTERM");
     setTimeout(() => this.#send("SIGKILL"), this.#killAfterMs);
@@ -82,7 +84,7 @@ export class ChildProgram {
     } else if (!this.#hasTerminal || !FROM_KEYBOARD.includes(signal)) this.#send(signal);
   }
 
-  /** The program alone, or all of its group. */
+  /** Returns the target for `kill`: the child's PID, or its negation to signal the whole process group. */
   #targetOf(pid: number): number {
     return this.#hasOwnGroup ? -pid : pid;
   }
@@ -93,31 +95,38 @@ export class ChildProgram {
     try {
       process.kill(this.#targetOf(child.pid), signal);
     } catch (error) {
-      // It has ended a moment ago.
+      // ESRCH means that the child has just exited.
       if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
     }
   }
 }
 
-/** The exit code that stands for an end by a signal. */
+/** Returns the conventional exit code of a process that a signal killed. */
 export function codeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** The first line names what to end, the second says that it has ended by itself. */
+/**
+ * The shell script reads the kill target from the first input line. A second line means that the child has exited; EOF
+ * instead triggers the kill.
+ */
 const SCRIPT = 'read target; read line && exit; kill -s TERM -- "$target"; sleep "$1"; kill -s KILL -- "$target"';
 
 /**
- * Ends a program if this process is killed, as the system does when memory is short: nobody would end it when its lock is lost. A shell
- * holds the reading end of a pipe, which the system closes with this process. Without /bin/sh nobody watches.
+ * Terminates the child if this process is killed, for example by the OOM killer. Otherwise the child would keep running
+ * after the lock is lost. A helper shell holds the read end of a pipe, which the OS closes when this process dies.
+ * Without /bin/sh there is no such protection.
  */
 class OrphanKiller {
   readonly #input: Writable;
 
-  /** Made before the program is started, so that there is no time without it. `killAfterMs`: how long the program may take to end. */
+  /**
+   * Create this before the child starts, so that the child is never unprotected. `killAfterMs` is the grace period
+   * between SIGTERM and SIGKILL.
+   */
   constructor(killAfterMs: number) {
     const args = ["-c", SCRIPT, "sh", String(Math.ceil(killAfterMs / 1000))];
-    // In a session of its own, where no Ctrl-C reaches it.
+    // Run the shell in its own session, so that Ctrl-C does not reach it.
     const shell = spawn("/bin/sh", args, { stdio: ["pipe", "ignore", "ignore"], detached: true, cwd: "/" });
     shell.on("error", () => {});
     shell.stdin.on("error", () => {});
@@ -125,12 +134,12 @@ class OrphanKiller {
     this.#input = shell.stdin;
   }
 
-  /** `target`: the program's process, or the negative number of its process group. */
+  /** Arms the helper shell. `target` is the child's PID, or the negated ID of its process group. */
   begin(target: number): void {
     this.#input.write(`${target}\n`);
   }
 
-  /** The program has ended, or was never started. */
+  /** Disarms the helper shell, because the child has exited or never started. */
   end(): void {
     this.#input.end("\n\n");
   }

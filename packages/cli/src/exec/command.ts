@@ -1,4 +1,4 @@
-/** `quorate exec`: runs a command while it holds a lock. */
+/** `quorate exec`: runs a command while holding a distributed lock. */
 
 import { hostname } from "node:os";
 import { type Store, StoreError, TimeoutError } from "@quorate/client";
@@ -37,7 +37,10 @@ quorate exec --lock restart -- systemctl restart web
 # Skip the job if another machine holds the lock
 quorate exec --lock report --wait 1s -- /usr/local/bin/report`;
 
-/** The store ends a lock this much after the command was killed. */
+/**
+ * After a lost lock, the next holder waits for --kill-after plus this margin, so that the command has been killed by
+ * then.
+ */
 const MARGIN_MS = 1_000;
 
 const execCommand: CtlCommand = {
@@ -61,8 +64,9 @@ const execCommand: CtlCommand = {
     ),
   ],
   async run(session, command, dashAt) {
-    // Flags of the command would be taken for those of `quorate exec`, and in `--lock $NAME -- COMMAND` the dashes for an empty name.
-    // The shell leaves an empty word of `-- "$COMMAND"` if the variable has no value.
+    // Require `--`: otherwise the command's flags would be parsed as those of `quorate exec`. This also catches `--lock
+    // $NAME -- COMMAND` with an empty $NAME, where `--` becomes the lock name, and `-- "$COMMAND"` with an empty
+    // $COMMAND.
     if ((command[0] ?? "") === "" || dashAt !== 0) {
       throw badArguments("exec needs a command after two dashes: quorate exec --lock NAME -- COMMAND");
     }
@@ -72,13 +76,13 @@ const execCommand: CtlCommand = {
     const program = new ChildProgram(command, killAfterMs);
     const report = (text: string): void => io.err(`quorate exec: ${text}`);
     const period = values.isSet("once-per") ? values.text("once-per") : null;
-    // Cron sends a mail with whatever is said, from every machine on which there was nothing to do.
+    // Stay quiet by default: cron mails any output, and would do so from every machine that had nothing to do.
     const isVerbose = io.isInteractive || values.isTrue("verbose");
     const waitNotifier = new WaitNotifier(report, period !== null && !isVerbose);
     const options: LockOptions = {
       value: `${hostname()}, process ${process.pid}, since ${new Date().toISOString()}`,
       ttl: Math.max(durationOf(session, "ttl"), 1_000),
-      // Somebody has to be asked before it is known that the lock is free.
+      // Even with a shorter --wait, allow one round trip to find out whether the lock is free.
       timeout: values.isSet("wait") ? Math.max(durationOf(session, "wait"), RESPONSE_TIMEOUT_MS) : undefined,
       lockDelay: killAfterMs + MARGIN_MS,
       signal: program.stopped,
@@ -122,7 +126,10 @@ async function runOncePer(job: Job, period: string, options: LockOptions, isVerb
   job.report(`nothing to do: ${key} says that it was done at ${ended} by ${JSON.stringify(by)}\n`);
 }
 
-/** Resolves when the command has succeeded. Rejects with its exit code otherwise. */
+/**
+ * Runs the command under the held lock. Resolves if it succeeds; otherwise rejects with a CommandError that carries its
+ * exit code.
+ */
 async function runWith(held: Lock, { program, waitNotifier, report }: Job): Promise<void> {
   waitNotifier.end();
   const lost = (): void => {
@@ -133,20 +140,21 @@ async function runWith(held: Lock, { program, waitNotifier, report }: Job): Prom
   try {
     const code = await program.run({ QUORATE_LOCK_KEY: held.key, QUORATE_LOCK_TOKEN: String(held.token) });
     if (code !== EXIT.ok) throw new CommandError(code, "");
-    // Somebody else may have held the lock for the last part of the work, so the command counts as failed.
+    // The lock was lost, so another process may have held it during the last part of the work. The command counts as
+    // failed.
     if (held.signal.aborted) throw new CommandError(EXIT.error, "");
   } finally {
     held.signal.removeEventListener("abort", lost);
   }
 }
 
-/** How long a member may take to show that it is there. */
+/** The time allowed for one round trip to a member. */
 const RESPONSE_TIMEOUT_MS = 1_000;
 
 async function notHeld(error: unknown, stopped: AbortSignal, connection: Connection): Promise<never> {
   if (stopped.aborted) throw new CommandError(codeOfSignal(stopped.reason), "stopped while waiting for the lock");
   if (error instanceof TimeoutError) {
-    // Perhaps nobody was there who could have said that it is free.
+    // The timeout may mean that no member was reachable, and not that the lock was held. Probe to tell the two apart.
     await connection
       .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {
@@ -164,10 +172,13 @@ function durationOf(session: Session, name: string): number {
   return ms;
 }
 
-/** Resolves with the exit code: the command's own, 128 and its signal's number, or that of an error of `quorate exec`. */
+/**
+ * Runs `quorate exec`. Resolves with the command's exit code, 128 plus the number of the signal that killed it, or the
+ * code of an error in `quorate exec` itself.
+ */
 export function exec(args: readonly string[], io: CommandIo): Promise<number> {
   const output = outputOf(io);
-  // What it runs comes behind two dashes, and flags before them.
+  // The command to run follows `--`, so before that only flags are completed.
   const completable = { name: "quorate", summary: "", commands: [{ ...execCommand, operands: "" }] };
   const [first = "", ...words] = args;
   if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, execCommand.name, ...words], output))

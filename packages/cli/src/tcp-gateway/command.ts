@@ -1,4 +1,4 @@
-/** `quorate gateway`, with the flags of `etcd gateway`. */
+/** `quorate gateway`: a TCP proxy in front of a cluster, with the flags of `etcd gateway`. */
 import { readEndpoints } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
 import {
@@ -16,7 +16,7 @@ import {
 import { type FlagValues, flag, flagUsages } from "../command-line/flags.ts";
 import { handleCompletionRequest } from "../completion/candidates.ts";
 
-/** What etcd takes for a --retry-delay of 0. */
+/** The delay that etcd uses if --retry-delay is 0. */
 const RETRY_DELAY_OF_ZERO_MS = 5 * 60_000;
 const RETRY_DELAY_MS_MIN = 10;
 
@@ -52,14 +52,17 @@ const start: Command = {
     };
     const { startGateway } = await import("@quorate/server/tcp-gateway");
     await startGateway(options);
-    // Only a signal ends the gateway.
+    // The gateway runs until a signal terminates the process.
     await new Promise(() => {});
   },
 };
 
 const ROOT: CommandGroup = { name: "gateway", summary: "A TCP proxy in front of a cluster", commands: [start] };
 
-/** Resolves with the exit code, unless the gateway starts: 0 after help, 1 if the start is refused. */
+/**
+ * Runs `quorate gateway`. Resolves with 0 after printing help and with 1 if the start fails. It never resolves once the
+ * gateway is running.
+ */
 export function gateway(args: readonly string[], output: Output = TERMINAL): Promise<number> {
   if (handleCompletionRequest(ROOT, [], args, output)) return Promise.resolve(EXIT.ok);
   return runCommand({ root: ROOT, path: "quorate gateway", globalFlags: [], formatter: FORMATTER }, args, output);

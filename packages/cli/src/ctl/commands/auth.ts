@@ -1,4 +1,4 @@
-/** The commands that say who may do what: `quorate ctl auth`, `user` and `role`. */
+/** The authentication and RBAC commands: `quorate ctl auth`, `user` and `role`. */
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { AuthRoleGetResponse, type Permission } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
@@ -51,7 +51,9 @@ export const auth: CtlGroup = {
 
 const ROOT = "root";
 
-/** Authentication needs a user root with the role root. The role is made, and granted, if it is missing. */
+/**
+ * Enables authentication, which requires a user root with the role root. If the role is missing, creates and grants it.
+ */
 async function enable(connection: Connection): Promise<void> {
   try {
     await connection.call(methods.authEnable, {});
@@ -171,7 +173,10 @@ export const user: CtlGroup = {
   ],
 };
 
-/** A new password, typed twice, or read as a line of input. Throws CommandError for an empty one, and for two that differ. */
+/**
+ * Prompts for a new password twice, or reads it from one line of stdin. Throws CommandError if a typed password is
+ * empty or the two entries differ.
+ */
 async function newPassword(user: string, isInteractive: boolean, { stdin, askPassword }: CommandIo): Promise<string> {
   if (!isInteractive) return await firstWord(stdin);
   const password = await askPassword(`Password of ${user}: `);
@@ -332,7 +337,7 @@ function permissionLine({ key, rangeEnd }: Permission): OutputChunks {
   return ["\t[", key, ", ", ...end, ...(isPrefix ? [" (prefix ", key, ")"] : []), "\n"];
 }
 
-/** The keys that a permission is for. Throws CommandError for flags that contradict each other or the arguments. */
+/** Returns the key range of a permission. Throws CommandError if the flags contradict each other or the arguments. */
 function permittedRange(values: FlagValues, [key = "", end]: readonly string[]): Range {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (isPrefix && isFromKey && (key === "" || end === undefined)) {

@@ -1,4 +1,4 @@
-/** `quorate ctl check`: whether a cluster is fast enough, and how much memory its members need. */
+/** `quorate ctl check`: tests a cluster's write performance and measures its members' memory use. */
 import type { Socket } from "node:net";
 import { StoreError } from "@quorate/client";
 import { methods, readEndpoints } from "@quorate/client/cluster";
@@ -13,7 +13,7 @@ import { AlreadyReportedError, endpointsOf, withEndpoint } from "./endpoint.ts";
 import { CountLimiter, Load, loadOf, type Measurements, RateLimiter, shareOf } from "./load-generator.ts";
 import { ProgressBar } from "./progress-bar.ts";
 
-/** What a check does with the store after its keys are deleted, if it is asked to. */
+/** Flags that compact or defragment the store after a check has deleted its keys. */
 export const CLEANUP_FLAGS: readonly Flag[] = [
   flag("auto-compact", "bool", "Compact storage with last revision after test is finished."),
   flag("auto-defrag", "bool", "Defragment storage after test is finished."),
@@ -27,7 +27,7 @@ const PERF_LOADS = {
 };
 const SECONDS = 60;
 
-/** Whether a cluster keeps up with so many writes a second for a minute. */
+/** `check perf`: tests whether the cluster sustains a given write rate for one minute. */
 const perf: CtlCommand = {
   name: "perf",
   operands: "[options]",
@@ -88,7 +88,7 @@ async function clean(session: Session, load: Load): Promise<void> {
   await compactIfRequested(session, revision);
 }
 
-/** etcdctl's judgement, in its words. */
+/** Evaluates the measurements with etcdctl's thresholds and messages. */
 export function verdictOn(
   { count, errors, slowestMs, deviationMs }: Measurements,
   tookMs: number,
@@ -108,7 +108,7 @@ export function verdictOn(
   return { lines: [...lines, passes ? "PASS" : "FAIL"], passes };
 }
 
-/** None if there were no errors. */
+/** Returns the report lines for failed requests; empty if no request failed. */
 function errorLines(errors: Measurements["errors"]): string[] {
   if (errors.size === 0) return [];
   return ["FAIL: too many errors", ...[...errors].map(([reason, count]) => `FAIL: ERROR(${reason}) -> ${count}`)];
@@ -123,7 +123,7 @@ const DATASCALE_LOADS = {
 const KEY_BYTES = 512;
 const VALUE_BYTES = 512;
 
-/** How much memory a member needs for so many keys. */
+/** `check datascale`: measures how much memory a member needs for a given number of keys. */
 const datascale: CtlCommand = {
   name: "datascale",
   operands: "[options]",
@@ -173,7 +173,7 @@ const datascale: CtlCommand = {
   },
 };
 
-/** The first endpoint's. */
+/** Returns the resident memory of the first endpoint, in bytes. */
 async function memoryOf(session: Session, when: "before" | "after"): Promise<number> {
   const [endpoint] = await endpointsOf(session, false);
   try {
@@ -189,7 +189,7 @@ const METRIC = "process_resident_memory_bytes";
 const TIMEOUT_MS = 10_000;
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How much memory a member uses, which its metrics tell. Rejects with an Error in etcdctl's words. */
+/** Reads a member's resident memory from its /metrics endpoint. Rejects with an Error that has etcdctl's text. */
 export async function residentBytes(endpoint: string, { values, clientFile }: Session): Promise<number> {
   const given = tlsOf(values, "");
   const tls = clientFile?.tls(given) ?? given;
@@ -204,7 +204,10 @@ export async function residentBytes(endpoint: string, { values, clientFile }: Se
   return valueIn(text);
 }
 
-/** The memory that metrics in the text format tell. Throws Error. */
+/**
+ * Extracts the resident memory, in bytes, from metrics in the Prometheus text format. Throws Error if the metric is
+ * missing.
+ */
 export function valueIn(metrics: string): number {
   const line = metrics.split("\n").find((each) => each.startsWith(METRIC));
   const value = Number(line?.slice(METRIC.length).trim() || Number.NaN);
@@ -212,7 +215,10 @@ export function valueIn(metrics: string): number {
   return value;
 }
 
-/** `connection`: how to connect, unless by TCP alone. */
+/**
+ * Fetches `url` and resolves with the response body. `connection` supplies a custom socket, for TLS; the default is
+ * plain TCP.
+ */
 function fetched(url: string, connection: { readonly createConnection?: () => Socket }): Promise<string> {
   const { get } = process.getBuiltinModule("node:http");
   return new Promise((resolve, reject) => {
@@ -234,7 +240,7 @@ function fetched(url: string, connection: { readonly createConnection?: () => So
 
 const LIMIT = { timeoutMs: 30_000 };
 
-/** Rejects with StoreError. */
+/** Compacts at `revision` if --auto-compact is set. Rejects with StoreError. */
 async function compactIfRequested(session: Session, revision: number): Promise<void> {
   if (!session.values.isTrue("auto-compact")) return;
   const connection = await session.connect();
@@ -243,7 +249,7 @@ async function compactIfRequested(session: Session, revision: number): Promise<v
   printLine(session, `Compacted with revision ${revision}`);
 }
 
-/** Rejects with StoreError. */
+/** Defragments every endpoint if --auto-defrag is set. Rejects with StoreError. */
 async function defragmentIfRequested(session: Session): Promise<void> {
   if (!session.values.isTrue("auto-defrag")) return;
   for (const endpoint of await endpointsOf(session, false)) {

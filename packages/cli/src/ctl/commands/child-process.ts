@@ -1,13 +1,13 @@
-/** The programs that `quorate ctl lock` and `watch` run, whose failures are told in the words of etcdctl. */
+/** Runs the child processes of `quorate ctl lock` and `watch`, and reports their failures with etcdctl's messages. */
 import type { ChildProcess } from "node:child_process";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { quoted, reasonOf } from "../../command-line/go-formatting.ts";
 import { withInheritedNohup } from "../../launcher-environment.ts";
 
-/** etcdctl ends with -1 if a signal has ended its program, and the system keeps eight bits of that. */
+/** etcdctl exits with -1 if a signal killed its child process, and the OS keeps the low 8 bits of an exit code. */
 const KILLED_BY_SIGNAL = 255;
 
-/** Go's names. */
+/** Go's names for signals. */
 const SIGNALS: Readonly<Record<string, string>> = {
   SIGHUP: "hangup",
   SIGINT: "interrupt",
@@ -22,7 +22,10 @@ const SIGNALS: Readonly<Record<string, string>> = {
   SIGUSR2: "user defined signal 2",
 };
 
-/** Runs a program without input, as etcdctl does. Rejects with CommandError, which has its exit code, unless it ends with 0. */
+/**
+ * Runs a program without stdin, as etcdctl does. If the exit code is not 0, rejects with a CommandError that carries
+ * it.
+ */
 export function runToCompletion([name, ...rest]: readonly string[], environment: NodeJS.ProcessEnv): Promise<void> {
   if (name === "") return Promise.reject(new CommandError(EXIT.error, "exec: no command"));
   const [program, args] = withInheritedNohup(name!, rest);
@@ -35,7 +38,7 @@ export function runToCompletion([name, ...rest]: readonly string[], environment:
     try {
       child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env: environment });
     } catch (error) {
-      // Node throws some of the system's errors, such as that for a value too long for the environment.
+      // Node throws some spawn errors synchronously, such as E2BIG for an environment variable that is too long.
       fail(error as NodeJS.ErrnoException);
       return;
     }

@@ -1,4 +1,4 @@
-/** `quorate ctl endpoint`, and what other commands need that ask members one by one. */
+/** `quorate ctl endpoint`, and helpers for other commands that call each endpoint separately. */
 import { AlarmAction, AlarmType } from "@quorate/api";
 import { HashKVResponse, StatusResponse } from "@quorate/api/messages";
 import { AccessError, StoreError, UnavailableError } from "@quorate/client";
@@ -132,13 +132,16 @@ interface Health {
   readonly error: string | undefined;
 }
 
-/** A member is healthy if it can read through consensus, and no alarm is on. Why it could not goes to `failures`. */
+/**
+ * Checks one endpoint. A member is healthy if it serves a linearizable read and no alarm is active. Errors are appended
+ * to `failures`.
+ */
 async function healthOf(session: Session, name: string, failures: CommandError[]): Promise<Health> {
   const startedMs = performance.now();
   const took = (): string => formatDuration(performance.now() - startedMs);
   const call = async (connection: Connection): Promise<Health> => {
     await connection.call(methods.range, { key: Buffer.from("health") }).catch((error: unknown) => {
-      // The answer has come through consensus all the same.
+      // A permission error also proves that the request went through consensus.
       if (!(error instanceof AccessError && error.code === "PERMISSION_DENIED")) throw error;
     });
     const tookText = took();
@@ -168,7 +171,7 @@ type EndpointResponses<Response> = { readonly endpoint: string; readonly respons
   failures: CommandError[];
 };
 
-/** Asks one endpoint after the other; complains of each that does not answer. */
+/** Calls the endpoints one after another, and reports each failure on stderr. */
 async function callEachEndpoint<Response>(
   session: Session,
   what: string,
@@ -251,14 +254,17 @@ function statusFields(name: string, status: StatusResponse): string {
   return `${fields.map(([field, value]) => `"${field}" : ${value}\n`).join("")}\n`;
 }
 
-/** The command has failed, and has said why. */
+/** A failure whose reasons the command has already printed, so its message is empty. */
 export class AlreadyReportedError extends CommandError {
   constructor(failures: readonly Error[] = []) {
     super(EXIT.error, "", { cause: new AggregateError(failures) });
   }
 }
 
-/** As they were written, or, for commands that have {@link CLUSTER_FLAG}, as the members advertise them. */
+/**
+ * Returns the endpoints as given in --endpoints or, if {@link CLUSTER_FLAG} is set, the client URLs that the members
+ * advertise.
+ */
 export async function endpointsOf(session: Session, hasClusterFlag = true): Promise<readonly string[]> {
   const connection = await session.connect();
   if (!hasClusterFlag || !session.values.isTrue("cluster")) {
@@ -277,7 +283,7 @@ export async function endpointsOf(session: Session, hasClusterFlag = true): Prom
   }
 }
 
-/** The result of `call` for one endpoint, on a connection of its own. Rejects with UnavailableError for an address that is none. */
+/** Runs `call` on a dedicated connection to one endpoint. Rejects with UnavailableError if the address is invalid. */
 export async function withEndpoint<Response>(
   session: Session,
   endpoint: string,

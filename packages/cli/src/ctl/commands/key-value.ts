@@ -94,7 +94,7 @@ const TARGETS: Readonly<Record<string, number>> = {
   VERSION: SortTarget.VERSION,
 };
 
-/** The request that the arguments of a `get` mean, also inside a transaction. Throws CommandError. */
+/** Builds the request for the arguments of `get`. Also used by `txn`. Throws CommandError. */
 export function getRequest(
   values: FlagValues,
   operands: readonly Word[],
@@ -123,7 +123,7 @@ export function getRequest(
       throw new CommandError(EXIT.badFeature, `getMin${name}(=${least}) > getMax${name}(=${most})`);
     }
   }
-  // Go's client sorts by key only where the store does not do so anyway.
+  // Like etcd's Go client, omit the sort options for ascending key order, which is the store's natural order.
   const isSorted = sortTarget !== SortTarget.KEY || sortOrder !== SortOrder.ASCEND;
   if (!isSorted) sortTarget = SortTarget.KEY;
   return {
@@ -142,7 +142,7 @@ export function getRequest(
   };
 }
 
-/** The answer of a stream, put together. */
+/** Runs a RangeStream call and merges its chunks into one response. */
 function streamed({ cluster }: Connection, request: Init<RangeRequest>): Promise<RangeResponse> {
   return new Promise((resolve, reject) => {
     const kvs: KeyValue[] = [];
@@ -208,7 +208,9 @@ export const put: CtlCommand = {
 
 const NEEDS = "put command needs 1 argument and input from stdin or 2 arguments";
 
-/** The request that the arguments of a `put` mean, also inside a transaction. `input` has the value if no argument does. */
+/**
+ * Builds the request for the arguments of `put`. Also used by `txn`. If no argument has the value, `input` supplies it.
+ */
 export async function putRequest(
   values: FlagValues,
   [key, value, ...more]: readonly Word[],
@@ -237,7 +239,7 @@ async function allOf(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** The time to think again before a range is deleted that may not have been meant. */
+/** The delay before deleting a range that may be unintended, so that the user can press Ctrl-C. */
 const GRACE_MS = 2000;
 
 export const del: CtlCommand = {
@@ -259,7 +261,7 @@ export const del: CtlCommand = {
   },
 };
 
-/** The request that the arguments of a `del` mean, also inside a transaction. Throws CommandError. */
+/** Builds the request for the arguments of `del`. Also used by `txn`. Throws CommandError. */
 export function deleteRequest(values: FlagValues, operands: readonly Word[]): Init<DeleteRangeRequest> {
   if (operands.length === 0 || operands.length > 2) {
     throw badArguments("del command needs one argument as key and an optional argument as range_end");
@@ -268,7 +270,7 @@ export function deleteRequest(values: FlagValues, operands: readonly Word[]): In
   return { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
 }
 
-/** Waits before a range is deleted that was not called one. */
+/** Prints a warning and waits if a range is to be deleted without --range. */
 export async function warnBeforeRangeDelete(
   values: FlagValues,
   [first, end]: readonly Word[],
@@ -311,7 +313,9 @@ export interface Range {
 const ZERO = Buffer.from([0]);
 const NOTHING = Buffer.alloc(0);
 
-/** Which keys `get` and `del` mean. Throws CommandError for flags that contradict each other or the arguments. */
+/**
+ * Returns the key range for `get` and `del`. Throws CommandError if the flags contradict each other or the arguments.
+ */
 export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]): Range {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (end !== undefined && (isPrefix || isFromKey)) {

@@ -11,11 +11,14 @@ import { messageResult, type Printer, type Result } from "../../command-line/res
 import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import type { Connection } from "../session.ts";
 
-/** How much of a lease's time passes before it is renewed. */
+/** The fraction of a lease's TTL after which the lease is renewed. */
 const RENEWED_AFTER = 1 / 3;
-/** The pause after a renewal that failed. */
+/** The delay before a failed renewal is retried. */
 const RETRY_MS = 250;
-/** Beside the time to connect, a first renewal gets this much, because nobody has told yet how long the lease is. As in etcd's client. */
+/**
+ * The first renewal times out after the dial timeout plus this much, because the TTL is not known yet. Same as in
+ * etcd's client.
+ */
 const FIRST_RENEWAL_EXTRA_MS = 1000;
 
 export const lease: CtlGroup = {
@@ -139,7 +142,10 @@ export const lease: CtlGroup = {
   ],
 };
 
-/** The next renewal, on whichever member can make it; null if there is none in time, after which the lease counts as ended. */
+/**
+ * Renews the lease on any available member, with retries. Returns null if no renewal succeeds by `expiresMs`; the lease
+ * then counts as expired.
+ */
 async function renewedBefore(
   expiresMs: number,
   connection: Connection,
@@ -156,7 +162,9 @@ async function renewedBefore(
   return null;
 }
 
-/** Waits `withinMs` for a member and its answer. Rejects with StoreError, or CommandError if none came. */
+/**
+ * Sends one keep-alive request. Rejects with StoreError, or with CommandError if no response arrives within `withinMs`.
+ */
 function renewed({ cluster }: Connection, ID: bigint, withinMs?: number): Promise<LeaseKeepAliveResponse> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
@@ -215,7 +223,7 @@ function idText(printer: Printer, id: bigint): string {
   return printer.isHex ? leaseText(id) : String(id);
 }
 
-/** Go's client has the header's fields beside those of the answer. */
+/** Formats a lease response as JSON. etcd's Go client embeds the header, so its fields appear at the top level. */
 function flatJson(header: ResponseHeader | undefined, rest: object): string {
   const { clusterId, memberId, revision, raftTerm } = header ?? {};
   return valueJson({
@@ -227,7 +235,9 @@ function flatJson(header: ResponseHeader | undefined, rest: object): string {
   });
 }
 
-/** All that Go's client can encode of an answer whose fields it has beside those of the header. */
+/**
+ * Encodes only the header. For responses that embed the header, this is all that etcd's Go client encodes as protobuf.
+ */
 function headerBytes(header: ResponseHeader | undefined): Uint8Array {
   return ResponseHeader.encode(header ?? {});
 }
@@ -243,22 +253,27 @@ function explain(what: string): (error: unknown) => never {
   };
 }
 
-/** Where etcdctl takes every error for one of the connection. */
+/**
+ * Rethrows an error with the "bad connection" exit code, for the commands where etcdctl uses that code for every error.
+ */
 function disconnected(error: unknown, needsLeader = false): never {
   if (!(error instanceof StoreError)) throw error;
   throw new CommandError(EXIT.badConnection, textOf(error, needsLeader), { cause: error });
 }
 
-/** A stream of renewals has ended, or none could be had. */
+/** Rethrows the error of a keep-alive stream that failed or could not be opened. */
 function keepAliveFailed(error: unknown): never {
   return disconnected(error, true);
 }
 
-/** Where people find the ID of a lease. */
+/** The hint that tells users where to find a lease ID. */
 const LEASE_ID_HINT =
   "`quorate ctl lease grant SECONDS` creates a lease and prints its ID, and `quorate ctl lease list` lists all leases";
 
-/** Throws CommandError. `what` names it: "lease ID" of a flag, "lease ID arg" of an argument. */
+/**
+ * Parses a hexadecimal lease ID. `what` names it in the error: "lease ID" for a flag, "lease ID arg" for an operand.
+ * Throws CommandError.
+ */
 export function leaseIdOf(text: string, what = "lease ID"): bigint {
   try {
     return parseInt64(text, 16);
@@ -267,7 +282,7 @@ export function leaseIdOf(text: string, what = "lease ID"): bigint {
   }
 }
 
-/** With all its sixteen digits. */
+/** Formats a lease ID as 16 hexadecimal digits. */
 export function leaseText(id: bigint): string {
   return id.toString(16).padStart(16, "0");
 }

@@ -1,6 +1,6 @@
 /**
- * The load that `quorate ctl check` puts on a cluster: clients of their own connections, each of which writes one key at a time, when
- * each request may be sent, and how long they took.
+ * The load generator of `quorate ctl check`: clients that each write one key at a time on their own connection,
+ * limiters that decide when a request may be sent, and latency statistics.
  */
 import { prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
@@ -12,14 +12,17 @@ import { textOf } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 import type { Range } from "./key-value.ts";
 
-/** Checks last a minute or more. Tests set this variable to the part of the load that they want, such as 0.05. */
+/**
+ * A check takes a minute or more. Tests set this environment variable to a fraction, such as 0.05, to scale the load
+ * down.
+ */
 const SHARE_VARIABLE = "QUORATE_CHECK_SHARE";
-/** How long one request may take. */
+/** The timeout of one request. */
 const REQUEST_MS = 30_000;
 
 const SIZES: Readonly<Record<string, string>> = { small: "s", medium: "m", large: "l", xLarge: "xl" };
 
-/** The load that the flag --load names. Throws CommandError. */
+/** Returns the workload that --load selects. Throws CommandError. */
 export function loadOf<Load>(session: Session, loads: Readonly<Record<string, Load>>): Load {
   const name = session.values.text("load");
   const size = Object.hasOwn(SIZES, name) ? SIZES[name]! : name;
@@ -33,7 +36,7 @@ export function shareOf(session: Session): number {
 
 export interface KeyShape {
   readonly prefix: string;
-  /** The size of a key without the prefix, which begins with random bytes. */
+  /** The key size in bytes, without the prefix. The part after the prefix starts with random bytes. */
   readonly keyBytes: number;
   readonly valueBytes: number;
 }
@@ -42,7 +45,7 @@ export class Load {
   readonly #connections: readonly Connection[];
   readonly #shape: KeyShape;
   readonly measurements: Measurements = new Measurements();
-  /** Requests that were answered or have failed. */
+  /** The number of requests that have succeeded or failed. */
   completedCount = 0;
 
   private constructor(connections: readonly Connection[], shape: KeyShape) {
@@ -50,7 +53,10 @@ export class Load {
     this.#shape = shape;
   }
 
-  /** Connects all clients. Rejects with CommandError if there are keys with the prefix; `hint` is how to delete them. */
+  /**
+   * Connects all clients. Rejects with CommandError if keys with the prefix exist; `hint` formats the delete command
+   * that the error suggests.
+   */
   static async prepare(
     session: Session,
     clientCount: number,
@@ -66,7 +72,7 @@ export class Load {
       const request = { ...prefixRange(prefix), limit: 1, keysOnly: true };
       const answers = await Promise.all(connections.map((each) => each.call(methods.range, request)));
       if (answers[0]!.kvs.length > 0) {
-        // Programs that read the output get etcdctl's words.
+        // Scripts that parse the output get etcdctl's exact text.
         const program = session.io.showsHints ? "quorate ctl" : "etcdctl";
         const text = `prefix ${quoted(prefix)} has keys. Delete with ${hint(`${program} del --prefix ${prefix}`)} first`;
         throw new CommandError(EXIT.badInput, text);
@@ -79,8 +85,8 @@ export class Load {
   }
 
   /**
-   * Writes as long as the admission lets it, or until Ctrl-C, so that the keys can be deleted then as well. Resolves with how long it
-   * took.
+   * Writes until the limiter stops or the user presses Ctrl-C. Ctrl-C is caught so that the keys can still be deleted.
+   * Resolves with the elapsed time.
    */
   async run(limiter: RequestLimiter): Promise<{ readonly tookMs: number; readonly isInterrupted: boolean }> {
     const startedMs = performance.now();
@@ -117,7 +123,7 @@ export class Load {
     }
   }
 
-  /** Deletes all keys that were written, and returns the revision of that. Rejects with StoreError. */
+  /** Deletes all keys that were written, and returns the revision of the deletion. Rejects with StoreError. */
   async clean(): Promise<number> {
     const request = prefixRange(this.#shape.prefix);
     const { header } = await this.#connections[0]!.call(methods.deleteRange, request, { timeoutMs: REQUEST_MS });
@@ -134,15 +140,15 @@ function prefixRange(prefix: string): Range {
   return { key: key.length === 0 ? Buffer.alloc(1) : key, rangeEnd: prefixEnd(key) };
 }
 
-/** Says when each request of a check may be sent. */
+/** Decides when each request of a check may be sent. */
 export interface RequestLimiter {
-  /** Resolves when the next request may be sent; with false if there are to be no more. */
+  /** Resolves with true when the next request may be sent, or with false if the run is over. */
   next(): Promise<boolean>;
-  /** No more requests. */
+  /** Ends the run: no more requests are admitted. */
   end(): void;
 }
 
-/** A number of requests, as fast as they are answered. */
+/** Admits a fixed number of requests, without a rate limit. */
 export class CountLimiter implements RequestLimiter {
   #left: number;
 
@@ -159,14 +165,17 @@ export class CountLimiter implements RequestLimiter {
   }
 }
 
-/** So many requests a second. While all clients wait for answers, at most `backlogMax` are put off; the others are never made. */
+/**
+ * Admits a fixed number of requests per second. While all clients are busy, at most `backlogMax` requests accumulate;
+ * the rest are dropped.
+ */
 export class RateLimiter implements RequestLimiter {
   readonly #perMs: number;
   readonly #backlogMax: number;
   readonly #clock: Clock;
   readonly #timers: Timers;
   #waiters: ((mayGo: boolean) => void)[] = [];
-  /** Requests that are due. */
+  /** The number of requests that may be sent now (a token bucket). */
   #due = 1;
   #countedMs: number;
   #isOver = false;
@@ -203,15 +212,15 @@ export class RateLimiter implements RequestLimiter {
   };
 }
 
-/** How long requests took, and why some failed: in constant space, as there may be millions. */
+/** Latency statistics and error counts. Uses constant memory, since there may be millions of requests. */
 export class Measurements {
-  /** Requests that succeeded. */
+  /** The number of successful requests. */
   count = 0;
   slowestMs = 0;
-  /** How many requests failed, by the reason. */
+  /** The number of failed requests, by error text. */
   readonly errors: Map<string, number> = new Map();
   #meanMs = 0;
-  /** The sum of the squares of all distances from the mean, which is kept by Welford's method. */
+  /** The sum of squared deviations from the mean, maintained by Welford's algorithm. */
   #squares = 0;
 
   add(tookMs: number): void {
@@ -226,7 +235,7 @@ export class Measurements {
     this.errors.set(reason, (this.errors.get(reason) ?? 0) + 1);
   }
 
-  /** The standard deviation; NaN if none succeeded. */
+  /** The standard deviation of the latency; NaN if no request succeeded. */
   get deviationMs(): number {
     return Math.sqrt(this.#squares / this.count);
   }

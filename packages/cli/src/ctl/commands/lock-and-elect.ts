@@ -1,4 +1,4 @@
-/** `quorate ctl lock` and `elect`, which hold something until they are told to stop. */
+/** `quorate ctl lock` and `elect`, which hold a lock or leadership until the process receives a signal. */
 
 import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
@@ -35,12 +35,13 @@ export const lock: CtlCommand = {
     const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waitNotifier.onWait })
       .catch(canceled(stop))
       .finally(() => waitNotifier.end());
-    // The revision at which the lock is held is greater than that of any holder before, however long this one has waited.
+    // The revision of this read is greater than that of any earlier holder, however long this process has waited for
+    // the lock.
     const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
     if (command.length > 0) {
       const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };
       try {
-        // It goes on when the lock is lost: `quorate exec` ends it then.
+        // The command keeps running if the lock is lost. `quorate exec`, in contrast, terminates it.
         await runToCompletion(command, { ...variables, ...process.env });
       } finally {
         await releaseHold(held);
@@ -73,10 +74,10 @@ export const elect: CtlCommand = {
   },
 };
 
-/** Prints each leader and each of its proposals until the process is told to stop. */
+/** Prints each leader and each change of its proposal, until the process receives SIGINT or SIGTERM. */
 async function observe(connection: Connection, name: string): Promise<void> {
   const stop = stopSignal();
-  // What a watch tells has no header of its own here.
+  // The observed leaders come without a response header, so fetch one to print with them.
   const range = connection.call(methods.range, { key: Buffer.from(name) }, { signal: stop });
   const { header } = await range.catch(canceled(stop));
   try {
@@ -111,7 +112,7 @@ function answerOf(header: ResponseHeader, kv: RangeResponse["kvs"][number]): Ran
   return { header, kvs: [kv], more: false, count: 0 };
 }
 
-/** Leads until the process is told to stop. */
+/** Campaigns, and stays the leader until the process receives SIGINT or SIGTERM. */
 async function campaign(
   connection: Connection,
   name: string,

@@ -28,7 +28,7 @@ export const alarm: CtlGroup = {
           const request = { action: AlarmAction.DEACTIVATE, memberID, alarm: type };
           alarms.push(...(await connection.call(methods.alarm, request)).alarms);
         }
-        // There may have been several answers or none, so that no header is theirs.
+        // The result merges zero or more responses, so it has no header.
         await print(session, { ...active, header: undefined, alarms });
       },
     },

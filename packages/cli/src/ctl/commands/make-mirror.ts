@@ -11,10 +11,10 @@ import { clusterAt, type FlagPrefix, withFlagNames } from "../connection-options
 import { userOf } from "../session.ts";
 import { Mirror, type Side } from "./mirror.ts";
 
-/** How often the number of mirrored changes is printed. */
+/** The interval at which the number of mirrored changes is printed. */
 const REPORT_MS = 30_000;
 
-/** What the flags for each cluster begin with. */
+/** The prefix of each cluster's connection flags. */
 const PREFIXES: Readonly<Record<Side, FlagPrefix>> = { source: "", destination: "dest-" };
 
 export const makeMirror: CtlCommand = {
@@ -86,7 +86,7 @@ export const makeMirror: CtlCommand = {
         const text = "etcdserver: mvcc: required revision has been compacted";
         throw new CommandError(EXIT.error, text, { cause: error });
       }
-      // etcdctl would go on without a word.
+      // etcdctl would keep retrying silently.
       if (error instanceof UnavailableError) {
         throw new CommandError(EXIT.badConnection, withFlagNames(error.message, PREFIXES[mirror.failed ?? "source"]));
       }
@@ -98,7 +98,10 @@ export const makeMirror: CtlCommand = {
   },
 };
 
-/** Throws CommandError. etcdctl would copy every copy again, until the store is full. */
+/**
+ * Throws CommandError if source and destination are the same cluster. etcdctl would mirror its own copies in a loop
+ * until the store is full.
+ */
 async function rejectIfSameCluster(source: Cluster, destination: Cluster, mirror: Mirror): Promise<void> {
   if (!(await isSameCluster(source, destination, (side, act) => mirror.retry(side, act)))) return;
   throw badArguments(
@@ -107,15 +110,15 @@ async function rejectIfSameCluster(source: Cluster, destination: Cluster, mirror
   );
 }
 
-/** Outlives a cluster that is away for a while; usually the lease is gone at once. */
+/** The TTL of the probe lease, long enough to survive a temporary outage. Normally the lease is revoked immediately. */
 const LEASE_SECONDS = 600;
 
 /**
- * Tells whether two connections lead to the same cluster. Their ids do not: clusters that were started with the same flags have the same
- * one, and so has a cluster that was restored from a snapshot of the other. So where the ids are equal, a lease that is made through one
- * connection is looked for through the other. No key is written.
+ * Returns whether two connections lead to the same cluster. Equal cluster IDs do not prove that: clusters started with
+ * the same flags have the same ID, and so does a cluster restored from the other's snapshot. So if the IDs are equal, a
+ * lease is granted through one connection and looked up through the other. No key is written.
  *
- * `retry`: does it again until it succeeds or fails for good. Rejects with StoreError.
+ * `retry` repeats a call until it succeeds or fails permanently. Rejects with StoreError.
  */
 export async function isSameCluster(
   source: Cluster,
@@ -128,13 +131,13 @@ export async function isSameCluster(
   const { ID } = await retry("destination", () => destination.call(methods.leaseGrant, { TTL: LEASE_SECONDS }));
   const { TTL } = await retry("source", () => lookUp(source, ID));
   await destination.call(methods.leaseRevoke, { ID }).catch((error: unknown) => {
-    // It will end by itself.
+    // If the revocation fails, the lease expires on its own.
     if (!(error instanceof StoreError)) throw error;
   });
   return TTL >= 0;
 }
 
-/** The TTL is -1 if there is no such lease. */
+/** Looks up a lease. The TTL in the response is -1 if the lease does not exist. */
 function lookUp(cluster: Cluster, ID: bigint): Promise<LeaseTimeToLiveResponse> {
   return cluster.call(methods.leaseTimeToLive, { ID });
 }

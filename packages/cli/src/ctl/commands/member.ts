@@ -130,7 +130,10 @@ interface MembersResponse {
   readonly members: readonly Member[];
 }
 
-/** Has the cluster change a member, and tells that it has: "Member 1 removed from cluster 2". Rejects with StoreError. */
+/**
+ * Sends a membership change and prints a confirmation such as "Member 1 removed from cluster 2". Rejects with
+ * StoreError.
+ */
 async function change<Request extends { readonly ID: bigint }, Response extends MembersResponse>(
   session: Session,
   method: Method<Request, Response>,
@@ -146,7 +149,7 @@ async function change<Request extends { readonly ID: bigint }, Response extends 
   });
 }
 
-/** What the answers of all these commands have in common. */
+/** Returns the JSON and protobuf formats, which are the same for all member commands. */
 function membersResult<T extends MembersResponse>(type: MessageType<T>, response: T): Omit<Result, "simple"> {
   return {
     json: ({ isHex }) => (isHex ? hexJson(response) : messageJson(type, response)),
@@ -200,7 +203,7 @@ function urlsOf(text: string): string[] {
   return urls;
 }
 
-/** Throws CommandError for what is no address of a member. */
+/** Throws CommandError if `text` is not a valid peer URL. */
 function checkUrl(text: string): void {
   const [, scheme = "", host = "", path = ""] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/i.exec(text) ?? [];
   const isLocal = /^unixs?$/i.test(scheme);
@@ -214,7 +217,7 @@ function checkUrl(text: string): void {
   if (path !== "") throw new CommandError(EXIT.error, `URL must not contain a path: ${text}`);
 }
 
-/** Sixteen places, with blanks for missing digits. */
+/** Formats an ID in hexadecimal, padded with spaces to 16 characters. */
 function wide(id: bigint): string {
   return id.toString(16).padStart(16);
 }

@@ -1,10 +1,11 @@
 /**
- * Writes to the destination so that none is carried out late. A member that was stopped for a while still has what it was sent, and would
- * carry it out after newer writes of the same key, which went to another member.
+ * Writes to the destination cluster of `make-mirror`, and fences off delayed writes. A member that was paused still
+ * holds the requests that it received, and could apply them after newer writes of the same key that went to another
+ * member.
  *
- * So each write is made on the condition that one key of the mirror, the mark, has not changed. After a write whose outcome is unknown
- * the mark is written anew with the value that it has, and then nothing sent before counts any more. The first write has no mark yet, nor
- * has the one after the mark was deleted.
+ * So each write is conditional on the mod revision of one mirrored key, the fence. After a write with an unknown
+ * outcome, the fence key is rewritten with its current value, which invalidates all requests sent earlier. The first
+ * write has no fence, and neither has the first write after the fence key was deleted.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, RequestOp, TxnResponse } from "@quorate/api/messages";
@@ -19,17 +20,20 @@ interface Fence {
 export class Destination {
   readonly #cluster: Cluster;
   #fence: Fence | null = null;
-  /** Something that was sent under the mark may still be carried out. */
+  /** True if a write that was sent under the current fence may still be applied. */
   #isInDoubt = false;
   #renewal: Promise<void> | null = null;
-  /** False for a user who may not read the mark. */
+  /** False if the user lacks the permission to read the fence key. */
   #mayCompare = true;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
   }
 
-  /** Several at the same time must be of different keys. Rejects with StoreError, after which the same may be written again. */
+  /**
+   * Applies the operations in one transaction. Concurrent calls must write different keys. Rejects with StoreError,
+   * after which the write may be retried.
+   */
   async write(success: readonly Init<RequestOp>[]): Promise<void> {
     for (;;) {
       let fence: Fence | null = null;
@@ -41,12 +45,12 @@ export class Destination {
           this.#written(success, header!.revision);
           return;
         }
-        // Somebody else has changed the key.
+        // Another client has changed the fence key.
         this.#doubt(fence);
       } catch (error) {
         if (error instanceof UnknownOutcomeError) this.#doubt(fence);
         if (!(error instanceof AccessError && this.#mayCompare && this.#fence !== null)) throw error;
-        // The user may perhaps write, but not read.
+        // The user may have write permission without read permission, so retry without a fence.
         this.#mayCompare = false;
         this.#fence = null;
         this.#isInDoubt = false;
@@ -58,7 +62,7 @@ export class Destination {
     return this.#cluster.call(methods.txn, { compare, success });
   }
 
-  /** Whatever was sent under an earlier mark is void already. */
+  /** Marks the current fence for renewal. Writes that were sent under an earlier fence are already invalid. */
   #doubt(fence: Fence | null): void {
     if (fence !== null && fence === this.#fence) this.#isInDoubt = true;
   }

@@ -1,10 +1,10 @@
 /**
- * Copies the keys of one cluster to another and follows their changes. It survives what passes: a cluster that cannot be reached, and
- * a history that was compacted while one could not be.
+ * Copies the keys of one cluster to another and then replicates their changes. It survives transient failures: an
+ * unreachable cluster, and a compaction during such an outage.
  *
- * The watch begins before the keys are listed, and changes that the list shows already are left out. So none is missed, however
- * long the list takes. A list that takes longer than the source keeps its history begins again; the changes since the first one are
- * then applied once more, which leads to the same keys.
+ * The watch starts before the keys are listed, and changes that the listing already reflects are skipped. So no change
+ * is missed, however long the listing takes. If the listing's revision is compacted, the listing restarts. The changes
+ * since the first listing are then applied again, which yields the same keys.
  */
 import type { Init, RequestOp } from "@quorate/api/messages";
 import {
@@ -23,17 +23,17 @@ import { Destination } from "./mirror-destination.ts";
 export type Side = "source" | "destination";
 
 export interface MirrorOptions {
-  /** Keys that begin so are mirrored. */
+  /** Only keys with this prefix are mirrored. */
   readonly prefix: string;
-  /** What they begin with at the destination, in place of the prefix. */
+  /** Replaces `prefix` in the keys at the destination. */
   readonly destinationPrefix: string;
-  /** The most changes in one transaction; 0 for any number. */
+  /** The maximum number of changes in one transaction; 0 means no limit. */
   readonly operationsMax: number;
-  /** Told once for each time that a cluster cannot be reached, with the reason. */
+  /** Called once per outage when a cluster is unreachable, with the reason. */
   readonly unreachable: (side: Side, reason: string) => void;
 }
 
-/** Keys that are written at the same time, each by a request of its own. */
+/** The number of keys that are written concurrently, one request each. */
 const PAGE_SIZE = 100;
 const PAUSE_MS = 500;
 
@@ -44,9 +44,9 @@ export class Mirror {
   readonly #options: MirrorOptions;
   readonly #prefixBytes: number;
   readonly #destinationPrefix: Buffer;
-  /** Keys and changes that were written. */
+  /** The number of keys and changes written so far. */
   count = 0;
-  /** Whose error has ended the mirror; null if it was none of a call. */
+  /** The cluster whose error stopped the mirror; null if no call has failed permanently. */
   failed: Side | null = null;
 
   constructor(source: Store, destination: Cluster, options: MirrorOptions) {
@@ -59,8 +59,9 @@ export class Mirror {
   }
 
   /**
-   * Mirrors until it fails. `from`: the first revision whose changes are mirrored; up to 1 for all keys that there are. Rejects with
-   * CompactedError if the changes from there on are gone, and with another StoreError for what will not pass.
+   * Mirrors until a permanent failure. `from` is the first revision whose changes are mirrored; with 1 or less, all
+   * existing keys are copied first. Rejects with CompactedError if the changes since `from` are compacted, and with
+   * another StoreError for other permanent failures.
    */
   async run(from: number): Promise<void> {
     const latest = this.#watch();
@@ -74,7 +75,7 @@ export class Mirror {
     await this.retry("source", async () => {
       revision = (await this.#source.get(prefix || "foo")).readRevision;
     });
-    // The store may have yet to reach the revision.
+    // `from` may be a future revision.
     if (revision < from) await this.#follow(latest, from - 1);
     else {
       latest.close();
@@ -86,20 +87,20 @@ export class Mirror {
     return this.#source.watch(this.#options.prefix, { codec: bytes, resync: true, from });
   }
 
-  /** Writes the changes after a revision. */
+  /** Replicates the changes after `revision`. */
   async #follow(watch: Watch<Uint8Array>, revision: number): Promise<void> {
     for await (const batch of watch.batches()) {
       if (batch.isWhole) {
         throw new CompactedError(`the changes after revision ${revision} are gone`, { code: "OUT_OF_RANGE" });
       }
       if (batch.revision <= revision) continue;
-      // The differences of a listing may be more than any transaction takes.
+      // A resync may produce more changes than one transaction allows.
       if (batch.isResync) await this.#writeEach(batch);
       else await this.#writeTogether(batch);
     }
   }
 
-  /** Returns the revision of the first list. */
+  /** Copies all keys, and returns the revision of the first listing. */
   async #copyAll(): Promise<number> {
     let revision = 0;
     const copy = async (): Promise<void> => {
@@ -124,7 +125,7 @@ export class Mirror {
     }
   }
 
-  /** Each by a request of its own. */
+  /** Writes the operations concurrently, one request each. */
   async #write(operations: readonly Init<RequestOp>[]): Promise<void> {
     await Promise.all(operations.map((operation) => this.#commit([operation])));
   }
@@ -155,7 +156,7 @@ export class Mirror {
 
   readonly #unreachable: Set<Side> = new Set();
 
-  /** Does it again until it succeeds or fails for good. All that is done here may be done twice. */
+  /** Retries `act` until it succeeds or fails permanently. `act` must be idempotent. */
   async retry<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
@@ -164,7 +165,7 @@ export class Mirror {
         return result;
       } catch (error) {
         if (!(error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError))) {
-          // A write to the destination may be part of reading the source.
+          // Keep the side that failed first: a write to the destination may be nested in a read of the source.
           this.failed ??= side;
           throw error;
         }

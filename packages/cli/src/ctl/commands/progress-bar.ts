@@ -3,19 +3,22 @@
  *
  *     39 / 60 [----------------------------->_________________] 65.00% 150 p/s
  *
- * In a terminal each picture replaces the one before. Elsewhere they follow one another, as etcdctl's do.
+ * In a terminal, each frame overwrites the previous one. Otherwise frames are appended, as with etcdctl.
  */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 
 export interface Screen {
-  /** The width of the terminal; 0 if it does not say, null if there is none. */
+  /** The terminal's width; 0 if it is unknown, and null if the output is not a terminal. */
   readonly columns: number | null;
   write(text: string): void;
 }
 
 const REFRESH_MS = 200;
 const COLUMNS_DEFAULT = 100;
-/** Speeds are measured over at least this time, and the latest counts for this much of what is shown. */
+/**
+ * The speed is a moving average: each sample covers at least SPEED_MS, and the newest sample has the weight
+ * SPEED_SHARE.
+ */
 const SPEED_MS = 500;
 const SPEED_SHARE = 2 / 31;
 
@@ -30,7 +33,7 @@ export class ProgressBar {
   #last: Point | null = null;
   #speed = 0;
 
-  /** Shows at once and until `finish` how much of `total` is `done`. */
+  /** Starts showing how much of `total` is `done`, and refreshes until `finish` is called. */
   constructor(total: number, done: () => number, screen: Screen, platform: { clock: Clock; timers: Timers }) {
     this.#total = total;
     this.#done = done;
@@ -79,7 +82,7 @@ interface Point {
   readonly done: number;
 }
 
-/** `speed`: per second; 0 if it is not known. */
+/** Renders one frame of the progress bar. `speed` is in units per second; 0 if it is unknown. */
 export function renderProgress(
   done: number,
   total: number,

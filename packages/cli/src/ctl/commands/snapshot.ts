@@ -51,8 +51,8 @@ export const snapshot: CtlGroup = {
 };
 
 /**
- * Asks the best endpoint that answers, and the next if that fails. --command-timeout, if it is given, is for all attempts
- * together. Resolves and rejects as {@link saveSnapshot} does, with the last member's error.
+ * Saves a snapshot from the best reachable endpoint, and falls back to the next one on failure. --command-timeout, if
+ * given, covers all attempts together. Resolves and rejects like {@link saveSnapshot}, with the last member's error.
  */
 async function saveFromAny(session: Session, path: string): Promise<string> {
   const { cluster } = await session.connect();
@@ -78,19 +78,23 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     }
   }
   if (failure !== null) throw failure;
-  // A member that is restarted may be back in a moment, and otherwise this tells what is wrong with each.
+  // No endpoint was reachable. A restarting member may be back soon; otherwise this attempt reports each endpoint's
+  // error.
   return saveSnapshot(cluster, path, deadlineMs - performance.now());
 }
 
 interface Choice {
   readonly endpoint: string;
-  /** The caller closes it. */
+  /** The caller must close this connection. */
   readonly connection: Connection;
-  /** It is a voter that has a leader. One that is cut off may have old data. */
+  /** True if the member is a voter and has a leader. A partitioned member may have stale data. */
   readonly hasLeader: boolean;
 }
 
-/** The first voter with a leader that answers, or else the member that has applied most. Null if none answers. */
+/**
+ * Returns the first responding voter that has a leader, or else the member with the highest applied index. Returns null
+ * if no member responds.
+ */
 async function bestOf(session: Session, endpoints: readonly string[]): Promise<Choice | null> {
   const connections = await Promise.all(endpoints.map((endpoint) => session.connectTo(endpoint).catch(() => null)));
   const others: (Choice & { readonly appliedIndex: number })[] = [];
@@ -109,24 +113,27 @@ async function bestOf(session: Session, endpoints: readonly string[]): Promise<C
   return chosen;
 }
 
-/** The member has not given a whole snapshot, which another may. */
+/** A member failed to deliver a complete snapshot. Another member may succeed. */
 class MemberFailure extends CommandError {}
 
-/** How often a member that sends nothing is asked whether it lives. */
+/** The interval at which a silent member is probed for liveness. */
 const POLL_MS = 5_000;
-/** How long a first member is waited for. One that is restarted is back by then. */
+/** How long to wait for any member to accept the stream. This is enough for a member to restart. */
 const CONNECT_TIMEOUT_MS = 15_000;
-/** How long a member that lives may send nothing. It writes the whole snapshot to its disk before it sends the first piece. */
+/**
+ * How long a live member may send no data. The member writes the whole snapshot to its disk before it sends the first
+ * chunk.
+ */
 const IDLE_TIMEOUT_MS = 600_000;
 
 /**
- * Saves a member's snapshot. Each piece is written before the next is taken, so memory stays small.
+ * Saves a member's snapshot to a file. Each chunk is written before the next is received, so memory use stays low.
  *
- * A backup at night has nobody who would end it. So it takes as long as it takes while the member sends, but ends if no member is
- * there, if the member no longer answers, or if it has sent nothing for {@link IDLE_TIMEOUT_MS}.
+ * An unattended backup job must not hang forever. There is no default timeout while data arrives, but the save fails if
+ * no member is reachable, if the member stops responding, or if it sends nothing for {@link IDLE_TIMEOUT_MS}.
  *
- * Resolves with the cluster's version; "" if the member does not tell it. Rejects with CommandError, and leaves no file then.
- * `timeoutMs`: for the whole snapshot; Infinity for no limit.
+ * Resolves with the cluster version, or "" if the member does not report it. Rejects with CommandError, and then leaves
+ * no file behind. `timeoutMs` covers the whole snapshot; Infinity means no limit.
  */
 export async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: number): Promise<string> {
   const file = new SnapshotFile(path);
@@ -190,7 +197,8 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
         if (stream.endpoint === "") giveUp("no member has answered");
       }, CONNECT_TIMEOUT_MS),
       setInterval(() => {
-        // The client gives up a member that answers no call, and the stream ends with it. The answer itself does not matter.
+        // A liveness probe: the client disconnects from a member that does not respond, which fails the stream. The
+        // response is ignored.
         if (isSilent && stream.endpoint !== "")
           cluster.call(methods.status, {}, { timeoutMs: POLL_MS }).catch(() => {});
         isSilent = true;
@@ -202,24 +210,24 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
 }
 
 /**
- * The file of a snapshot that is being saved: FILE.part first, which gets its name when all of it is on the disk. So there is never half
- * a snapshot under the name of a whole one.
+ * The file to which a snapshot is saved. Data is written to FILE.part, which is renamed to FILE after an fsync, so FILE
+ * is never a partial snapshot.
  *
- * A later save to the same name removes the FILE.part of the earlier one and makes its own. The earlier save then writes to a file
- * without a name, and must neither rename nor remove the FILE.part that there is.
+ * A concurrent later save to the same name unlinks the earlier save's FILE.part and creates its own. The earlier save
+ * then writes to an unlinked file, and must neither rename nor remove the new FILE.part.
  */
 export class SnapshotFile {
   readonly #path: string;
   readonly #part: string;
   readonly #descriptor: number;
 
-  /** Throws CommandError, as all methods do, if the disk or what has the name does not allow it. */
+  /** Throws CommandError, like all methods, on a disk error or if `path` must not be replaced. */
   constructor(path: string) {
     const reason = attempt(`could not look at ${path}`, () => invalidTargetReason(path));
     if (reason !== null) throw new CommandError(EXIT.badArguments, reason);
     this.#path = path;
     this.#part = `${path}.part`;
-    // Never the file that somebody else may still be writing.
+    // Never reuse a file that another process may still be writing.
     remove(this.#part);
     this.#descriptor = attempt(`could not open ${this.#part}`, () => openSync(this.#part, "wx", 0o600));
   }
@@ -233,7 +241,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Gives the file its name, which outlasts a loss of power from then on. */
+  /** Renames the file to its final name, and makes both the data and the rename durable. */
   finish(): void {
     attempt("could not fsync snapshot", () => fsyncSync(this.#descriptor));
     if (!this.#hasName()) {
@@ -244,13 +252,13 @@ export class SnapshotFile {
     attempt("could not fsync the directory of the snapshot", () => syncDirectory(dirname(this.#path)));
   }
 
-  /** Called once, at the end. What was not finished is gone. */
+  /** Closes the file, and deletes it unless `finish` succeeded. Call exactly once. */
   close(): void {
     if (this.#hasName()) remove(this.#part);
     closeSync(this.#descriptor);
   }
 
-  /** Whether FILE.part is this file. */
+  /** True if the path FILE.part still refers to this open file. */
   #hasName(): boolean {
     const own = fstatSync(this.#descriptor, { bigint: true });
     const named = statSync(this.#part, { bigint: true, throwIfNoEntry: false });
@@ -258,7 +266,7 @@ export class SnapshotFile {
   }
 }
 
-/** If that is impossible, the next step that needs the name says why. */
+/** Removes a file and ignores errors: the next step that needs the path reports the problem. */
 function remove(path: string): void {
   try {
     unlinkSync(path);
@@ -266,20 +274,20 @@ function remove(path: string): void {
 }
 
 function syncDirectory(path: string): void {
-  // Node cannot sync a directory there.
+  // Node cannot fsync a directory on Windows.
   if (process.platform === "win32") return;
   const descriptor = openSync(path, "r");
   try {
     fsyncSync(descriptor);
   } catch (error) {
-    // Some file systems have no such thing.
+    // Some file systems do not support fsync on a directory.
     if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
   } finally {
     closeSync(descriptor);
   }
 }
 
-/** Runs a step that uses the disk. Its error is told as etcdctl tells it. */
+/** Runs a file system operation, and formats its error as etcdctl does. */
 function attempt<Result>(what: string, step: () => Result): Result {
   try {
     return step();
@@ -293,8 +301,8 @@ function attempt<Result>(what: string, step: () => Result): Result {
 }
 
 /**
- * Why the snapshot must not get this name, or null. It replaces what has its name, which must not be a device: as root that would go
- * through. A directory is left to the system to refuse.
+ * Returns why the snapshot must not be saved to `path`, or null. The rename replaces whatever is at the path, and for
+ * root it would even replace a device. A directory needs no check here, because the OS rejects the rename.
  */
 export function invalidTargetReason(path: string): string | null {
   const found = statSync(path, { throwIfNoEntry: false });
@@ -304,27 +312,30 @@ export function invalidTargetReason(path: string): string | null {
   return `${path} is not a regular file that a snapshot could replace: name a file in a directory`;
 }
 
-/** A snapshot ends with the SHA-256 of what stands before it. The database alone is made of pages, so its size shows whether one follows. */
+/**
+ * A snapshot ends with the SHA-256 of the preceding bytes. The database itself consists of whole pages, so the total
+ * size shows whether a checksum follows.
+ */
 const CHECKSUM_BYTES = 32;
 const SECTOR_BYTES = 512;
 
 export class SnapshotChecksum {
   readonly #hash: Hash = process.getBuiltinModule("node:crypto").createHash("sha256");
-  /** The last bytes so far, which may be the checksum. */
+  /** The last bytes received so far, which may turn out to be the checksum. */
   #last: Uint8Array = new Uint8Array(0);
   #sizeBytes = 0;
 
-  /** The next piece, borrowed until return. */
+  /** Adds the next chunk, which is borrowed until return. */
   add(chunk: Uint8Array): void {
     this.#sizeBytes += chunk.length;
     const all = Buffer.concat([this.#last, chunk]);
     const end = Math.max(0, all.length - CHECKSUM_BYTES);
     this.#hash.update(all.subarray(0, end));
-    // A copy, so that the piece is not kept.
+    // Copy the bytes, so that the whole chunk is not retained.
     this.#last = Uint8Array.from(all.subarray(end));
   }
 
-  /** Called once, after the last piece. What is wrong with the snapshot, or null. */
+  /** Returns what is wrong with the snapshot, or null if the checksum matches. Call once, after the last chunk. */
   problem(): string | null {
     if (this.#sizeBytes % SECTOR_BYTES !== CHECKSUM_BYTES) {
       return `sha256 checksum not found [bytes: ${this.#sizeBytes}]`;

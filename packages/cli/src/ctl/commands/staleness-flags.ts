@@ -1,4 +1,4 @@
-/** The flags by which `get` and `watch` say how old what they show may be. etcdctl does not have them. */
+/** The bounded-staleness flags of `get` and `watch`. etcdctl does not have them. */
 import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
 import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
@@ -10,7 +10,7 @@ export const BOUND_FLAGS: readonly Flag[] = [
   flag("min-revision", "string", "Read the member's local data if it has reached this revision"),
 ].map((each) => ({ ...each, isAdded: true }));
 
-/** Undefined if neither flag is given. Throws CommandError. */
+/** Parses the staleness bound. Returns undefined if neither flag is given. Throws CommandError. */
 export function boundOf(values: FlagValues): Bound | undefined {
   if (!values.isSet("max-age") && !values.isSet("min-revision")) return undefined;
   const read = (name: string, parse: (text: string) => number | string, unset: number): number => {
@@ -24,7 +24,10 @@ export function boundOf(values: FlagValues): Bound | undefined {
   };
 }
 
-/** Finds a member within the bound, for a stream that follows, and returns its revision. Rejects with StoreError. */
+/**
+ * Finds a member within the staleness bound, for a stream that is opened next, and returns the member's revision.
+ * Rejects with StoreError.
+ */
 export async function revisionWithin(connection: Connection, bound: Bound, key: Uint8Array): Promise<number> {
   const { header } = await connection.call(methods.range, { key, countOnly: true, serializable: true }, { bound });
   return header!.revision;

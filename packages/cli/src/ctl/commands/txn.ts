@@ -1,4 +1,7 @@
-/** `quorate ctl txn`: conditions and requests are typed or piped in, a line each, and an empty line ends each of the three lists. */
+/**
+ * `quorate ctl txn`: reads compares, success requests and failure requests from stdin, one per line. An empty line ends
+ * each of the three lists.
+ */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { type Compare, type Init, type RequestOp, type ResponseOp, TxnResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
@@ -77,8 +80,9 @@ export const txn: CtlCommand = {
 };
 
 /**
- * What the lines up to an empty one mean. The last of the lists, which has no `name`, may also end with the input, as in a file without
- * a last blank line. Before that the input may have been cut off, and half a transaction must not be carried out.
+ * Parses lines up to the next empty line. The last list, whose `name` is null, may also end at EOF, as in a file
+ * without a trailing blank line. An earlier EOF is an error: the input may be truncated, and a partial transaction must
+ * not be executed.
  */
 async function listOf<T>(lines: InputLines, name: string | null, read: (line: string) => T | Promise<T>): Promise<T[]> {
   const list: T[] = [];
@@ -92,7 +96,9 @@ async function listOf<T>(lines: InputLines, name: string | null, read: (line: st
   }
 }
 
-/** The request of a line such as `put key "a value" --lease=1234`, with the flags of the command of that name. */
+/**
+ * Parses a request line such as `put key "a value" --lease=1234`. It accepts the flags of the command of the same name.
+ */
 async function requestOf(line: string, err: (text: string) => void): Promise<Init<RequestOp>> {
   const words = wordsOf(line);
   if (words.length < 2) throw new CommandError(EXIT.badInput, `invalid txn compare request: ${readable(line)}`);
@@ -116,7 +122,7 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
     stderr: err,
   });
   if (request !== null) return request;
-  // Arguments that the command itself refuses were explained by it.
+  // The command has already printed why it rejected the arguments.
   if (code > EXIT.error) throw new CommandError(code, "");
   throw new CommandError(EXIT.badInput, `invalid txn request: ${readable(line)}`);
 }
@@ -138,22 +144,22 @@ function inTxn(
   };
 }
 
-/** Values are in the lines. */
+/** Inside a transaction, `put` must have its value on the line, and cannot read it from stdin. */
 function noInput(): Promise<Uint8Array> {
   return Promise.resolve(Buffer.alloc(0));
 }
 
 const PLAIN = ctlFormatter([], "", [], false);
-/** Wrong flags get the command's usage; what is wrong is told once, about the whole line. */
+/** For invalid flags, prints only the command's usage. The error is reported once, for the whole line. */
 const FORMATTER: typeof PLAIN = {
   ...PLAIN,
-  // Without the last line, which names a command that there is not in a transaction.
+  // Drop the last line, which mentions the `options` command: it does not exist inside a transaction.
   commandHelp: (...command) => PLAIN.commandHelp(...command).replace(/Use " options".*\n$/, ""),
   usageError: (_, help) => PLAIN.usageError("", help).replace("Error: \n", ""),
   unknownCommand: () => "",
 };
 
-/** A condition of a transaction as it is typed: `mod("key") > "0"`. */
+/** The operators of a compare line such as `mod("key") > "0"`. */
 const RESULTS: ReadonlyMap<string, number> = new Map([
   ["=", CompareResult.EQUAL],
   ["!=", CompareResult.NOT_EQUAL],
@@ -161,18 +167,21 @@ const RESULTS: ReadonlyMap<string, number> = new Map([
   ["<", CompareResult.LESS],
 ]);
 
-/** How a message gives what is compared. Throws Error for text that is no number. */
+/**
+ * Builds the target and value fields of a Compare message. Throws Error if a numeric target gets a value that is not a
+ * number.
+ */
 type UnionOf = (value: string) => Init<Compare>;
 const TARGETS: ReadonlyMap<string, UnionOf> = new Map<string, UnionOf>([
   ...named(["ver", "version"], (value) => ({ target: CompareTarget.VERSION, version: integerOf(value) })),
   ...named(["c", "create"], (value) => ({ target: CompareTarget.CREATE, createRevision: integerOf(value) })),
   ...named(["m", "mod"], (value) => ({ target: CompareTarget.MOD, modRevision: integerOf(value) })),
   ...named(["val", "value"], (value) => ({ target: CompareTarget.VALUE, value: Buffer.from(value, "latin1") })),
-  // etcdctl knows the word and then crashes. Leases are told in hexadecimal.
+  // etcdctl accepts the target "lease" and then crashes. Lease IDs are hexadecimal.
   ...named(["lease"], (value) => ({ target: CompareTarget.LEASE, lease: parseInt64(value, 16) })),
 ]);
 
-/** `line` has one character for each byte. Throws CommandError. */
+/** Parses a compare line. `line` is Latin-1, one character per byte. Throws CommandError. */
 export function comparisonOf(line: string): Init<Compare> {
   const parenthesis = line.indexOf("(");
   const shown = readable(line);
@@ -196,7 +205,7 @@ export function comparisonOf(line: string): Init<Compare> {
   return { ...union, result, key: Buffer.from(key, "latin1") };
 }
 
-/** What could be read of `"key") = "value"`; the value is null if something before it, or itself, is wrong. */
+/** Parses as much as possible of `"key") = "value"`. The value is null if it, or anything before it, is malformed. */
 function partsOf(text: string): { readonly key: string; readonly operator: string; readonly value: string | null } {
   const key = quotedStart(text.trimStart());
   if (key === null) return { key: "", operator: "", value: null };
@@ -241,7 +250,7 @@ function partResult({ responseRange, responsePut, responseDeleteRange }: Respons
   return responseDeleteRange === undefined ? null : deleteResult(responseDeleteRange);
 }
 
-/** Go wraps the member of a union into an object of its own. */
+/** Formats a transaction response as JSON. Go wraps each `oneof` member in an extra object. */
 function txnJson({ header, succeeded, responses }: TxnResponse): string {
   const [, , responsesField] = TxnResponse.fields;
   const type = responsesField!.message!();

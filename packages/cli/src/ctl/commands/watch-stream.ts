@@ -1,13 +1,16 @@
 /**
- * All watches of one run of `quorate ctl watch`, on one stream, because a request for progress concerns all watches of its stream.
+ * Multiplexes all watches of one `quorate ctl watch` run on one stream, because a progress request applies to all
+ * watches of its stream.
  *
- *     waiting ──▶ asked ──▶ created ──▶ over
- *        ▲          │          │
- *        └──────────┴──────────┘  the stream was lost: all go on behind what they have heard
+ *     waiting ──▶ creating ──▶ created ──▶ canceled
+ *        ▲           │            │
+ *        └───────────┴────────────┘  the stream failed: each watch resumes after its last received revision
  *
- * They do not if every member in turn has no leader, is a learner or is behind: somebody who waits for events has to know that none will come.
+ * The watches fail instead if every member in turn has no leader, is a learner or is lagging: the user must learn that
+ * no events will arrive.
  *
- * One watch is asked for at a time, since a refused one has no id by which it could be told from others.
+ * Watches are created one at a time, because the response to a rejected create request has no watch ID that would
+ * identify it.
  */
 import type { Init, WatchCreateRequest, WatchRequest } from "@quorate/api/messages";
 import { WatchResponse } from "@quorate/api/messages";
@@ -22,24 +25,24 @@ import {
 } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 
-/** How long the next stream is put off after one was lost. */
+/** The delay before reconnecting after a stream has failed. */
 const PAUSE_MS = 200;
-/** The id in answers that concern all watches. */
+/** The watch ID in responses that apply to all watches. */
 const ALL = -1n;
 
 export interface WatchListener {
-  /** Events, progress, or why nothing more will come. */
+  /** Called with events, a progress notification, or the reason for a cancellation. */
   received(response: WatchResponse): void;
-  /** The member has ended the watch. */
+  /** Called when the member has canceled the watch. */
   ended(): void;
-  /** The stream cannot be had, now or later. */
+  /** Called when the stream has failed permanently. */
   failed(error: StoreError): void;
 }
 
 interface Watch {
   readonly request: Init<WatchCreateRequest>;
   readonly listener: WatchListener;
-  /** The first revision that it has not heard of; 0: what comes after it was created. */
+  /** The next revision that the watch expects; 0 means that it starts at the time of its creation. */
   next: number;
 }
 
@@ -50,12 +53,15 @@ export class WatchStream {
   #waiting: Watch[] = [];
   #creating: Watch | null = null;
   #created: Map<bigint, Watch> = new Map();
-  /** How many members in succession could serve no watch, because they have no leader, are learners or are behind. */
+  /**
+   * The number of consecutive members that could not serve watches, because they have no leader, are learners or are
+   * lagging.
+   */
   #unableCount = 0;
   #isPaused = false;
   #pause: NodeJS.Timeout | null = null;
 
-  /** With `age`, a member that may be older than that is left. */
+  /** If `age` is given, the stream leaves a member whose data may be staler than that bound. */
   constructor(cluster: Cluster, age?: StreamAge) {
     this.#age = age;
     this.#cluster = cluster;
@@ -66,12 +72,12 @@ export class WatchStream {
     this.#createNext();
   }
 
-  /** Every watch hears up to which revision it has heard everything. */
+  /** Requests a progress notification, which tells every watch up to which revision it has received all events. */
   requestProgress(): void {
     if (this.#pause === null) this.#opened().send({ progressRequest: {} });
   }
 
-  /** Makes the member hold back events until `resume`. */
+  /** Applies backpressure: the member holds back events until `resume` is called. */
   pause(): void {
     this.#isPaused = true;
     this.#stream?.pause();

@@ -1,4 +1,7 @@
-/** `quorate ctl watch`: prints events as they come, until it is interrupted. With -i, watches are asked for line by line. */
+/**
+ * `quorate ctl watch`: prints events until it is interrupted. With -i, it reads watch requests from stdin, one per
+ * line.
+ */
 import { EventType, prefixEnd, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
@@ -13,11 +16,11 @@ import { runToCompletion } from "./child-process.ts";
 import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
 import { type WatchListener, WatchStream } from "./watch-stream.ts";
 
-/** Variables that may name the keys. */
+/** Environment variables that may supply the key and the range end. */
 const WATCH_KEY = "ETCDCTL_WATCH_KEY";
 const WATCH_RANGE_END = "ETCDCTL_WATCH_RANGE_END";
 const ZERO = Buffer.from([0]);
-/** How many answers may wait for the command that is run for the events before them. */
+/** The maximum number of responses that are queued while the user's command runs for earlier events. */
 const WAITING_MAX = 1000;
 
 export const watch: CtlCommand = {
@@ -65,7 +68,7 @@ export const watch: CtlCommand = {
   },
 };
 
-/** Goes on until the input ends, or something fails. */
+/** Runs interactive mode until stdin ends or an error occurs. */
 async function interactive(
   stream: WatchStream,
   printer: Printer,
@@ -85,7 +88,7 @@ async function interactive(
       if (errorMessage !== null) io.err(`Invalid command${errorMessage}\n`);
     }
   };
-  /** Returns what is wrong with a line that has no effect; null if it has one. */
+  /** Executes one input line. Returns an error text if the line is invalid, or else null. */
   const handleLine = (line: string): string | null => {
     const shown = readable(line);
     const [verb, ...words] = wordsOf(line);
@@ -130,7 +133,7 @@ function flagsOf(words: readonly string[]): ReturnType<typeof readFlags> {
   }
 }
 
-/** Prints what one watch hears, and runs the command for each event, one after the other. */
+/** Prints the responses of one watch, and runs the user's command for each event, sequentially. */
 class EventPrinter implements WatchListener {
   readonly #stream: WatchStream;
   readonly #printer: Printer;
@@ -138,7 +141,7 @@ class EventPrinter implements WatchListener {
   readonly #command: readonly string[] | null;
   readonly #over: (error: StoreError | null) => void;
   readonly #fail: (error: unknown) => void;
-  /** Settles when all that was heard is told. */
+  /** Settles when all responses received so far have been printed. */
   #printed: Promise<void> = Promise.resolve();
   #waitingCount = 0;
 
@@ -205,7 +208,7 @@ class EventPrinter implements WatchListener {
   }
 }
 
-/** The words for the keys that the environment has. Throws CommandError. */
+/** Returns the key and range end that the environment variables supply. Throws CommandError. */
 function keysOf(environment: NodeJS.ProcessEnv): readonly string[] {
   const { [WATCH_KEY]: key = "", [WATCH_RANGE_END]: end = "" } = environment;
   if (key === "" && end !== "") throw badArguments(`${WATCH_KEY} is empty but got ${WATCH_RANGE_END}=${quoted(end)}`);
@@ -214,13 +217,13 @@ function keysOf(environment: NodeJS.ProcessEnv): readonly string[] {
 
 interface WatchArguments<Text> {
   readonly keys: readonly (Text | string)[];
-  /** Null: none is run. */
+  /** The command to run for each event, or null. */
   readonly command: readonly Text[] | null;
 }
 
 /**
- * What the words after `watch` mean: a key or a range of keys, which may also come from the environment, and a command. `dashAt`: how
- * many of them come before `--`; null without it. `preset`: keys of the environment. Throws CommandError.
+ * Splits the arguments of `watch` into a key or key range, and a command. `dashAt` is the number of arguments before
+ * `--`, or null if there is no `--`. `preset` has the keys from the environment variables. Throws CommandError.
  */
 function splitArguments<Text>(
   words: readonly Text[],
@@ -237,7 +240,7 @@ function splitArguments<Text>(
   return { keys: preset.length > 0 ? preset : given, command: dashAt === null ? null : words.slice(dashAt) };
 }
 
-/** Throws CommandError. */
+/** Builds the watch request from the flags and keys. Throws CommandError. */
 function watchRequest(values: FlagValues, keys: readonly Word[]): Init<WatchCreateRequest> {
   const [key, end] = keys.map(bytesOf);
   if (key === undefined) throw badArguments("bad number of arguments");
@@ -252,7 +255,7 @@ function watchRequest(values: FlagValues, keys: readonly Word[]): Init<WatchCrea
   };
 }
 
-/** What the program of `quorate ctl watch KEY -- COMMAND` finds in its environment. */
+/** Returns the environment variables that `quorate ctl watch KEY -- COMMAND` passes to the command. */
 function variablesOf(event: Event, revision: number): NodeJS.ProcessEnv {
   return {
     ETCD_WATCH_REVISION: String(revision),
@@ -266,7 +269,7 @@ function typeOf({ type }: Event): string {
   return type === EventType.DELETE ? "DELETE" : "PUT";
 }
 
-/** What a watch says of each answer. */
+/** Formats one watch response for each output format. */
 function watchResult(response: WatchResponse): Result {
   const { header, events, compactRevision, canceled } = response;
   return {
@@ -283,7 +286,7 @@ function watchResult(response: WatchResponse): Result {
       });
       return printer.headerFields(header) + lines.join("");
     },
-    // Go's client has a type of its own for the answer, with these names.
+    // etcd's Go client has its own struct for watch responses, with these field names.
     json: () =>
       valueJson({
         Header: header === undefined ? {} : new RawJson(messageJson(ResponseHeader, header)),
