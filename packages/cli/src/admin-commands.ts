@@ -1,6 +1,7 @@
 /**
- * The commands that tell what happens in a store and take it back. They have the flags, variables and client file of `quorate ctl`, and
- * where these say nothing they find the cluster of this machine, as `quorate cluster status` does.
+ * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup` and `space`. They accept the flags,
+ * environment variables and client file of `quorate ctl`. If none of these names a cluster, they connect to this
+ * machine's cluster, as `quorate cluster status` does.
  */
 import { defaultConnectionFlags } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";
@@ -21,7 +22,10 @@ const COMMANDS: Readonly<Record<AdminCommand, () => Promise<CtlCommand | CtlGrou
   space: async () => (await import("./space/command.ts")).space,
 };
 
-/** `args`: the process's last, those behind the command's name. Resolves with the exit code. */
+/**
+ * Runs one admin command and resolves with the exit code. `args` are the last arguments of the process, after the
+ * command's name.
+ */
 export async function runAdminCommand(name: AdminCommand, args: readonly string[], given: CommandIo): Promise<number> {
   const command = await COMMANDS[name]();
   const output = outputOf(given);

@@ -1,8 +1,12 @@
 /**
- * The words that may follow `quorate`. They lie apart from what they start, because every command reads them.
+ * The names of the subcommands of `quorate`. They are kept apart from the implementations, because every invocation
+ * loads this file.
  */
 
-/** What `quorate` does by itself, besides the commands of `quorate ctl`: words to type, and what they do. */
+/**
+ * The subcommands for the top-level help page, each with a one-line description. The commands of `quorate ctl` are not
+ * listed individually.
+ */
 export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = [
   ["serve", "run a member; clients find it at 127.0.0.1:2379"],
   ["cluster up", "run three members on this machine"],
@@ -22,11 +26,11 @@ export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = 
   ["version", "show the version"],
 ];
 
-/** The parts that admin-commands.ts runs. */
+/** The subcommands that admin-commands.ts runs. */
 export const ADMIN_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
 export type AdminCommand = (typeof ADMIN_COMMANDS)[number];
 
-/** Commands of `quorate ctl` that are found without that word, too. */
+/** The commands of `quorate ctl` that also work without the word `ctl`. */
 export const SHORT_COMMANDS: readonly string[] = [
   "put",
   "get",
@@ -42,5 +46,5 @@ export const SHORT_COMMANDS: readonly string[] = [
   "completion",
 ];
 
-/** `quorate __offer WORD...` is how the completion scripts ask what the last word may become. */
+/** The hidden command with which the shell completion scripts request candidates: `quorate __offer WORD...`. */
 export const COMPLETION_REQUEST = "__offer";

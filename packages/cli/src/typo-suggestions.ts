@@ -1,7 +1,7 @@
-/** What somebody who mistyped a command or a flag probably meant. */
+/** "Did you mean" suggestions for mistyped commands and flags. */
 import { GLOBAL_FLAGS } from "./ctl/global-flags.ts";
 
-/** Commands, each with the words that people try for it. */
+/** For each command, the words that users are likely to try instead. */
 const WORDS: Readonly<Record<string, readonly string[]>> = {
   "quorate serve": ["serve", "server", "start", "run", "agent", "etcd"],
   "quorate cluster up": ["cluster", "up"],
@@ -31,7 +31,7 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   "quorate completion": ["completion"],
 };
 
-/** Those of `quorate ctl` that need this word. */
+/** The commands that work only with the word `ctl`. */
 const CTL_COMMANDS: readonly string[] = [
   ...["alarm", "auth", "check", "compaction", "downgrade", "make-mirror", "move-leader", "options"],
   ...["role", "user"],
@@ -39,12 +39,14 @@ const CTL_COMMANDS: readonly string[] = [
 
 const OTHERS_OF_CTL = CTL_COMMANDS.map((name) => [`quorate ctl ${name}`, [name]] as const);
 
-/** Mistyped letters that are forgiven in a word of four letters or more; shorter ones are forgiven one. */
+/** The maximum edit distance for words of four or more letters. For shorter words it is 1. */
 const EDIT_DISTANCE_MAX = 2;
 
-/** The command to type instead, or null if nothing is near. `next`: the word behind it. */
+/**
+ * Returns the command that the user probably meant, or null if none is similar. `next` is the argument after `word`.
+ */
 export function suggestionFor(word: string, next = ""): string | null {
-  // Consul's commands for keys.
+  // Consul users type `kv put` and `kv get`.
   if (word === "kv" && next !== "") return suggestionFor(next);
   if (word === "snapshot") return `quorate utl snapshot ${next}`;
   if (word.startsWith("-")) return `quorate ${isForCtl(word) ? "ctl" : "serve"} ${word}`;
@@ -52,7 +54,8 @@ export function suggestionFor(word: string, next = ""): string | null {
   let fewest = word.length < 4 ? 1 : EDIT_DISTANCE_MAX;
   for (const [command, words] of [...Object.entries(WORDS), ...OTHERS_OF_CTL]) {
     for (const each of words) {
-      // A beginning of a word counts as less than a mistake: "pu" is put and not up. The shortest word that begins so is nearest.
+      // A prefix match costs less than one edit, so "pu" suggests put and not up. The shortest word with that prefix
+      // wins.
       const isPrefix = word.length > 1 && each.startsWith(word);
       const count = isPrefix ? (each.length - word.length) / 100 : editDistance(word, each);
       if (count > fewest || (count === fewest && best !== null)) continue;
@@ -63,18 +66,24 @@ export function suggestionFor(word: string, next = ""): string | null {
   return best;
 }
 
-/** Whether the flag is one of those that all of etcdctl's commands take. */
+/** True if `word` is one of etcdctl's global flags. */
 function isForCtl(word: string): boolean {
   const [typed] = word.split("=");
   return GLOBAL_FLAGS.some(({ name, short }) => typed === `--${name}` || typed === `-${short}`);
 }
 
-/** Whether two letters at most are wrong, or the rest is missing, as etcdctl's library decides. It counts swapped letters as two. */
+/**
+ * True if `typed` is a prefix of `name` or within two edits of it, the rule of etcdctl's CLI library. A transposition
+ * counts as two edits.
+ */
 export function isSimilar(typed: string, name: string): boolean {
   return name.startsWith(typed) || editDistance(typed, name, 2) <= 2;
 }
 
-/** How many letters are missing, too many, wrong, or swapped with their neighbour, which counts as `swap` mistakes. */
+/**
+ * Returns the number of insertions, deletions, substitutions and adjacent transpositions between two words. A
+ * transposition costs `swap`.
+ */
 function editDistance(typed: string, meant: string, swap = 1): number {
   const rows = [Array.from({ length: meant.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= typed.length; i++) {

@@ -1,13 +1,13 @@
-/** The commands that cannot work on Windows. main.ts loads this file only there. */
+/** Rejects the commands that cannot work on Windows. main.ts loads this file only on Windows. */
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { COMPLETION_REQUEST } from "./subcommands.ts";
 
-/** Commands of `quorate cluster` that start members, or write their data directories. */
+/** The `quorate cluster` commands that start members or write to their data directories. */
 const WITH_MEMBERS = ["up", "start", "add", "member", "rescue", "restore"];
-/** Words of `quorate utl` that need no data directory. */
+/** The `quorate utl` commands that need no data directory. */
 const WITHOUT_DIRECTORY = ["status", "version", "completion", "help", "__complete", "__completeNoDesc"];
 
-/** Why the command is refused, or null if it may run. */
+/** Returns why the command is unsupported on Windows, or null if it may run. */
 export function unsupportedOnWindowsReason(command: string | undefined, args: readonly string[]): string | null {
   if (args[0] === COMPLETION_REQUEST || args.some((word) => /^--?(h|help)$/.test(word))) return null;
   switch (command) {

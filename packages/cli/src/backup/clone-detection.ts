@@ -1,12 +1,18 @@
-/** Tells the backups of clusters with the same id apart, by the series in their owner markers and by what the members have recorded. */
+/**
+ * Distinguishes the backups of clusters that share a cluster ID, such as a cluster and its clone. It uses the series ID
+ * in each backup's owner marker, and the members' records of the backups they wrote.
+ */
 import type { Backup } from "@quorate/server/backups";
 import { timeText } from "../time/time-arguments.ts";
 import type { ListedBackup } from "./inventory.ts";
 
-/** A remark names so many series of a cluster, the latest ones. */
+/** The maximum number of series per cluster that a warning lists. The latest series are shown. */
 const SHOWN_MAX = 8;
 
-/** Lines for people about each cluster id of which `backups`, the oldest first, has several series. */
+/**
+ * Returns warning lines for each cluster ID that has more than one backup series. `backups` must be sorted oldest
+ * first.
+ */
 export function seriesWarnings(backups: readonly Backup[]): string[] {
   return [...groupedBy(backups, "clusterId")].flatMap(([clusterId, withId]) => {
     const all = [...groupedBy(withId, "series").values()];
@@ -25,8 +31,9 @@ export function seriesWarnings(backups: readonly Backup[]): string[] {
 }
 
 /**
- * Those of `backups` that a command may take for the cluster's without being told to. They all have its id, and the oldest is first.
- * `listed`: what the members list, which may be another destination.
+ * Returns the backups that a command may assume to belong to this cluster, without the user naming them. `backups` all
+ * have the cluster's ID and are sorted oldest first. `listed` are the backups that the members list, possibly in a
+ * different destination.
  */
 export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: readonly ListedBackup[]): Each[] {
   const ownSeries = new Set(listed.filter(({ isOwn }) => isOwn).map(({ series }) => series));
@@ -37,7 +44,8 @@ export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: 
     if (listedNames.has(name)) return ownNames.has(name);
     return series !== "" && (ownSeries.has(series) || (listed.length === 0 && isOnlySeries));
   };
-  // Earlier releases write no markers, and a copy of the backups may lack them. Those from before the first marker are the best guess.
+  // Earlier releases write no owner markers, and a copied destination may lack them. As a best guess, accept unmarked
+  // backups that predate this cluster's first marked backup.
   const upgradedMs =
     backups.find((backup) => backup.series !== "" && isOwn(backup))?.timeMs ?? Number.POSITIVE_INFINITY;
   const markedNames = new Set(listed.filter(({ series }) => series !== "").map(({ name }) => name));

@@ -1,4 +1,4 @@
-/** `quorate backup list`: the backups that members have made. */
+/** `quorate backup list`: lists the backups that members have taken. */
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { Printer, type Result, sizeText } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";

@@ -1,4 +1,7 @@
-/** Finds out which backups there are: by asking every member what its place holds, or by looking into a place. */
+/**
+ * Builds the inventory of backups, either by querying every member for the contents of its backup destination, or by
+ * listing a destination directly.
+ */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Method, methods } from "@quorate/client/cluster";
@@ -8,26 +11,26 @@ import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";
 
 export interface ListedBackup extends Backup {
-  /** A folder, or s3://BUCKET/PREFIX. */
+  /** The backup destination: a directory, or s3://BUCKET/PREFIX. */
   readonly place: string;
-  /** The names of the members that see it there; none if no member was asked. */
+  /** The names of the members that list this backup; empty if the destination was listed directly. */
   readonly members: readonly string[];
-  /** One of these members has a record that its cluster wrote it. */
+  /** True if one of these members has recorded that its own cluster wrote the backup. */
   readonly isOwn: boolean;
 }
 
 export interface Inventory {
-  /** The cluster that was asked, hexadecimal; null if none was. */
+  /** The ID of the queried cluster, in hexadecimal; null if the destination was listed directly. */
   readonly clusterId: string | null;
-  /** Those that could be listed. */
+  /** The backup destinations that could be listed. */
   readonly places: readonly string[];
-  /** The oldest first. */
+  /** The backups, oldest first. */
   readonly backups: readonly ListedBackup[];
-  /** A sentence for each member whose backups may be missing. */
+  /** One message for each member whose backups may be missing from the inventory. */
   readonly problems: readonly string[];
 }
 
-/** What one member has answered, or why it has not. */
+/** One member's backup list, or the reason why the member did not return one. */
 export interface MemberListing {
   readonly member: string;
   readonly response: Omit<BackupListResponse, "header"> | string;
@@ -47,7 +50,10 @@ const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: "only a user with the role root may list them",
 };
 
-/** A destination or a backup in it, as it was typed, becomes an absolute path or an s3:// URL. Throws CommandError. */
+/**
+ * Converts a destination or backup given on the command line into an absolute path or an s3:// URL. Throws
+ * CommandError.
+ */
 export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string {
   try {
     return readSource(typed, environment);
@@ -56,7 +62,7 @@ export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string 
   }
 }
 
-/** `text`: from {@link sourceOf}. Rejects with CommandError. */
+/** Lists a backup destination directly. `text` is a result of {@link sourceOf}. Rejects with CommandError. */
 export async function inventoryOfDestination(text: string, environment: NodeJS.ProcessEnv): Promise<Inventory> {
   const place = await openDestination(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);
@@ -68,12 +74,15 @@ export async function inventoryOfDestination(text: string, environment: NodeJS.P
   return { clusterId: null, places: [place.text], backups, problems: [] };
 }
 
-/** Needs no majority. Rejects with StoreError if no member tells who the members are. */
+/**
+ * Collects the backup lists of all members. Works without a quorum. Rejects with StoreError if no member returns the
+ * member list.
+ */
 export async function inventoryOfMembers(session: Session): Promise<Inventory> {
   const connection = await session.connect();
   const { header, members } = await connection.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
-    // The endpoint that was given may be the only way to its member, as behind a forwarded port.
+    // The given endpoint may be the only route to its member, for example through a forwarded port.
     const endpoints = id === header!.memberId && connection.cluster.addressCount === 1 ? null : clientUrls.join();
     const own = endpoints === null ? null : await session.connectTo(endpoints);
     try {
@@ -94,7 +103,7 @@ export async function inventoryOfMembers(session: Session): Promise<Inventory> {
   return { clusterId: header!.clusterId.toString(16), ...mergeListings(listings) };
 }
 
-/** A backup that several members see in one place appears once. */
+/** Merges the members' lists. A backup that several members list in the same destination appears once. */
 export function mergeListings(listings: readonly MemberListing[]): Omit<Inventory, "clusterId"> {
   const places = new Set<string>();
   const problems: string[] = [];
@@ -111,7 +120,7 @@ export function mergeListings(listings: readonly MemberListing[]): Omit<Inventor
         const path = `${place}/${name}`;
         const known = held.get(path);
         const members = [...(known?.members ?? []), member];
-        // A member of an earlier release reads no owner markers.
+        // Members of earlier releases do not read owner markers, and so report no series.
         const series = known?.series || (/^[0-9a-f]{8}$/.test(told) ? told : "");
         held.set(path, { ...backup, series, place, members, isOwn: isOwn || known?.isOwn === true });
       }

@@ -1,11 +1,12 @@
 /**
- * Finds and reads the backups that stand in for a compacted part of the history.
+ * Selects and reads the backups that `quorate undelete` uses in place of compacted history.
  *
  *     ──── backup ──── since ──── backup ──── backup ──── compacted ──── backup ──── backup ──── now
  *          read                   read        read                       read
  *
- * The last one before the period has the keys that there were, and later ones have keys that came since and newer values. A backup also
- * holds the history that the store had then, so the first one after a deletion may have the very version that was deleted.
+ * The last backup before the period has the keys that existed then, and later backups add newer keys and values. A
+ * backup also contains the store's MVCC history at that time, so the first backup after a deletion may have the exact
+ * version that was deleted.
  */
 import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +22,7 @@ import type { HistoryBounds, KeyRange } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 
-/** The keys and the period that the history has lost, and that backups may have. */
+/** A key range and a period whose history is compacted, and that backups may still cover. */
 export interface Gap {
   readonly range: KeyRange;
   readonly period: Period;
@@ -29,29 +30,39 @@ export interface Gap {
 }
 
 export interface BackupsRead {
-  /** The oldest first; a row's `source` counts from 1. `timeMs` is 0 if unknown, and `keyCount` is for the plan to fill in. */
+  /**
+   * The backups that were read, oldest first. A row's `source` is a 1-based index into this list. `timeMs` is 0 if
+   * unknown, and the plan fills in `keyCount`.
+   */
   readonly read: readonly {
     readonly name: string;
     readonly timeMs: number;
     readonly revision: number;
     keyCount: number;
   }[];
-  /** Deletions up to this revision are in none of them, and why; null if the backups reach back far enough, or one was named. */
+  /**
+   * The revision up to which no backup covers deletions, and the reason. Null if the backups reach back far enough, or
+   * if --from named one.
+   */
   readonly uncovered: { readonly revision: number; readonly why: string } | null;
-  /** The period's revisions, as far as the backups' times narrow them. */
+  /** The period's revision range, narrowed by the times of the backups. */
   readonly firstRevision: number;
   readonly lastRevision: number;
 }
 
-/** `timeMs` and `revision` are 0 for a file whose name does not tell them. `isNamed`: --from has chosen this very one. */
+/**
+ * A backup to read. `timeMs` and `revision` are 0 if the file name does not contain them. `isNamed` is set if --from
+ * named this specific backup.
+ */
 type Source = Pick<ListedBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
 
-/** Each is a whole database to fetch and read. */
+/** The maximum number of backups to read. Each is a full database that has to be downloaded and scanned. */
 const BACKUPS_MAX = 12;
 
 /**
- * Passes every record of the range in the backups to `take`, borrowed. The flag --from chooses them, or else the members' list does.
- * Rejects with CommandError for a backup that was named and cannot be had, and for any that is damaged.
+ * Passes every record of the key range in the backups to `take`; the record is borrowed. --from selects the backups; by
+ * default they come from the members' backup lists. Rejects with CommandError if a named backup is unavailable, or if
+ * any backup is corrupt.
  */
 export async function readBackups(
   session: Session,
@@ -107,7 +118,7 @@ export async function readBackups(
   };
 }
 
-/** Those of `backups`, which are in the order of time, that may know of the gap. */
+/** Returns the backups that may cover the gap. `backups` must be sorted by time. */
 export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
   backups: readonly Each[],
   { period, bounds }: Omit<Gap, "range">,
@@ -125,7 +136,7 @@ function isBefore(
   { timeMs, revision }: Pick<Source, "timeMs" | "revision">,
   { since, firstRevision }: Period,
 ): boolean {
-  // A backup's time is cut to whole seconds.
+  // A backup's time is truncated to whole seconds.
   return revision < firstRevision || (timeMs > 0 && timeMs + 1000 <= (since.timeMs ?? 0));
 }
 
@@ -135,7 +146,7 @@ function isAfter({ timeMs }: Pick<Source, "timeMs">, { until }: Period): boolean
 
 const FROM = "--from names a snapshot file, or a directory or s3:// URL with backups";
 
-/** The backups to read, or why there are none. */
+/** Returns the backups to read, or a text that explains why there are none. */
 async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
   const { values, io } = session;
   const typed = values.text("from");
@@ -161,7 +172,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
     throw new CommandError(EXIT.error, [`${from} is not a local file, and no member lists it`, ...problems].join("; "));
   }
   if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
-  // Revisions of another cluster mean other changes.
+  // Ignore backups of other clusters, whose revision numbers refer to different changes.
   const withId = backups.filter(
     ({ clusterId, revision }) => clusterId === gap.bounds.clusterId && revision <= gap.bounds.revision,
   );
@@ -189,7 +200,7 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   return covering;
 }
 
-/** Why a backup in a folder cannot be read on this machine; null if it can. */
+/** Returns why a backup in a directory cannot be read on this machine, or null if it can. */
 function readErrorOf({ place, name }: Source): string | null {
   try {
     accessSync(join(place, name), constants.R_OK);
@@ -201,7 +212,10 @@ function readErrorOf({ place, name }: Source): string | null {
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** The backup as a file on this machine. `remove` takes away a copy that was fetched, which holds every secret of the store. */
+/**
+ * Returns the backup as a local file, downloading it if necessary. `remove` deletes the downloaded copy, which contains
+ * all of the store's secrets.
+ */
 async function fileOf(
   source: Source,
   environment: NodeJS.ProcessEnv,

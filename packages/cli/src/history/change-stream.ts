@@ -1,9 +1,9 @@
 /**
- * The changes of a range of keys between two revisions, read by a watch that ends.
+ * Streams the changes to a key range between two revisions, using a watch that stops at the last revision.
  *
- * One revision may have deleted millions of keys. So the watch takes fragments and no previous values, and a stream that is lost goes
- * on in the middle of a revision. The end is reached with an event beyond it, or when the member answers a request for progress, which
- * it does only after it has sent all history.
+ * One revision may have deleted millions of keys. So the watch requests fragments and no previous values, and after a
+ * stream failure it resumes in the middle of a revision. The end is reached at the first event past the last revision,
+ * or when the member responds to a progress request, which it does only after it has sent all history.
  */
 import { FilterType } from "@quorate/api";
 import { type KeyValue, WatchResponse } from "@quorate/api/messages";
@@ -14,19 +14,24 @@ import type { HistoryReader } from "./history-reader.ts";
 
 export interface RevisionRange {
   readonly firstRevision: number;
-  /** The store has reached it. */
+  /** Must not exceed the store's current revision. */
   readonly lastRevision: number;
   readonly isDeletionsOnly?: boolean;
 }
 
 const PROGRESS_MS = 50;
-/** So many streams in succession may end without having brought a change. */
+/** The maximum number of consecutive streams that may fail without delivering a change. */
 const STREAM_FAILURES_MAX = 5;
 
-/** Yields the changes in order, each once; a deletion has version 0. Rejects with CompactedError, another StoreError or CommandError. */
+/**
+ * Yields the changes in order, each exactly once. A deletion has version 0. Rejects with CompactedError, another
+ * StoreError or CommandError.
+ */
 export async function* changesOf(reader: HistoryReader, revisions: RevisionRange): AsyncGenerator<KeyValue[]> {
   const { lastRevision } = revisions;
-  /** The revision of the last change that was yielded, and how many of its changes were. */
+  /**
+   * The resume position: the revision of the last yielded change, and how many changes of that revision were yielded.
+   */
   let revision = revisions.firstRevision;
   let count = 0;
   for (let failures = 1; revision <= lastRevision; failures++) {
@@ -57,17 +62,21 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
     }
     if (failures === STREAM_FAILURES_MAX)
       throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
-    // A stream would wait for a member for ever. This call has a time limit, and renews a token.
+    // A new stream would wait forever for an unreachable member. This unary call has a timeout, and also refreshes an
+    // expired auth token.
     await reader.header();
   }
 }
 
-/** The answers of one watch, and last the error of its stream, if there is one. The member is held back while they are not taken. */
+/**
+ * Yields the responses of one watch, followed by the stream's error, if any. The stream is paused while the consumer is
+ * busy (backpressure).
+ */
 async function* responsesOf(
   { cluster, range }: HistoryReader,
   revisions: RevisionRange,
 ): AsyncGenerator<WatchResponse | StoreError> {
-  // Answers wait as bytes: decoded, one of many short keys is many times as large.
+  // Queue responses in encoded form: a decoded response with many short keys takes many times more memory.
   const waiting: (Buffer | StoreError | null)[] = [];
   let wake = (): void => {};
   const stream = cluster.stream(methods.watch, {

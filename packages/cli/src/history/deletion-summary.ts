@@ -1,14 +1,15 @@
 /**
- * Sums deletions up for people. Ten thousand keys may have gone by one request or by ten thousand, and either is one line: requests
- * form a run while one caller deletes the same number of keys with each and does not pause. So the one request that took a whole prefix
- * stands apart from its caller's daily work.
+ * Summarizes deletions for display. 10,000 keys may have been deleted by one request or by 10,000, and either case
+ * should take one line. Requests are grouped into a run while the same caller deletes the same number of keys per
+ * request without a pause. So a single request that deleted a whole prefix is listed separately from that caller's
+ * routine deletions.
  */
 import type { Stamp } from "@quorate/api/messages";
 
 export interface DeletionRun {
   readonly firstRevision: number;
   lastRevision: number;
-  /** The stamp of the first request. */
+  /** The revision metadata (time, user, address) of the first request. */
   readonly stamp: Stamp | undefined;
   /** The time of the last request; 0 if it is unknown. */
   lastTimeMs: number;
@@ -17,21 +18,21 @@ export interface DeletionRun {
 }
 
 const PAUSE_MS = 60_000;
-/** Where times are unknown, so many revisions count as a pause. */
+/** If times are unknown, a gap of more than this many revisions counts as a pause. */
 const PAUSE_REVISIONS = 100;
-/** Beyond so many runs the smaller half is only counted. */
+/** At this many runs, the smaller half is dropped. Their keys still count in the total. */
 const RUNS_MAX = 10_000;
 
 export class Deletions {
-  /** A key that was deleted twice counts twice. */
+  /** The total number of deletions. A key that was deleted twice counts twice. */
   keyCount = 0;
   #runs: DeletionRun[] = [];
-  /** The latest run of each caller and size. */
+  /** The latest run for each combination of caller and keys per request. */
   readonly #latest = new Map<string, DeletionRun>();
-  /** The request whose keys are being added. */
+  /** The request whose keys are currently being added. */
   #request: DeletionRun | null = null;
 
-  /** Revisions ascend. `key` is borrowed. */
+  /** Records one deleted key. Calls must come in ascending order of revision. `key` is borrowed. */
   add(key: Uint8Array, revision: number, stamp: Stamp | undefined): void {
     if (this.#request?.firstRevision !== revision) this.#endRequest();
     this.#request ??= {
@@ -46,7 +47,7 @@ export class Deletions {
     this.keyCount++;
   }
 
-  /** The runs with the most keys, in the order in which they began. Call after the last `add`. */
+  /** Returns the `count` runs with the most keys, ordered by first revision. Call after the last `add`. */
   largest(count: number = RUNS_MAX): DeletionRun[] {
     this.#endRequest();
     return largestOf(this.#runs, count);

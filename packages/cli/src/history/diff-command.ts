@@ -1,6 +1,6 @@
 /**
- * `quorate diff PREFIX --since …`: the keys that differ between two revisions, each with the stamp of its last change. The history
- * names the keys that were written, and only those are read, so a large prefix with few changes costs little.
+ * `quorate diff PREFIX --since …`: lists the keys that differ between two revisions, each with the time and caller of
+ * its last change. Only keys that the history shows as written are read, so a large prefix with few changes is cheap.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { CompactedError } from "@quorate/client";
@@ -51,15 +51,15 @@ quorate diff app/ --since 1h -w json   # a line of JSON for each key`,
 
 interface Difference {
   readonly key: Uint8Array;
-  /** "same": the key was written, and is as it was or as absent as it was. */
+  /** "same" means that the key was written, but has the same state (value, or absence) at both ends. */
   readonly change: "added" | "changed" | "deleted" | "same";
-  /** The revision of its last change. */
+  /** The revision of the key's last change. */
   readonly revision: number;
   readonly before: KeyValue | undefined;
   readonly after: KeyValue | undefined;
 }
 
-/** The revisions of the period that are kept. Says so if others are not. */
+/** Returns the period's revisions that are not compacted. Prints a notice if part of the period is compacted. */
 async function retainedRevisionsOf(
   reader: HistoryReader,
   boundaries: Boundaries,
@@ -125,7 +125,7 @@ function jsonOf(
   };
 }
 
-/** Every key that was written, in the order of keys and in batches. */
+/** Yields every key that was written in the revision range, in key order and in batches. */
 async function* differencesOf(
   reader: HistoryReader,
   revisions: RevisionRange,

@@ -1,9 +1,9 @@
 /**
- * Sorts any number of keys with their values in bounded memory: what does not fit is written to a temporary file in sorted runs, which
- * are merged when they are read. Values may be secrets, so only its owner may open the file, and it loses its name before the first
- * byte is written. Nothing is left of it however the process ends.
+ * An external merge sort for any number of keys and values, in bounded memory. Rows that do not fit are spilled to a
+ * temporary file in sorted runs, which are merged on reading. Values may be secrets, so the file is accessible only to
+ * its owner, and is unlinked before the first byte is written. Nothing remains on disk, however the process exits.
  *
- *     row:  key's length (4) │ value's length (4) │ revision (8) │ create revision (8) │ lease (8) │ note (1) │ source (1) │ key │ value
+ *     row:  key length (4) │ value length (4) │ revision (8) │ create revision (8) │ lease (8) │ tag (1) │ source (1) │ key │ value
  */
 import { randomUUID } from "node:crypto";
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
@@ -20,9 +20,9 @@ export interface Row<Tag extends string = string> {
   /** 0 for a deletion. */
   readonly createRevision: number;
   readonly lease: bigint;
-  /** One of at most 256 words. */
+  /** A label that the caller chooses. One sorter supports at most 256 distinct tags. */
   readonly tag: Tag;
-  /** 0 for the cluster's history; a backup's number, from 1 to 255, for what comes from one. */
+  /** Where the row comes from: 0 for the cluster's history, or a backup's number, from 1 to 255. */
   readonly source: number;
 }
 
@@ -38,11 +38,13 @@ interface Run {
 }
 
 const HEAD_BYTES = 34;
-/** A row's objects take about this much memory beside its bytes. */
+/** The approximate memory overhead of a row's objects, in addition to its key and value bytes. */
 const OBJECT_BYTES = 300;
 const MEMORY_BYTES = 16 * 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
-/** Each run that is being merged holds a block, or a larger row. */
+/**
+ * The maximum number of runs that are merged at once. Each run holds one block in memory, or one row if that is larger.
+ */
 const MERGED_RUNS_MAX = 64;
 
 export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
@@ -61,7 +63,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     this.#memoryBytes = memoryBytes;
   }
 
-  /** The row's bytes are copied. Throws CommandError if the file cannot be written. */
+  /** Adds a row, copying its bytes. Throws CommandError if the temporary file cannot be written. */
   add({ key, value, modRevision, createRevision, lease }: Omit<Row, "tag" | "source">, tag: Tag, source = 0): void {
     if (!this.#tags.includes(tag)) this.#tags.push(tag);
     const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
@@ -70,7 +72,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     if (this.#heldBytes >= this.#memoryBytes) this.#spill();
   }
 
-  /** May be gone through more than once. */
+  /** Iterates over the rows in sorted order. May be called more than once. */
   [Symbol.iterator](): Iterator<Row<Tag>> {
     if (this.#runs.length === 0) return this.#held.sort(this.#order).values();
     this.#spill();
@@ -135,7 +137,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   }
 
   *#merged(runs: readonly Run[]): Generator<Row<Tag>> {
-    /** The next row of each run, the smallest last. */
+    /** The next row of each run, sorted so that the smallest row is last. */
     const heads: { readonly row: Row<Tag>; readonly rest: Iterator<Row<Tag>> }[] = [];
     const advance = (rest: Iterator<Row<Tag>>): void => {
       const { done, value: row } = rest.next();
@@ -149,7 +151,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     }
   }
 
-  /** Rows point into blocks, which are never used again. */
+  /** Reads one run from the file. The rows point into block buffers that are never reused, so callers may keep them. */
   *#read({ start, end }: Run): Generator<Row<Tag>> {
     let neededBytes = HEAD_BYTES;
     for (let position = start; position < end; ) {
@@ -179,7 +181,10 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
 
 const NOTHING: Uint8Array = Buffer.alloc(0);
 
-/** Folds the rows of each key into one result. `rows` are in the order of keys; `fold` gets undefined with a key's first row. */
+/**
+ * Reduces the rows of each key to one result. `rows` must be sorted by key. `fold` receives undefined with the first
+ * row of each key.
+ */
 export function* foldedByKey<Tag extends string, Result>(
   rows: Iterable<Row<Tag>>,
   fold: (before: Result | undefined, row: Row<Tag>) => Result,

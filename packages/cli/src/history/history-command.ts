@@ -1,4 +1,7 @@
-/** `quorate history KEY`: the versions of one key that are kept, newest first, each with its stamp. */
+/**
+ * `quorate history KEY`: lists the retained versions of one key, newest first, each with the time and caller of the
+ * write.
+ */
 import type { KeyValue } from "@quorate/api/messages";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -69,14 +72,14 @@ quorate history app/config -w json              # a line of JSON for each versio
   },
 };
 
-/** `createRevision` is 0 for a deletion. */
+/** One version of a key. `createRevision` is 0 for a deletion. */
 type Version = Omit<KeyValue, "version">;
 
 function changeOf({ createRevision, modRevision }: Version): string {
   return createRevision === 0 ? "deleted" : createRevision === modRevision ? "created" : "changed";
 }
 
-/** Newest first, in batches. */
+/** Yields the key's versions, newest first, in batches. */
 async function* versionsOf(
   reader: HistoryReader,
   bounds: HistoryBounds,
@@ -84,7 +87,7 @@ async function* versionsOf(
   output: Output,
 ): AsyncGenerator<Version[]> {
   const { key } = reader.range;
-  // The oldest version may be kept although its own revision is compacted.
+  // The oldest version may be retained although its own revision is compacted, so read it at the compaction revision.
   const readsOf = ({ createRevision, modRevision }: Version) =>
     createRevision === 0 ? [] : [{ key, revision: Math.max(modRevision, bounds.compactRevision) }];
   try {
@@ -104,7 +107,10 @@ async function* versionsOf(
 
 const BATCH_VERSIONS = 100;
 
-/** For a member without quorate.History, which reads its whole history for this. */
+/**
+ * The fallback for members without the quorate.History service. It uses a watch, for which the member scans its whole
+ * history.
+ */
 async function* watchedVersionsOf(
   reader: HistoryReader,
   bounds: HistoryBounds,

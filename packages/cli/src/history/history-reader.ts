@@ -1,6 +1,7 @@
 /**
- * Reads the past of some keys: how far it reaches, keys as they were at given revisions, and the stamps of revisions. Stamps, times and
- * the versions of a key come from quorate.History. etcd's members and earlier releases lack that service, and serve all the rest.
+ * Reads the MVCC history of a key range: the range of readable revisions, keys at past revisions, and revision metadata
+ * ("stamps": time, user, address). Metadata, time lookups and the version list of a key need the quorate.History
+ * service. etcd and earlier releases lack that service, but support everything else here.
  */
 import { type ErrorKind, prefixEnd } from "@quorate/api";
 import {
@@ -22,7 +23,7 @@ import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { Session } from "../ctl/session.ts";
 
-/** As requests have it: an empty `rangeEnd` means `key` alone. */
+/** A key range as in etcd's requests: an empty `rangeEnd` means the single key `key`. */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -32,11 +33,11 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
   return { key: prefix.length === 0 ? Buffer.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
 }
 
-/** The revisions that can be read. */
+/** The range of revisions that can be read. */
 export interface HistoryBounds {
-  /** Hexadecimal. */
+  /** The cluster ID, in hexadecimal. */
   readonly clusterId: string;
-  /** Keys can be read as they were at this revision, and changes are known after it. 0 if nothing was compacted. */
+  /** The oldest revision at which keys can be read; changes are available after it. 0 if nothing was compacted. */
   readonly compactRevision: number;
   readonly revision: number;
 }
@@ -50,9 +51,9 @@ const STAMPS = ownMethod("Stamps", StampsRequest, StampsResponse);
 const MOMENT = ownMethod("Moment", MomentRequest, MomentResponse);
 const VERSIONS = ownMethod("Versions", VersionsRequest, VersionsResponse);
 
-/** The default of --max-txn-ops. */
+/** etcd's default for --max-txn-ops. */
 export const TXN_OPERATIONS = 128;
-/** Reads are joined until their answer has about this size. */
+/** Reads are batched into one transaction until the response reaches about this size. */
 const RESPONSE_BYTES = 1024 * 1024;
 
 export class HistoryReader {
@@ -66,7 +67,9 @@ export class HistoryReader {
     this.range = range;
   }
 
-  /** It has the newest revision. Rejects with StoreError, as all methods do. */
+  /**
+   * Returns a response header, which has the current revision. Rejects with StoreError, like all methods of this class.
+   */
   async header(): Promise<ResponseHeader> {
     return (await this.cluster.call(methods.range, { key: this.range.key, countOnly: true })).header!;
   }
@@ -78,7 +81,10 @@ export class HistoryReader {
     return { clusterId: clusterId.toString(16), compactRevision, revision };
   }
 
-  /** No answer of etcd's API holds it, except the end of a watch that may have to read all history first. */
+  /**
+   * Finds the compaction revision by binary search. etcd's API returns it only when it cancels a watch, which may first
+   * have to scan all history.
+   */
   async #searchCompactRevision(revision: number): Promise<number> {
     let [refused, readable] = [0, revision];
     while (readable - refused > 1) {
@@ -89,17 +95,20 @@ export class HistoryReader {
     return refused === 0 ? 0 : readable;
   }
 
-  /** Null if the member keeps no times. */
+  /** Looks up the revisions around a Unix time (ms). Returns null if the member does not record revision times. */
   moment(timeMs: number): Promise<MomentResponse | null> {
     return unlessUnimplemented(this.cluster.call(MOMENT, { timeMs }));
   }
 
-  /** The versions of the range's one key up to a revision, newest first. Null if the member cannot tell. */
+  /**
+   * Returns the versions of the range's single key up to `revision`, newest first. Returns null if the member does not
+   * support this call.
+   */
   versions(revision: number, limit: number): Promise<VersionsResponse | null> {
     return unlessUnimplemented(this.cluster.call(VERSIONS, { key: this.range.key, revision, limit }));
   }
 
-  /** By revision; those that are unknown are missing. */
+  /** Returns the metadata of the given revisions, by revision. Revisions without metadata are omitted. */
   async stamps(revisions: Iterable<number>): Promise<Map<number, Stamp>> {
     const wanted = [...new Set(revisions)];
     const found = new Map<number, Stamp>();
@@ -111,8 +120,9 @@ export class HistoryReader {
   }
 
   /**
-   * Yields the items in their order and in batches, each with the keys that `readsOf` names for it as they were; undefined for a key
-   * that did not exist. Batches are smaller where values are large. Rejects with CompactedError.
+   * Reads keys at past revisions. Yields the items in order and in batches, each with the results of the reads that
+   * `readsOf` returns for it; a result is undefined if the key did not exist. Batches shrink when values are large.
+   * Rejects with CompactedError.
    */
   async *read<Item>(
     items: Iterable<Item>,
@@ -169,8 +179,9 @@ export class HistoryReader {
 }
 
 /**
- * Connects, checks that the user may read the range, and does the work. If the member that answers keeps no stamps, the first of the
- * other endpoints that does is taken. Rejects with CommandError for a format other than "simple" and "json".
+ * Connects, checks that the user may read the range, and runs `work`. If the connected member records no revision
+ * metadata, uses the first other endpoint that does. Rejects with CommandError for output formats other than "simple"
+ * and "json".
  */
 export async function withHistoryReader(
   session: Session,
@@ -190,7 +201,7 @@ export async function withHistoryReader(
   for (const endpoint of endpoints) {
     const other = new HistoryReader((await session.connectTo(endpoint)).cluster, range);
     try {
-      // A member that is down is passed over like one without stamps.
+      // Skip a member that is down, just like one without revision metadata.
       if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
     } finally {
       other.cluster.close();
@@ -199,12 +210,12 @@ export async function withHistoryReader(
   return work(reader, isJson);
 }
 
-/** A member's error as etcd's table names it. */
+/** Returns the kind of an etcd server error, or undefined for any other error. */
 export function errorKindOf(error: unknown): ErrorKind | undefined {
   return error instanceof StoreError && error.cause instanceof RpcError ? kindOf(error.cause) : undefined;
 }
 
-/** Whether a transaction was refused for the number of its operations or for its size, be it by the member or by gRPC. */
+/** True if the member or gRPC rejected a transaction because it has too many operations or too many bytes. */
 export function isTxnTooLarge(error: unknown): boolean {
   const kind = errorKindOf(error);
   if (kind !== undefined) return kind === "TooManyOperations" || kind === "RequestTooLarge";

@@ -1,4 +1,4 @@
-/** How the commands about the history show keys, values and stamps: in columns for people, and as JSON for programs. */
+/** Formats keys, values and revision metadata for `history`, `diff` and `undelete`: as aligned columns, or as JSON. */
 import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { losslessText, quoted } from "../command-line/go-formatting.ts";
@@ -6,7 +6,10 @@ import { sizeText } from "../command-line/result-printer.ts";
 import type { CommandIo } from "../ctl/session.ts";
 import { timeText } from "../time/time-arguments.ts";
 
-/** Stored text as one word of a line: as it is, or in quotes with escapes if it has spaces, controls or bytes that are no text. */
+/**
+ * Formats a key or value as a single token: unchanged, or quoted and escaped if it contains spaces, control characters
+ * or invalid UTF-8.
+ */
 export function displayText(bytes: Uint8Array | string): string {
   const text = typeof bytes === "string" ? bytes : losslessText(bytes);
   return /^[\p{L}\p{M}\p{N}\p{P}\p{S}]+$/u.test(text) && !text.startsWith('"') ? text : quoted(text);
@@ -14,16 +17,16 @@ export function displayText(bytes: Uint8Array | string): string {
 
 const PREVIEW_BYTES = 40;
 
-/** The beginning of a value. */
+/** Formats a value, truncated if it is long. */
 export function valuePreview(value: Uint8Array): string {
   if (value.length <= PREVIEW_BYTES) return displayText(value);
   let end = PREVIEW_BYTES;
-  // A character of UTF-8 is not cut in two.
+  // Do not split a multi-byte UTF-8 character.
   while (end > PREVIEW_BYTES - 3 && (value[end]! & 0xc0) === 0x80) end--;
   return `${displayText(value.subarray(0, end))}... (${sizeText(value.length)})`;
 }
 
-/** "1 key", "10,000 keys" */
+/** Formats a count with its noun: "1 key", "10,000 keys". */
 export function counted(count: number, noun = "key"): string {
   return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }
@@ -31,7 +34,10 @@ export function counted(count: number, noun = "key"): string {
 export const STAMP_HEADINGS: readonly string[] = ["TIME", "USER", "ADDRESS", "REQUEST"];
 const UNKNOWN = "unknown";
 
-/** The cells under {@link STAMP_HEADINGS}. "-" says that there was none: nobody was logged in, or no client asked. */
+/**
+ * Returns the cells under {@link STAMP_HEADINGS}. "-" means not applicable: no user was logged in, or no client made
+ * the request.
+ */
 function stampCells(stamp: Stamp | undefined): string[] {
   if (stamp === undefined) return STAMP_HEADINGS.map(() => UNKNOWN);
   const { timeMs, user, address, request } = stamp;
@@ -44,7 +50,7 @@ function stampCells(stamp: Stamp | undefined): string[] {
   ];
 }
 
-/** A stamp for `-w json`. Fields that are unknown are null. */
+/** Formats revision metadata for `-w json`. Unknown fields are null. */
 export function stampJson(stamp: Stamp | undefined): object {
   const { timeMs = 0, user = "", address = "", request = null } = stamp ?? {};
   return {
@@ -55,7 +61,10 @@ export function stampJson(stamp: Stamp | undefined): object {
   };
 }
 
-/** Text under `name`; bytes that are no UTF-8 as base64 under `name` + "Base64". */
+/**
+ * Returns a JSON field for bytes: text under `name`, or base64 under `name` + "Base64" if the bytes are not valid
+ * UTF-8.
+ */
 export function bytesJson(name: string, bytes: Uint8Array): object {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString("base64") };
@@ -63,7 +72,7 @@ export function bytesJson(name: string, bytes: Uint8Array): object {
 
 const PROGRESS_MS = { terminal: 500, log: 10_000 } as const;
 
-/** The output of one command. Results go to standard output, remarks and progress to standard error. */
+/** The output of one command. Results go to stdout; notices and progress go to stderr. */
 export class Output {
   readonly isJson: boolean;
   readonly #io: CommandIo;
@@ -81,7 +90,7 @@ export class Output {
     if (lines.length > 0) this.#io.out(Buffer.from(`${lines.join("\n")}\n`));
   }
 
-  /** A line each. */
+  /** Prints each object as one line of JSON. */
   json(objects: readonly object[]): void {
     this.lines(objects.map((each) => JSON.stringify(each)));
   }
@@ -91,7 +100,10 @@ export class Output {
     this.#io.err(`${text}\n`);
   }
 
-  /** Notes why a stamp that is shown says "unknown", for {@link explain}. Returns its cells. */
+  /**
+   * Returns the table cells for revision metadata, and records the reason for any "unknown" cell, which {@link explain}
+   * prints later.
+   */
   cellsOf(stamp: Stamp | undefined): string[] {
     if (stamp === undefined) this.#explained.add("etcd, earlier releases and backups record no times and callers");
     else if (stamp.timeMs === 0)
@@ -107,7 +119,10 @@ export class Output {
     this.#explained.clear();
   }
 
-  /** Call as often as there is news. A terminal gets one line that changes, a log a line now and then, and quick work none. */
+  /**
+   * Reports progress; may be called often, because output is throttled. A terminal gets one updating line, a log file
+   * gets an occasional line, and short operations print nothing.
+   */
   progress(text: () => string): void {
     const { columns, write } = this.#io.progress;
     const nowMs = performance.now();
@@ -123,10 +138,10 @@ export class Output {
   }
 }
 
-/** Wider cells push the rest of their own line aside, and no other. */
+/** The maximum column width. A wider cell shifts the rest of its own row, but does not widen the column. */
 const COLUMN_MAX = 64;
 
-/** Lines in columns, for rows that come in batches. A column widens when a later batch needs it. */
+/** Aligns rows that arrive in batches into columns. A column widens when a later batch needs more space. */
 export class Columns {
   #headings: readonly string[] | null;
   readonly #widths: number[] = [];
@@ -135,7 +150,7 @@ export class Columns {
     this.#headings = headings;
   }
 
-  /** The headings come with the first rows. */
+  /** Formats a batch of rows. The headings are emitted with the first non-empty batch. */
   lines(rows: readonly (readonly string[])[]): string[] {
     if (rows.length === 0) return [];
     const all = this.#headings === null ? rows : [this.#headings, ...rows];

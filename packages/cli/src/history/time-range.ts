@@ -1,8 +1,9 @@
 /**
- * The part of the history that --since and --until name, by times or by revisions. Both ends belong to it.
+ * Parses --since and --until, given as times or revisions, into a period of the history. Both boundaries are inclusive.
  *
- * A time does not cut the revisions in two: some have no time, and members' clocks differ. So a period has the revisions that may lie in
- * it, and {@link positionInPeriod} judges each by its stamp.
+ * A time does not map to a single revision boundary: some revisions have no recorded time, and members' clocks differ.
+ * So a period has a range of candidate revisions, and {@link positionInPeriod} classifies each revision by its recorded
+ * time.
  */
 import type { Stamp } from "@quorate/api/messages";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -17,33 +18,36 @@ export const PERIOD_FLAGS: readonly Flag[] = [
   flag("revision", "string", "only this revision, or these: 5120, 5120-5300"),
 ];
 
-/** The least Unix time with ten digits, in 2001. */
+/** The smallest ten-digit Unix time in seconds, in the year 2001. */
 const UNIX_SECONDS_MIN = 1e9;
 
-/** A Unix time (ms) or a revision; the other is missing. */
+/** One boundary of a period: either a Unix time (ms) or a revision. */
 interface Boundary {
   readonly timeMs?: number;
   readonly revision?: number;
-  /** What the number in `revision` means as a Unix time or a date, if it is a past one. {@link periodOf} decides which was meant. */
+  /**
+   * The alternative reading of the number in `revision` as a past Unix time or date, if it has one. {@link periodOf}
+   * decides which was meant.
+   */
   readonly asTime?: Boundary;
 }
 
 export interface Boundaries {
   readonly since: Boundary;
-  /** Empty for now. */
+  /** An empty object means "until now". */
   readonly until: Boundary;
 }
 
 export interface Period extends Boundaries {
-  /** No revision outside these two lies in the period. */
+  /** No revision outside this range is in the period. */
   readonly firstRevision: number;
   readonly lastRevision: number;
-  /** Every revision between these two that has no time lies in it. */
+  /** A revision in this range is in the period even if it has no recorded time. */
   readonly firstSureRevision: number;
   readonly lastSureRevision: number;
 }
 
-/** Throws CommandError. */
+/** Parses --since, --until and --revision. Throws CommandError. */
 export function boundariesOf(values: FlagValues, nowMs: number): Boundaries {
   const boundaries = values.isSet("revision") ? boundariesOfRevisions(values) : boundariesOfFlags(values, nowMs);
   if ((boundaries.since.asTime ?? boundaries.until.asTime) === undefined) checkOrder(boundaries);
@@ -57,7 +61,10 @@ function checkOrder(boundaries: Boundaries): void {
   }
 }
 
-/** With a leading zero it is rather a time without its colon. After `cluster restore` and `rescue` revisions may have sixteen digits. */
+/**
+ * True if `text` is a revision number. A number with a leading zero is more likely a time without its colon. After
+ * `cluster restore` or `cluster rescue`, revisions may have 16 digits.
+ */
 function isRevision(text: string): boolean {
   return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
 }
@@ -76,7 +83,8 @@ function boundariesOfFlags(values: FlagValues, nowMs: number): Boundaries {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
   const until = values.isSet("until") ? boundaryOf("until", values.text("until"), nowMs) : {};
   const since = boundaryOf("since", values.text("since"), nowMs);
-  // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet. So does "--since 10pm --until 2am" at 01:00.
+  // At 15:00, "--since 9am --until 5pm" means 5pm today, so the period is still open. The same holds for "--since 10pm
+  // --until 2am" at 01:00.
   const beginsAfterYesterdays = (since.timeMs ?? 0) > (until.timeMs ?? Infinity);
   return { since, until: beginsAfterYesterdays && isLaterToday(values.text("until"), nowMs) ? {} : until };
 }
@@ -85,7 +93,7 @@ function boundaryOf(name: "since" | "until", text: string, nowMs: number): Bound
   const asTime = (): Boundary => {
     const { firstMs, lastMs } = pastSpanOf(name, text, nowMs);
     if (name === "since") return { timeMs: firstMs };
-    // "now" and "today" are like no --until: they include what members with a faster clock have just written.
+    // "now" and "today" leave the period open, so that it includes recent writes by members whose clocks are ahead.
     return lastMs >= nowMs ? {} : { timeMs: lastMs };
   };
   if (!isRevision(text.trim())) return asTime();
@@ -98,8 +106,8 @@ function boundaryOf(name: "since" | "until", text: string, nowMs: number): Bound
 }
 
 /**
- * A number that is also a time means that time if the store has not reached the revision, or has jumped far beyond it in a restore.
- * `revision`: the store's.
+ * Resolves a number that could be a revision or a time. It means the time if the store has not reached that revision,
+ * or has skipped far past it in a restore. `revision` is the store's current revision.
  */
 function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
   if (asTime === undefined) return end;
@@ -107,7 +115,10 @@ function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
   return end.revision! > revision + 1 || isSkipped ? asTime : end;
 }
 
-/** `revision`: the store's. Rejects with CommandError for a revision that is yet to come, and for a time if the member keeps none. */
+/**
+ * Maps the boundaries to revisions. `revision` is the store's current revision. Rejects with CommandError for a future
+ * revision, or for a time if the member records no revision times.
+ */
 export async function periodOf(
   reader: Pick<HistoryReader, "moment">,
   typed: Boundaries,
@@ -140,7 +151,10 @@ export async function periodOf(
   };
 }
 
-/** "unsure": the revision has no time, and those around it lie on both sides of an end. */
+/**
+ * Classifies a revision relative to the period. "unsure" means that it has no recorded time, and its neighbors are on
+ * both sides of a boundary.
+ */
 export function positionInPeriod(
   period: Period,
   revision: number,
@@ -153,7 +167,7 @@ export function positionInPeriod(
   return revision >= firstSureRevision && revision <= lastSureRevision ? "inside" : "unsure";
 }
 
-/** "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7" */
+/** Describes a period: "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7". */
 export function periodText({ since, until }: Boundaries): string {
   const text = ({ timeMs, revision }: Boundary): string =>
     timeMs === undefined ? `revision ${revision}` : timeText(timeMs);

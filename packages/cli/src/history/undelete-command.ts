@@ -1,4 +1,7 @@
-/** `quorate undelete PREFIX --since …`: makes a plan (undelete-plan.ts), shows it (undelete-report.ts), asks, and carries it out (undelete-writer.ts). */
+/**
+ * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
+ * confirmation, and applies it (undelete-writer.ts).
+ */
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
@@ -83,7 +86,7 @@ function prefixOf(values: FlagValues, operands: readonly string[]): Uint8Array {
     return bytesOf("");
   }
   const prefix = bytesOf(onlyOperand(operands, "undelete takes one prefix"));
-  // A script's variable may be empty by mistake.
+  // An empty prefix may come from a shell variable that is unset by mistake.
   if (prefix.length === 0) throw badArguments("the prefix is empty", "--all-keys, in its place, means the whole store");
   return prefix;
 }
@@ -99,7 +102,7 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "readBackups"> {
 
 const PLANS_MAX = 3;
 
-/** Begins again if a compaction comes between. */
+/** Builds the plan, and retries if a concurrent compaction interrupts it. */
 async function planWithRetries(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -116,7 +119,9 @@ async function planWithRetries(reader: HistoryReader, options: UndeleteOptions, 
   }
 }
 
-/** Asks and puts back. Rejects with CommandError if less was done than the command was asked for. */
+/**
+ * Asks for confirmation and restores the keys. Rejects with CommandError if the command did less than was requested.
+ */
 async function finish(session: Session, reader: HistoryReader, plan: Plan, output: Output): Promise<void> {
   let done: Tallies | null = null;
   try {
@@ -144,7 +149,10 @@ async function finish(session: Session, reader: HistoryReader, plan: Plan, outpu
 const PAUSE_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
-/** Counts in `done`. The first signal lets the transactions under way end, so that the count is true; a second ends the process. */
+/**
+ * Restores the keys and counts the outcomes in `done`. The first signal lets in-flight transactions finish, so that the
+ * count is accurate. A second signal terminates the process.
+ */
 async function applyPlan(
   { cluster }: HistoryReader,
   plan: Plan,
@@ -189,7 +197,10 @@ function* keysToRestore({ keys }: Plan): Generator<Row> {
   for (const row of keys) if (row.tag === "put-back") yield row;
 }
 
-/** A duration would mean other deletions later on, and a period without an end would take in new ones. */
+/**
+ * Tells the user how to resume, with absolute boundaries: a relative duration would select different deletions later,
+ * and an open-ended period would include new ones.
+ */
 function resumeHint(values: FlagValues, { period }: Plan): string {
   if (values.isSet("revision")) return "The same command resumes from there.";
   const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>

@@ -1,11 +1,12 @@
 /**
- * Decides what `quorate undelete` does with each deleted key. It only reads.
+ * Plans what `quorate undelete` does with each deleted key. Planning is read-only.
  *
- *     backups' records ─────────┐
- *     deletions in the history ─┴─▶ by key ─▶ its last deletion ─▶ its value before, itself now, its lease ─▶ fate ─▶ by creation
+ *     backup records ───────────┐
+ *     deletions in the history ─┴─▶ sort by key ─▶ last deletion ─▶ read old value, current key, lease ─▶ outcome ─▶ sort by creation
  *
- * Only a key's last deletion is taken back. If that one is not among those chosen, somebody has written the key since and deleted it
- * again, and their word holds. A finished plan has all values, so a compaction cannot harm it.
+ * Only a key's last deletion is undone. If that deletion is not among the selected ones, a client has since written the
+ * key and deleted it again, and that later deletion is respected. A finished plan contains all values, so a later
+ * compaction cannot affect it.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
@@ -17,19 +18,24 @@ import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
-/** Which keys that had a lease come back. */
+/** The values of --leased, which selects the keys with a lease that are restored. */
 export const LEASED = ["none", "living", "all"] as const;
 
 export interface UndeleteOptions {
   readonly boundaries: Boundaries;
-  /** A user or an address; null for everybody's deletions. */
+  /** Only deletions by this user or client address are undone; null means all deletions. */
   readonly by: string | null;
   readonly leased: (typeof LEASED)[number];
-  /** Called if a part of the period is compacted. It passes the backups' records to `take`, each with its backup's number. */
+  /**
+   * Called if part of the period is compacted. Passes each backup record to `take`, with the 1-based number of its
+   * backup.
+   */
   readBackups(gap: Gap, take: (record: KeyValue, source: number) => void): Promise<BackupsRead>;
 }
 
-/** What becomes of a deleted key. All but the first are reasons to leave it. */
+/**
+ * The outcome for a deleted key. All values but the first are reasons to skip the key. JSON output calls this "fate".
+ */
 export type KeyOutcome =
   | "put-back"
   | "written-since"
@@ -39,10 +45,10 @@ export type KeyOutcome =
   | "lock"
   | "too-large";
 
-/** The keys of one fate. */
+/** The count of the keys with one outcome. */
 export interface Tally {
   count: number;
-  /** The first few. */
+  /** The first few of these keys. */
   readonly examples: Pick<Row, "key" | "modRevision">[];
 }
 
@@ -63,25 +69,28 @@ export class Tallies extends Map<KeyOutcome, Tally> {
 export interface Plan {
   readonly period: Period;
   readonly bounds: HistoryBounds;
-  /** Null if the history has the whole period. */
+  /** The backups that were read; null if the history covers the whole period. */
   readonly backups: BackupsRead | null;
   readonly chosen: Deletions;
-  /** Deletions without a time that may lie in the period or outside. They are not taken back. */
+  /** Deletions without a recorded time that may or may not be in the period. They are not undone. */
   readonly unsure: Deletions;
   /**
-   * Every key, in the order of creation; the caller closes them. One to put back has its value and the lease that it shall have. One
-   * that was written since has the revision of that write.
+   * All keys, in order of creation. The caller must close the sorter. A key to restore has its value and the lease to
+   * attach. A key that was written after its deletion has the revision of that write.
    */
   readonly keys: ExternalSorter<KeyOutcome>;
   readonly tallies: Tallies;
-  /** Sums over the keys to put back. */
+  /** Totals over the keys to restore. */
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
 }
 
-/** A deletion in the history that is to be taken back, one that is not, or a record of a backup. */
+/** The kind of a row: a deletion selected for undoing, a deletion that is not selected, or a record from a backup. */
 type Found = "chosen" | "passed" | "backup";
 
-/** Rejects with CompactedError if a compaction takes what it is reading, with another StoreError, and with CommandError. */
+/**
+ * Builds the plan. Rejects with CompactedError if a compaction removes revisions during planning, or with another
+ * StoreError or CommandError.
+ */
 export async function planOf(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
   const found = new ExternalSorter<Found>(byKeyAndRevision);
   const keys = new ExternalSorter<KeyOutcome>(
@@ -94,7 +103,7 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
     if (period.firstRevision <= Math.min(bounds.compactRevision, period.lastRevision)) {
       const take = (record: KeyValue, source: number): void => found.add(record, "backup", source);
       backups = await options.readBackups({ range: reader.range, period, bounds }, take);
-      // That may have taken minutes.
+      // Refresh the bounds, because reading the backups may have taken minutes.
       bounds = await reader.bounds();
     }
     const plan: Plan = {
@@ -118,7 +127,7 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
   }
 }
 
-/** Reads beyond the period's end, to know each key's last deletion. */
+/** Collects the deletions. Reads past the end of the period, in order to find each key's last deletion. */
 async function readDeletions(
   reader: HistoryReader,
   { by }: UndeleteOptions,
@@ -127,7 +136,8 @@ async function readDeletions(
   output: Output,
 ): Promise<void> {
   const { period, bounds } = plan;
-  // Without backups a compaction that has reached the period meanwhile must not pass unnoticed: the read fails, and the next plan knows.
+  // If no backups were read, a concurrent compaction into the period must be noticed: this read then fails, and the
+  // retry reads backups.
   const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
   if (period.firstRevision > period.lastRevision) return;
   const isBy = (stamp: Stamp | undefined): boolean => by === null || stamp?.user === by || stamp?.address === by;
@@ -150,21 +160,24 @@ async function readDeletions(
   }
 }
 
-/** The facts about one key that the plan has gathered from history and backups. */
+/** What the history and the backups contain about one key. */
 interface KeyFacts {
-  /** Its last deletion in the history, and whether any was chosen. */
+  /** The key's last deletion in the history, and whether any of its deletions was selected. */
   deletion?: Row<Found>;
   isChosen?: boolean;
-  /** Its newest version in the backups, and the deletion that a backup has after that. */
+  /** The key's newest version in the backups, and the first deletion after it that a backup contains. */
   saved?: Row;
   savedDeletion?: Row | undefined;
 }
 
-/** The last deletion of a key that has a chosen one, or the last version that the backups have of a key that may have been deleted. */
+/**
+ * Yields the candidates for restoring: the last deletion of each key that has a selected deletion, and the last
+ * backed-up version of each key that may have been deleted in the period.
+ */
 function* candidatesOf(found: ExternalSorter<Found>, { bounds, backups }: Plan): Generator<Row<Found>> {
   const traces = foldedByKey<Found, KeyFacts>(found, (trace = {}, row) => {
     if (row.tag !== "backup") return { deletion: row, isChosen: trace.isChosen === true || row.tag === "chosen" };
-    // The history knows better what has happened after the compaction.
+    // For revisions after the compaction, the live history takes precedence over backups.
     if (row.modRevision > bounds.compactRevision) return trace;
     return row.createRevision === 0 ? { ...trace, savedDeletion: trace.savedDeletion ?? row } : { saved: row };
   });
@@ -200,7 +213,8 @@ async function decide(
     await leases.lookUp(batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : [])));
     for (const [row, [now, before = row]] of batch) {
       if (row.tag === "passed") skip("written-since", now ?? row);
-      // The transaction that deleted the key has also made it, or the backup's key was never deleted.
+      // Nothing to restore: the key was created and deleted in one transaction, or the key from the backup was never
+      // deleted.
       else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
       else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
       else {
@@ -228,8 +242,9 @@ export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, 
 }
 
 /**
- * A key with a lease stands for a running program. If it came back without the lease it would stay for ever. A place in the line of a
- * lock or an election, whose name ends with its lease, would block all others for as long as a program lives that no longer waits there.
+ * Decides the outcome for a key that does not exist. A key with a lease represents a running process; restored without
+ * the lease, it would never expire. The queue entry of a lock or election, whose name ends with its lease ID, is not
+ * restored: its owner is no longer waiting, so the entry would block all other waiters for as long as the lease lives.
  */
 function outcomeOfMissingKey(
   { key, lease }: Pick<Row, "key" | "lease">,
@@ -260,7 +275,7 @@ class Leases {
     for (const [i, { TTL }] of answers.entries()) this.#isAlive.set(unknown[i]!, TTL >= 0);
   }
 
-  /** For the ids that were learnt last. */
+  /** True if the lease exists. Valid only for the IDs of the latest `lookUp` call. */
   isAlive(id: bigint): boolean {
     return this.#isAlive.get(id) === true;
   }

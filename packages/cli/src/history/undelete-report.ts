@@ -1,4 +1,4 @@
-/** What `quorate undelete` tells of its plan and of its result, in sentences and as JSON. */
+/** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
 import { sizeText } from "../command-line/result-printer.ts";
 import { timeText } from "../time/time-arguments.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
@@ -7,7 +7,7 @@ import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, 
 import { periodText } from "./time-range.ts";
 import type { KeyOutcome, Plan, Tallies } from "./undelete-plan.ts";
 
-/** Why keys are left, behind their number. */
+/** The reason for skipping keys, by outcome. Each text is printed after the number of keys. */
 const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   "written-since": "that somebody has written since",
   "back-already": "back already, with the same value",
@@ -21,7 +21,7 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
 const RUNS_SHOWN = 20;
 const LISTED_AT_ONCE = 1000;
 
-/** `subject`: "under app/ by deploy". */
+/** Prints the plan as text. `subject` describes the selection, such as "under app/ by deploy". */
 export async function showPlan(reader: HistoryReader, plan: Plan, subject: string, output: Output): Promise<void> {
   const { chosen, unsure, backups, period, tallies } = plan;
   const what = `${subject} ${periodText(period)}`;
@@ -79,7 +79,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
   ];
 }
 
-/** The keys that are not put back, by their reasons. */
+/** Prints the keys that are not restored, grouped by reason. */
 export async function showSkipped(reader: HistoryReader, tallies: Tallies, output: Output): Promise<void> {
   for (const [outcome, reason] of Object.entries(REASONS)) {
     const tally = tallies.get(outcome as KeyOutcome);
@@ -119,7 +119,7 @@ function restoreLines({ tallies, sums, backups }: Plan): string[] {
   ];
 }
 
-/** A line for every key, with its fate. */
+/** Prints one line per key, with its outcome (--list). */
 export function listKeys({ keys, backups }: Plan, output: Output): void {
   let lines: string[] = [];
   for (const { key, tag, source } of keys) {
@@ -137,7 +137,7 @@ export function listKeys({ keys, backups }: Plan, output: Output): void {
   output.lines(lines);
 }
 
-/** `done`: null if nothing was tried. */
+/** Returns the report for `-w json`. `done` is null if the plan was not applied. */
 export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, done: Tallies | null): object {
   const runJson = ({ firstRevision, lastRevision, stamp, keyCount, firstKey }: DeletionRun): object => {
     return { firstRevision, lastRevision, ...stampJson(stamp), keys: keyCount, ...bytesJson("firstKey", firstKey) };

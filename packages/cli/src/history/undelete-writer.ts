@@ -1,16 +1,17 @@
 /**
- * Puts keys back, in the order of their creation and never over a key that exists.
+ * Restores deleted keys in their original order of creation, and never overwrites an existing key.
  *
- * Queues and lists go by create revisions, so only keys that were created together share a transaction. One at a time would take a
- * write to disk for each key. So a wave of transactions is sent at once, and each but the first has one more condition: that the one
- * before it was carried out. What overtakes another fails, and is sent again with the next wave.
+ * Queues and locks are ordered by create revision, so only keys that were created together share a transaction. Sending
+ * transactions one at a time would cost one disk write per key, so they are pipelined in rounds. Each transaction but
+ * the first of a round has an extra condition: that its predecessor was applied. A transaction that overtakes its
+ * predecessor fails, and is retried in the next round.
  *
- *     if   its keys are absent, and the last key of the transaction before is newer than the wave
+ *     if   its keys do not exist, and the predecessor's last key was created during this round
  *     then put its keys
  *     else read its key, if it has only one
  *
- * The same conditions make it harmless to send a transaction again whose answer was lost. One that fails or is refused because of some
- * key, or for its size, is halved until that key is alone.
+ * The same conditions make it safe to retry a transaction whose response was lost. A transaction that fails because of
+ * one key, or is rejected for its size, is split in half until that key is isolated.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
@@ -20,31 +21,34 @@ import { errorKindOf, isTxnTooLarge, TXN_OPERATIONS } from "./history-reader.ts"
 import { type KeyOutcome, outcomeOfExistingKey } from "./undelete-plan.ts";
 
 export interface Target {
-  /** Rejects with StoreError. */
+  /** Sends one transaction. Rejects with StoreError. */
   txn(request: Init<TxnRequest>): Promise<TxnResponse>;
-  /** Waits before a failed wave is sent again. */
+  /** Waits before a failed round is retried. */
   pause(): Promise<void>;
-  /** Told once for each key. With "written-since" the row has the revision of that write. */
+  /** Called once per key, with its final outcome. For "written-since", the row has the revision of that write. */
   settled(row: Row, outcome: KeyOutcome): void;
-  /** Asked before each wave. */
+  /** Checked before each round; true stops the restore. */
   isStopped(): boolean;
 }
 
 const ROUND_TRANSACTIONS_MAX = 256;
 const ROUND_BYTES = 4 * 1024 * 1024;
-/** A third of the default of --max-request-bytes, because a key is sent twice. */
+/** A third of the default --max-request-bytes, because each key is sent twice: in the compare and in the put. */
 const TRANSACTION_BYTES = 512 * 1024;
-/** So many waves in succession may get no answer at all. An election takes fewer. */
+/** The maximum number of consecutive rounds without any response. A leader election takes less time than that. */
 const FAILED_ROUNDS_MAX = 5;
 
 /** The keys of one transaction. */
 interface Batch {
   readonly rows: readonly Row[];
-  /** It was sent, and the answer was lost. */
+  /** True if the transaction was sent and its response was lost, so it may have been applied. */
   isInDoubt: boolean;
 }
 
-/** `rows` are in the order of creation. Rejects with StoreError when no more can be done; a key that was not settled may be back then. */
+/**
+ * Restores `rows`, which must be in order of creation. Rejects with StoreError on a permanent failure; keys that were
+ * not reported to `settled` may or may not have been restored then.
+ */
 export async function restoreKeys(rows: Iterable<Row>, target: Target): Promise<void> {
   await new PipelinedWriter(rows, target).run();
 }
@@ -53,12 +57,12 @@ class PipelinedWriter {
   readonly #target: Target;
   readonly #rows: Iterator<Row>;
   #next: Row | undefined;
-  /** These come before the rows that were not sent yet. */
+  /** Batches to retry. They are sent before any new rows. */
   #retries: Batch[] = [];
   #roundSize = 1;
-  /** One condition is that on the transaction before. */
+  /** One compare is reserved for the condition on the preceding transaction. */
   #batchRowsMax = TXN_OPERATIONS - 1;
-  /** The newest revision that an answer has had. */
+  /** The highest revision seen in any response. */
   #revision = 0;
 
   constructor(rows: Iterable<Row>, target: Target) {
@@ -112,7 +116,10 @@ class PipelinedWriter {
     return { rows, isInDoubt: false };
   }
 
-  /** Returns what has to be sent again, as does the next method. `isFirst`: it had no condition on another transaction. */
+  /**
+   * Handles a response and, like `#failed`, returns the batches to retry. `isFirst` means that the transaction had no
+   * condition on a predecessor.
+   */
   #responded(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
     const { rows, isInDoubt } = batch;
     this.#revision = Math.max(this.#revision, header!.revision);
@@ -137,7 +144,7 @@ class PipelinedWriter {
       if (isTxnTooLarge(error)) this.#batchRowsMax = Math.min(this.#batchRowsMax, rows.length >> 1);
       return halvesOf(batch);
     }
-    // As the first of a wave it is smaller by a condition.
+    // Retry it as the first transaction of a round, where it has one compare less and may fit.
     if (isTxnTooLarge(error) && !isFirst) return [batch];
     this.#target.settled(rows[0]!, isTxnTooLarge(error) ? "too-large" : "lease-ended");
     return [];
@@ -175,7 +182,7 @@ function isTransient(error: unknown): boolean {
   return error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError);
 }
 
-/** Other keys may get through. */
+/** True if the error is caused by particular keys, so that other keys may still succeed. */
 function isKeySpecific(error: unknown): boolean {
   return isTxnTooLarge(error) || errorKindOf(error) === "LeaseNotFound";
 }

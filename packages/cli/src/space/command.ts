@@ -54,7 +54,7 @@ export const space: CtlCommand = {
   ],
   async run(session, operands, dashAt) {
     const { values } = session;
-    // `quorate space -- free` shows the prefix "free".
+    // `quorate space -- free` shows the prefix "free" instead of running the subcommand.
     const isFreeing = operands[0] === "free" && dashAt !== 0;
     const [prefix, ...more] = operands.slice(isFreeing ? 1 : 0);
     if (more.length > 0) throw badArguments("space takes one prefix");
@@ -64,7 +64,7 @@ export const space: CtlCommand = {
       if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
       return show(session, bytesOf(prefix ?? ""), sinceMs).catch(explainRootOnly);
     }
-    // Perhaps a shell variable that is not set.
+    // An empty prefix may come from an unset shell variable.
     if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
     if ((prefix === undefined) !== values.isTrue("history")) {
       throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
@@ -73,7 +73,9 @@ export const space: CtlCommand = {
   },
 };
 
-/** The usual advice, to grant a permission, would not help. */
+/**
+ * Rethrows a permission error with its own message, because the usual hint to grant a key permission would not help.
+ */
 function explainRootOnly(error: unknown): never {
   if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
   throw new CommandError(EXIT.error, "permission denied: quorate space is for users with the role root");

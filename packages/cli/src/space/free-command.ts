@@ -1,9 +1,9 @@
 /**
- * `quorate space free`: from a full database back to one that takes writes, by nothing but requests that the alarm NOSPACE lets through.
+ * `quorate space free`: makes a full database accept writes again, using only requests that the NOSPACE alarm allows.
  *
- *     plan ── ask ── delete ── compact ── wait for each voter, defragment etcd's ── disarm ── try a write at each voter
+ *     plan ── confirm ── delete ── compact ── wait for each voter, defragment etcd members ── disarm ── test a write on each voter
  *
- * A run that is cut short after the delete is finished by `space free --history`.
+ * If a run is interrupted after the delete, `space free --history` completes it.
  */
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
@@ -27,18 +27,27 @@ import {
 import { keysText, nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
-/** A member whose volume lacks space is waited for until its database has not shrunk for so long; less if nothing is left to give back. */
+/**
+ * A member that is low on disk space is polled until its database has not shrunk for SHRINKING_MS, or for MEASURING_MS
+ * if it has nothing left to reclaim.
+ */
 const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
-/** For so long after an alarm has ended, a member may not have heard of it, or may still count with the room that it had before. */
+/**
+ * For this long after an alarm is disarmed, a member may not have applied the disarm yet, or may still use an outdated
+ * figure for its free space.
+ */
 const SETTLING_MS = 2000;
 const RESUME_HINT = '"quorate space free --history" continues without deleting keys';
 
-/** `prefix` is not empty; null frees the history alone. `sinceMs`: from when the tables measure growth. */
+/**
+ * Frees space. `prefix` is the non-empty prefix to delete, or null to free only the history. `sinceMs` is the time from
+ * which the tables measure growth.
+ */
 export async function free(session: Session, prefix: Uint8Array | null, sinceMs: number): Promise<void> {
   const connection = await session.connect();
   const { out, err } = session.io;
-  // This refuses a format before anything is changed.
+  // Print an empty result, so that an unsupported output format fails before anything is changed.
   if (connection.printer.format !== "json") connection.print({ simple: () => [], json: () => "" });
   const printLine = (text: string): void =>
     connection.printer.format === "json" ? err(`${text}\n`) : out(Buffer.from(`${text}\n`));
@@ -70,7 +79,10 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   throw new CommandError(EXIT.error, `writes are still rejected: a tenth of the quota has to be free. ${advice}`);
 }
 
-/** Throws CommandError if the prefix has no keys: for a typing error nobody should lose the history. */
+/**
+ * Builds the plan text. Throws CommandError if the prefix has no keys, so that a typo does not cost the user the
+ * history.
+ */
 async function planOf(
   session: Session,
   prefix: Uint8Array | null,
@@ -78,7 +90,8 @@ async function planOf(
 ): Promise<{ text: string; keyCount: number }> {
   const connection = await session.connect();
   const report = await usageByPrefix(session, prefix ?? NO_BYTES, sinceMs);
-  // Only root may ask for either. Another user might delete the keys, and then be refused the compaction.
+  // Check that the user is root, which both calls require. Another user might delete the keys and then be denied the
+  // compaction.
   if (report === null) await connection.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
   const steps = [
@@ -96,7 +109,7 @@ async function planOf(
   return { text: `${report === null ? "" : `${tableText(report)}\n`}${stepsText([deletion, ...steps])}`, keyCount };
 }
 
-/** Deletes all at once or nothing. `revision` is the newest afterwards. */
+/** Deletes the prefix atomically. The returned `revision` is the store's revision afterwards. */
 async function deleteKeys(
   session: Session,
   prefix: Uint8Array | null,
@@ -111,26 +124,27 @@ async function deleteKeys(
   return { keyCount: deleted, revision: header!.revision };
 }
 
-/** All steps from the compaction on. Rejects with StoreError. */
+/** Compacts, waits for the voters to reclaim space, disarms the alarm, and tests writes. Rejects with StoreError. */
 async function reclaimSpace(
   session: Session,
   revision: number,
   printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const connection = await session.connect();
-  // A physical compaction waits for a commit, which a full volume may have no space for. The voters are waited for below.
+  // A physical compaction waits for a commit, for which a full volume may have no space. The loop below waits for the
+  // voters instead.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   await compact(session, connection, revision, !isLowOnDisk);
   printLine(`Compacted at revision ${revision}.`);
   const voters: Voter[] = [];
-  // One after the other: a member of etcd's serves nobody while it is defragmented.
+  // One voter at a time, because an etcd member serves no requests while it is being defragmented.
   for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
   const reachable = voters.flatMap(({ state }) => state ?? []);
   const { alarms } = await connection.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
   if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
     return { voters, writesWork: false };
-  // A member that is still full raises its alarm again at the next write.
+  // A member that is still full raises its alarm again on the next write.
   for (const { memberID, alarm } of raised)
     await connection.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm });
   const untilMs = performance.now() + SETTLING_MS;
@@ -142,14 +156,17 @@ async function reclaimSpace(
   }
 }
 
-/** If `physical`, resolves when the member that is asked has removed the records, also if the compaction was somebody else's. */
+/**
+ * Compacts at `revision`. If `physical`, resolves once the member has removed the records, even if another client
+ * requested that compaction first.
+ */
 async function compact(session: Session, member: Connection, revision: number, physical: boolean): Promise<void> {
   await member.call(methods.compact, { revision, physical }, longCallLimits(session)).catch((error: unknown) => {
     if (!(error instanceof CompactedError)) throw error;
   });
 }
 
-/** The voter once it has given back the space of the compaction, or when the time for that is up. */
+/** Waits until the voter has reclaimed the compacted space, or until the timeout, and returns its updated status. */
 async function awaitReclaim(
   session: Session,
   voter: Voter,
@@ -169,7 +186,7 @@ async function awaitReclaim(
   }
   const limitMs = longCallLimits(session).timeoutMs ?? parseDurationMs(session.values.text("command-timeout"))!;
   const untilMs = performance.now() + limitMs;
-  // A member whose database is damaged carries out no compaction, and says so among its errors.
+  // A member with a corrupt database does not compact, and reports the corruption in its status errors.
   const isCorrupt = state.status.errors.some((text) => corruptionIn(text) !== undefined);
   while (state?.usage && (state.usage.isCompacting || state.usage.compactRevision < revision)) {
     if (isCorrupt || performance.now() > untilMs) break;
@@ -179,7 +196,7 @@ async function awaitReclaim(
   return { ...voter, state: await withVolumeFreed(session, state, untilMs) };
 }
 
-/** Asks a member until its volume has room again, or it gives no more space back. */
+/** Polls a member until its volume has enough free space, or until its database stops shrinking. */
 async function withVolumeFreed(
   session: Session,
   first: VoterStatus | null,
@@ -200,7 +217,10 @@ async function withVolumeFreed(
 
 const PROBED_KEY = Buffer.from("health");
 
-/** Asks without changing a key: quota and alarm judge a transaction by its put, also if the put's condition (a version below 0) never holds. */
+/**
+ * Tests whether a member accepts writes, without changing a key. The quota and alarm checks reject a transaction that
+ * contains a put, even if its condition (version below 0) can never hold.
+ */
 async function acceptsWrites(member: Connection): Promise<boolean> {
   const never = { key: PROBED_KEY, target: CompareTarget.VERSION, result: CompareResult.LESS, version: 0 };
   try {

@@ -1,4 +1,4 @@
-/** Asks members about their space. Those of etcd and of earlier releases tell no more than the size of their databases. */
+/** Queries members for their space usage. etcd and earlier releases report only the size of their database. */
 import {
   SpaceByPrefixRequest,
   SpaceByPrefixResponse,
@@ -28,30 +28,36 @@ const BY_PREFIX: Method<SpaceByPrefixRequest, SpaceByPrefixResponse> = {
   isPrompt: false,
 };
 
-/** Weighing, deleting, compacting or defragmenting gigabytes takes minutes at most. */
+/** The timeout for measuring, deleting, compacting or defragmenting. Even for gigabytes these take minutes at most. */
 const LONG_CALL_TIMEOUT_MS = 600_000;
 
-/** The time limit of a step that grows with the database: --command-timeout, if that was given. */
+/**
+ * Returns the timeout for a call whose duration grows with the database. An explicit --command-timeout takes
+ * precedence.
+ */
 export function longCallLimits({ values }: Session): CallLimits {
   return values.isSet("command-timeout") ? {} : { timeoutMs: LONG_CALL_TIMEOUT_MS };
 }
 
-/** Learners take no writes, and so raise no alarm. */
+/** A voting member. Learners are omitted, because they accept no writes and so raise no alarm. */
 export interface Voter {
   readonly id: bigint;
   readonly name: string;
-  /** Null if it does not answer. */
+  /** Null if the member is unreachable. */
   readonly state: VoterStatus | null;
 }
 
 export interface VoterStatus {
   readonly endpoint: string;
   readonly status: StatusResponse;
-  /** Null: it is etcd's or of an earlier release. */
+  /** Null if the member runs etcd or an earlier release. */
   readonly usage: SpaceUsageResponse | null;
 }
 
-/** Asks each voter at its own URLs, and at the given endpoints, which may be the only way to it. Rejects with StoreError. */
+/**
+ * Queries each voter at its advertised URLs, and also at the given endpoints, which may be the only route to it.
+ * Rejects with StoreError.
+ */
 export async function votersOf(session: Session): Promise<Voter[]> {
   const connection = await session.connect();
   const voters = (await connection.call(methods.memberList, {})).members.filter(({ isLearner }) => !isLearner);
@@ -67,7 +73,7 @@ export async function votersOf(session: Session): Promise<Voter[]> {
   }));
 }
 
-/** Null if the endpoint does not answer, or not to us. */
+/** Returns the status of one endpoint, or null if the call fails for any reason other than a denied permission. */
 export function voterStatusAt(session: Session, endpoint: string): Promise<VoterStatus | null> {
   return withEndpoint(session, endpoint, async (member) => ({
     endpoint,
@@ -80,7 +86,10 @@ export function voterStatusAt(session: Session, endpoint: string): Promise<Voter
   });
 }
 
-/** What fills a prefix, by any member that can tell; null if none can. Rejects with StoreError. */
+/**
+ * Returns the space usage under a prefix, from any member that supports the call, or null if none does. Rejects with
+ * StoreError.
+ */
 export async function usageByPrefix(
   session: Session,
   prefix: Uint8Array,
@@ -89,7 +98,7 @@ export async function usageByPrefix(
   const usageAt = (member: Connection): Promise<SpaceByPrefixResponse | null> =>
     member.call(BY_PREFIX, { prefix, sinceMs }, longCallLimits(session)).catch(nullIfUnimplemented);
   const connection = await session.connect();
-  // A cluster that does not serve is not waited for with the long time limit.
+  // Make a call with the normal timeout first, so that an unavailable cluster fails fast.
   const { members } = await connection.call(methods.memberList, { linearizable: true });
   const report = await usageAt(connection);
   const isOfMember = members.some(({ ID }) => ID === report?.header?.memberId);
@@ -98,7 +107,7 @@ export async function usageByPrefix(
   return able === undefined ? null : withEndpoint(session, able.state!.endpoint, usageAt);
 }
 
-/** An observer has all the keys, but no limits of its own. */
+/** Adds a voter's limits to an observer's report. An observer has all keys, but no quota of its own. */
 async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
   const [usage] = (await votersOf(session)).flatMap(({ state }) => state?.usage ?? []);
   if (usage !== undefined) return { ...report, usage };

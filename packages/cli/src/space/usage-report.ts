@@ -1,4 +1,4 @@
-/** Shows how full a database is and which prefixes fill it, for people and as JSON. */
+/** Formats the database's usage and its largest prefixes, as text or as JSON. */
 import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
 import { quoted } from "../command-line/go-formatting.ts";
 import { sizeText } from "../command-line/result-printer.ts";
@@ -10,12 +10,12 @@ const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
 const FIGURES = [...MEASURES, "earlierLiveBytes", "keyCount"] as const;
 type Figures = Pick<PrefixSpace, (typeof FIGURES)[number]>;
 
-/** A row is shown if it has this share of the live bytes, the history or what was written, as far as there is room on a screen. */
+/** A prefix gets a row if it has at least this share of the live, history or written bytes, up to ROWS_MAX rows. */
 const SHOWN_SHARE = 0.02;
 const ROWS_MAX = 24;
 const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
 
-/** `requestedMs`: the time from which growth was to be measured. */
+/** Formats the whole report. `requestedMs` is the time from which the user wanted growth to be measured. */
 export function reportText(report: SpaceByPrefixResponse, requestedMs: number): string {
   const usage = report.usage!;
   const from = usage.compactRevision > 0 ? `, from revision ${usage.compactRevision} on` : "";
@@ -29,11 +29,12 @@ export function reportText(report: SpaceByPrefixResponse, requestedMs: number): 
   ].join("\n");
 }
 
-/** Whole lines: the prefix that was asked for, and below it the heavy parts, each indented under the one that contains it. */
+/** Formats the table: the requested prefix, followed by its largest sub-prefixes, each indented under its parent. */
 export function tableText({ total, parts }: Pick<SpaceByPrefixResponse, "total" | "parts">): string {
   const all = total!;
   const shareOf = (part: PrefixSpace): number => Math.max(...MEASURES.map((each) => part[each] / (all[each] || 1)));
-  // A prefix has at least the share of its parts, and stands before them, so no part is shown without it.
+  // A parent's share is at least that of its children, and it sorts before them, so no child is shown without its
+  // parent.
   const heaviest = new Set(parts.toSorted((a, b) => shareOf(b) - shareOf(a)).slice(0, ROWS_MAX));
   const shown = parts.filter((part) => heaviest.has(part) && shareOf(part) >= SHOWN_SHARE);
   const root = treeOf(all, shown);
@@ -87,7 +88,7 @@ function usageJson({
   return { liveBytes, quotaBytes, historyBytes, historyLimitBytes, compactRevision };
 }
 
-/** One line, without its end. */
+/** Formats a voter's usage as one line, without a newline. */
 export function voterText({ name, state }: Voter): string {
   const shown = nameText(Buffer.from(name));
   if (state === null) return `${shown} does not answer`;
@@ -104,7 +105,7 @@ export function voterJson({ id, name, state }: Voter): object {
   return { id: id.toString(16), name, isAnswering: state !== null, ...sizes };
 }
 
-/** A key or prefix on one line: as it is if it is plain text, else in quotes. */
+/** Formats a key or prefix for a single line: unchanged if it is plain text, otherwise quoted. */
 export function nameText(name: Uint8Array): string {
   const text = escapeForTerminal(name);
   return /^[^\s"\\]+$/.test(text) ? text : quoted(name);
@@ -129,7 +130,10 @@ interface Tree {
   readonly parts: Tree[];
 }
 
-/** `parts` ascend, each before what it contains. */
+/**
+ * Builds the prefix tree. `parts` must be sorted in ascending order, so that each prefix precedes the prefixes that it
+ * contains.
+ */
 function treeOf(total: PrefixSpace, parts: readonly PrefixSpace[]): Tree {
   const path: Tree[] = [{ space: total, parts: [] }];
   for (const space of parts) {

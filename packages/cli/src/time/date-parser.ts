@@ -1,13 +1,16 @@
-/** Reads dates and times of day for time-arguments.ts. What is typed names a span of time: a month, a day, a minute or less, by its last field. */
+/**
+ * Parses dates and times of day for time-arguments.ts. The input denotes a time span whose length is the unit of its
+ * last field: a month, a day, a minute or less.
+ */
 import { firstTimeOf, occurrencesOf, readingAt } from "./local-time.ts";
 
-/** Unix times (ms), both included. */
+/** A span of Unix time in milliseconds, inclusive at both ends. */
 export interface TimeSpan {
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** A time of day: when it begins after midnight, and how long the clock shows it. */
+/** A time of day: its offset from midnight, and its length, which depends on the precision of the input. */
 interface Clock {
   readonly startMs: number;
   readonly lengthMs: number;
@@ -20,34 +23,35 @@ const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
 
 const DAY = String.raw`today|yesterday|${WEEKDAYS.join("|")}|\d{4}[-/]\d\d?[-/]\d\d?|\d{4}-\d\d?`;
 const CLOCK = String.raw`noon|midnight|\d\d?(?::\d\d(?::\d\d(?:[.,]\d+)?)?)?(?: ?[ap]\.?m\.?)?`;
-/** Go prints a name behind the offset. */
+/** Matches a time zone. Go prints a zone name after the offset, so one is allowed there. */
 const ZONE = String.raw`z|utc|gmt|(?:utc|gmt)?(?<offset>[+-]\d\d?(?::?\d\d)?)(?: [a-z]{3,5})?`;
 const DAY_AND_CLOCK = new RegExp(
   `^(?<day>${DAY})?(?:(?:^|t|,? (?:at )?)(?<clock>${CLOCK}))?(?<zone>(?<=[^ ]) ?(?:${ZONE}))?$`,
 );
-/** ISO 8601 without separators, as in the names of backups. */
+/** Matches ISO 8601 without separators, as in the file names of backups. */
 const COMPACT = /^([12]\d{3})(\d\d)(\d\d)(?:t(\d\d)(\d\d)(\d\d)?|$)/;
 
 /**
- * The span that `typed` names, which is in lower case with single spaces. Returns null if it has no such form, and the cause if its
- * fields are out of range.
+ * Parses `typed`, which must be in lower case with single spaces, into a time span. Returns null if the syntax does not
+ * match, and an error text if a field is out of range.
  *
- * | typed | names |
+ * | input | meaning |
  * | --- | --- |
  * | `2026-12` | that month |
- * | `2026-12-24`, `2026/12/24`, `today`, `yesterday`, `monday` | that day; of a weekday, the latest that has begun |
+ * | `2026-12-24`, `2026/12/24`, `today`, `yesterday`, `monday` | that day; for a weekday, the latest that has begun |
  * | `02:00`, `9am`, `noon`, `02:13:30`, `02:13:30.250` | the latest such minute, second or millisecond that has begun |
  * | `yesterday 18:00`, `2026-12-24T18`, `2026-12-24T18:00:00+01:00` | that minute, hour or second |
  *
- * Where the clock was put back, a span without a zone reaches from its first occurrence to the end of the last one that has begun. If
- * the clock has jumped over it, it is empty: `lastMs` is just before the jump, and `firstMs` at it.
+ * If a local time occurs twice because daylight saving time ended, the span reaches from its first occurrence to the
+ * end of the last occurrence that has begun. If the clock skipped the time, the span is empty: `lastMs` is just before
+ * the jump, and `firstMs` is at the jump.
  */
 export function calendarSpanOf(typed: string, nowMs: number): TimeSpan | string | null {
   const parts = DAY_AND_CLOCK.exec(withSeparators(typed))?.groups;
   if (parts === undefined || (parts.day ?? parts.clock) === undefined) return null;
   const { day, zone, offset } = parts;
   const isMonth = /^\d+-\d+$/.test(day ?? "");
-  // A number alone is no hour, and "2026-12-245" is no month with an offset.
+  // A bare number is not an hour, and "2026-12-245" is not a month followed by a zone offset.
   if (day === undefined && /^\d+$/.test(parts.clock!)) return null;
   if (isMonth && (parts.clock ?? offset) !== undefined) return null;
   if (parts.clock === undefined && /^-/.test(zone ?? "")) return null;
@@ -64,12 +68,12 @@ export function calendarSpanOf(typed: string, nowMs: number): TimeSpan | string 
     if (offsetMs === undefined) return localSpanOf(start, lengthMs, nowMs);
     return { firstMs: start - offsetMs, lastMs: start - offsetMs + lengthMs - 1 };
   };
-  // In another zone it may be tomorrow already.
+  // Try later days too: in another time zone it may already be tomorrow.
   const daysLater = day === undefined ? [2, 1, 0, -1, -2, -3] : WEEKDAYS.includes(day) ? [0, -7] : [0];
   return daysLater.map(on).find(({ firstMs }) => firstMs <= nowMs) ?? on(0);
 }
 
-/** Also moves a day behind a time of day to the front. */
+/** Adds separators to compact ISO 8601, and moves a trailing "today" or "yesterday" in front of the time of day. */
 function withSeparators(typed: string): string {
   return typed
     .replace(COMPACT, (_, year, month, day, hour, minute, second) => {
@@ -79,7 +83,7 @@ function withSeparators(typed: string): string {
     .replace(/^(.+) (today|yesterday)$/, "$2 $1");
 }
 
-/** `start` is a reading of the local clock. */
+/** Converts a span that begins at the local wall-clock time `start` to Unix time. */
 function localSpanOf(start: number, lengthMs: number, nowMs: number): TimeSpan {
   const firstMs = firstTimeOf(start);
   const last = start + lengthMs - 1;
@@ -88,7 +92,7 @@ function localSpanOf(start: number, lengthMs: number, nowMs: number): TimeSpan {
   return { firstMs, lastMs: hasRecurred ? again : once };
 }
 
-/** Null if a field is out of range. */
+/** Parses a time of day. Returns null if a field is out of range. */
 function clockOf(text: string): Clock | null {
   if (text === "noon" || text === "midnight")
     return { startMs: text === "noon" ? 12 * HOUR_MS : 0, lengthMs: MINUTE_MS };
@@ -101,11 +105,11 @@ function clockOf(text: string): Clock | null {
   const startMs =
     hourOfDay * HOUR_MS + minute * MINUTE_MS + second * 1000 + Number(fraction.padEnd(3, "0").slice(0, 3));
   if (seconds !== undefined) return { startMs, lengthMs: 10 ** Math.max(0, 3 - fraction.length) };
-  // "9am" means 09:00, and not the hour that follows.
+  // "9am" means the minute 09:00, not the whole hour.
   return { startMs, lengthMs: (minutes ?? half) === undefined ? HOUR_MS : MINUTE_MS };
 }
 
-/** The reading of the clock at the start of a day or a month; null if there is no such date. */
+/** Returns the local wall-clock time at the start of a day or month, or null if the date does not exist. */
 function midnightOf(day: string, nowMs: number): number | null {
   const today = Math.floor(readingAt(nowMs) / DAY_MS) * DAY_MS;
   if (day === "today") return today;
@@ -121,7 +125,9 @@ function monthMsFrom(midnight: number): number {
   return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1) - midnight;
 }
 
-/** The milliseconds of an offset such as "+1", "+01", "+0100" or "+01:00"; null if it is out of range. */
+/**
+ * Converts a zone offset such as "+1", "+01", "+0100" or "+01:00" to milliseconds. Returns null if it is out of range.
+ */
 function offsetMsOf(offset: string): number | null {
   const [, sign, hours, minutes = 0] = /^([+-])(\d\d?)(?::?(\d\d))?$/.exec(offset)!;
   if (Number(hours) > 14 || Number(minutes) > 59) return null;

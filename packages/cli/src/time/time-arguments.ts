@@ -1,4 +1,4 @@
-/** Times as people type them for --since and --until, and as they are shown. Both are in the time zone of this process. */
+/** Parses the time arguments of --since and --until, and formats times for display. Both use the local time zone. */
 import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
 import { badArguments } from "../ctl/command.ts";
 import { calendarSpanOf, type TimeSpan } from "./date-parser.ts";
@@ -6,11 +6,14 @@ import { occurrencesOf, readingAt } from "./local-time.ts";
 
 const AMOUNT =
   /(\d+(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?![a-z]) ?/g;
-/** Seconds or milliseconds. Without "@" they need the digits of a time since 2001, so that a forgotten unit is an error. */
+/**
+ * Matches a Unix time in seconds or milliseconds. Without "@", it must have as many digits as a time since 2001, so
+ * that a duration with a missing unit is an error.
+ */
 const UNIX_TIME =
   /^(?:@?(?<milliseconds>[1-9]\d{12})|(?:@(?=\d)|(?=[1-9]\d{9}(?:\.|$)))(?<seconds>\d{1,10})(?:\.(?<fraction>\d+))?)$/;
 
-/** Why a text is no time, by the first pattern that fits it. */
+/** Explanations for invalid time arguments. The first matching pattern wins. */
 const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/^\+|^in |^now ?\+|^tomorrow|^next /, "that is in the future"],
   [
@@ -33,13 +36,13 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * The first and the last millisecond of what `text` names. Throws CommandError, which names `flagName` and the cause, if it is no time
- * or begins after `nowMs`.
+ * Returns the first and last millisecond of the time that `text` denotes. Throws a CommandError that names `flagName`
+ * and the cause if `text` is not a valid time or begins after `nowMs`.
  *
- * | typed | names |
+ * | input | meaning |
  * | --- | --- |
  * | `now` | `nowMs` |
- * | `90s`, `1h30m`, `2d`, `3 hours ago`, `-6h`, `now-6h` | the instant so long before `nowMs`; a day has 24 hours |
+ * | `90s`, `1h30m`, `2d`, `3 hours ago`, `-6h`, `now-6h` | the instant that long before `nowMs`; a day has 24 hours |
  * | `@1798285200`, `1798285200`, `1798285200123` | that second or millisecond of Unix time |
  * | a date, a time of day, or both | see {@link calendarSpanOf} |
  */
@@ -57,34 +60,42 @@ export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeS
   if (span.firstMs > nowMs) {
     throw badArguments(`--${flagName} ${timeText(span.firstMs)} is in the future: it is ${timeText(nowMs)}`);
   }
-  // For members the time 0 means "unknown".
+  // Never return 0, which members interpret as an unknown time.
   return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };
 }
 
-/** The Unix time (ms) at which what `text` names begins. Throws as {@link pastSpanOf} does. */
+/** Returns the Unix time (ms) at which the time that `text` denotes begins. Throws like {@link pastSpanOf}. */
 export function pastTimeOf(flagName: string, text: string, nowMs: number): number {
   return pastSpanOf(flagName, text, nowMs).firstMs;
 }
 
-/** Whether `text` is a time of day that comes later today, which {@link pastSpanOf} therefore takes for yesterday's. */
+/**
+ * True if `text` is a time of day that is still to come today. {@link pastSpanOf} interprets such a time as
+ * yesterday's.
+ */
 export function isLaterToday(text: string, nowMs: number): boolean {
   const today = calendarSpanOf("today", nowMs) as TimeSpan;
   const span = calendarSpanOf(normalized(text), today.lastMs);
   return span !== null && typeof span !== "string" && span.firstMs > nowMs && span.firstMs <= today.lastMs;
 }
 
-/** "2026-12-24 18:00:00" */
+/** Formats a Unix time (ms) in the local time zone: "2026-12-24 18:00:00". */
 export function timeText(timeMs: number): string {
   return new Date(readingAt(timeMs)).toISOString().slice(0, 19).replace("T", " ");
 }
 
-/** For a command that is to be typed: {@link timeText}, or the time in UTC if the clock shows that text twice. */
+/**
+ * Formats a time for a suggested command line: like {@link timeText}, but in UTC if the local time occurs twice because
+ * daylight saving time ends.
+ */
 export function unambiguousTimeText(timeMs: number): string {
   if (occurrencesOf(readingAt(timeMs)).length === 1) return timeText(timeMs);
   return `${new Date(timeMs).toISOString().slice(0, 19)}Z`;
 }
 
-/** Milliseconds of "90s", "1h30m" or "2 days", in lower case; null for anything else. */
+/**
+ * Parses a lower-case duration such as "90s", "1h30m" or "2 days" into milliseconds. Returns null for any other text.
+ */
 export function durationOf(typed: string): number | null {
   if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
   const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);

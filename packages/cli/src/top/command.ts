@@ -77,7 +77,10 @@ function sortOf(name: string): View["sort"] {
   throw badArguments(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
 }
 
-/** A script has to learn that sums lack a member that may have had calls to tell of. Observers may stand where they cannot be asked. */
+/**
+ * Fails the command if the totals lack an unreachable member, so that scripts notice. Observers do not count, because
+ * they may run on networks that this machine cannot reach.
+ */
 function checkComplete({ received, missing }: TrafficReports): void {
   const unreachable = missing
     .filter(({ hasNoStatistics: keepsNone, isObserver }) => !keepsNone && !isObserver)
@@ -86,7 +89,10 @@ function checkComplete({ received, missing }: TrafficReports): void {
   if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps traffic statistics");
 }
 
-/** Draws the screen again and again. It changes no mode of the terminal, so Ctrl-C may end the process at any moment. */
+/**
+ * Refreshes the screen periodically. It changes no terminal mode, so Ctrl-C can safely terminate the process at any
+ * time.
+ */
 async function follow(
   session: Session,
   collector: TrafficCollector,

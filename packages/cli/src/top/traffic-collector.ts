@@ -1,4 +1,7 @@
-/** Asks all members and observers of a cluster what their clients have used. Each knows only the calls that came to it. */
+/**
+ * Collects per-client traffic statistics from all members and observers of a cluster. Each of them counts only the
+ * calls that it received.
+ */
 import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { kindOf, type Method, methods } from "@quorate/client/cluster";
@@ -28,10 +31,13 @@ const REPORT: Method<ReportRequest, ReportResponse> = {
 /** A member or an observer. */
 type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 
-/** What the members have said. Their names are printable. */
+/** The responses of all members and observers. Their names are escaped for printing. */
 export interface TrafficReports {
   readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
-  /** `why` goes on behind the name. `hasNoStatistics`: it runs, but has no record. */
+  /**
+   * The members without a response. `why` is printed after the name. `hasNoStatistics` means that the member keeps no
+   * statistics, as opposed to being unreachable.
+   */
   readonly missing: readonly {
     readonly name: string;
     readonly why: string;
@@ -40,10 +46,10 @@ export interface TrafficReports {
   }[];
 }
 
-/** Keeps its connections from one round to the next, so that a user logs in once. */
+/** Collects the statistics. It keeps its connections between refreshes, so that the user logs in only once. */
 export class TrafficCollector {
   readonly #session: Session;
-  /** By the URLs of their members. */
+  /** The open connections, keyed by the member's client URLs. */
   readonly #connections = new Map<string, Connection>();
   #members: readonly Member[] = [];
   #observers: readonly Target[] = [];
@@ -52,7 +58,10 @@ export class TrafficCollector {
     this.#session = session;
   }
 
-  /** Rejects with StoreError if no member has ever told who the members are, and with CommandError if the user is not root. */
+  /**
+   * Queries all members and observers. Rejects with StoreError if the member list has never been fetched, and with
+   * CommandError if the user is not root.
+   */
   async collect(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
     let reachedId: bigint | undefined;
@@ -83,7 +92,10 @@ export class TrafficCollector {
     for (const { cluster } of this.#connections.values()) cluster.close();
   }
 
-  /** Every member knows the observers. An observer knows only itself, and asks the members. etcd knows none. */
+  /**
+   * Returns the cluster's observers. Every member knows all observers. An observer knows only itself, so it has to
+   * query the members. etcd has no observers.
+   */
   async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
       JSON.parse((await given.call(REPORT, { ofCluster }, { timeoutMs })).json);
@@ -104,7 +116,10 @@ export class TrafficCollector {
     }
   }
 
-  /** `given` has led to this member before, perhaps through a tunnel from which its own URLs cannot be reached. */
+  /**
+   * Queries one member. `given`, if not null, is a connection that has reached this member before, perhaps through a
+   * tunnel from which the advertised URLs are unreachable.
+   */
   async #collectFrom(
     { ID, clientURLs }: Target,
     given: Connection | null,

@@ -1,4 +1,4 @@
-/** Joins the members' answers into the tables of `quorate top`, as text and as JSON. */
+/** Aggregates the members' statistics into the tables of `quorate top`, as text or as JSON. */
 import {
   OTHERS,
   summedUsage,
@@ -13,7 +13,7 @@ import { sizeText } from "../command-line/result-printer.ts";
 import { timeText } from "../time/time-arguments.ts";
 import type { TrafficReports } from "./traffic-collector.ts";
 
-/** The columns of figures, by the names that --sort takes. */
+/** The numeric columns, keyed by the names that --sort accepts. */
 export const FIGURES = {
   calls: "calls",
   time: "timeMicros",
@@ -25,23 +25,26 @@ export const FIGURES = {
 
 export interface View {
   readonly nowMs: number;
-  /** How far back the members were asked to look. */
+  /** The length of the time window that was requested from the members. */
   readonly lastMs: number;
-  /** Rows of each table, besides that of the others. */
+  /** The number of rows per table, not counting the row that sums up all others. */
   readonly limit: number;
-  /** Undefined: by all figures together. */
+  /** The column to sort by; undefined sorts by all columns combined. */
   readonly sort: keyof UsageFigures | undefined;
-  /** Names are cut so that lines fit, as far as they stay readable. Infinity: they are not. */
+  /** The screen width. Names are truncated to fit it, as long as they stay readable. Infinity disables truncation. */
   readonly columns: number;
 }
 
 const TABLES = ["details", "clients", "methods", "prefixes"] as const;
-/** Lines of the text besides the rows: the title, and for each table an empty line, its headings and the others. */
+/**
+ * The number of output lines other than data rows: the title and, per table, an empty line, the headings and the row
+ * that sums up all others.
+ */
 export const FRAME_LINES: number = 1 + 3 * TABLES.length;
 export const TABLE_COUNT: number = TABLES.length;
 
 interface Row extends Usage {
-  /** The members that have counted it, the one with the most calls first. */
+  /** The members that served these calls, the one with the most calls first. */
   readonly members: readonly string[];
 }
 
@@ -59,7 +62,7 @@ function isOthers(row: Usage, table: UsageTable): boolean {
   return USAGE_TABLES[table].every((name) => row[name] === OTHERS);
 }
 
-/** Times are Unix times in ms. */
+/** Formats the tables as JSON. Times are Unix times in milliseconds. */
 export function jsonOf(reports: TrafficReports, view: View): string {
   const { nowMs } = view;
   const members = reports.received.map(({ name, top }) => ({
@@ -97,7 +100,7 @@ export function textOf(reports: TrafficReports, view: View): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** Where a screen is too narrow even for cut names, these columns go, one after the other. */
+/** The columns that are dropped, in this order, if the screen is too narrow even with truncated names. */
 const DISPENSABLE = ["scannedKeys", "bytesIn", "timeMicros"] as const;
 
 function linesOf(rows: readonly Row[], table: UsageTable, { columns, sort }: View): string[] {
@@ -122,10 +125,13 @@ function linesOf(rows: readonly Row[], table: UsageTable, { columns, sort }: Vie
   }
 }
 
-/** A narrower name says nothing. */
+/** Names are not truncated below this width, at which they would become meaningless. */
 const CUT_WIDTH_MIN = 15;
 
-/** The first `textCount` columns are text, and the others figures. */
+/**
+ * Aligns the cells into columns. The first `textCount` columns are left-aligned text, and the others are right-aligned
+ * numbers.
+ */
 function aligned(lines: readonly (readonly string[])[], textCount: number, columns: number): string[] {
   const widths = lines[0]!.map((_, i) => Math.max(...lines.map((cells) => cells[i]!.length)));
   while (widths.reduce((sum, width) => sum + width + 2, -2) > columns) {

@@ -1,6 +1,6 @@
 /**
- * `quorate utl`: the commands of etcd's `etcdutl`, for files of Quorate and of etcd. `quorate serve` starts
- * without loading them.
+ * `quorate utl`: the commands of `etcdutl`, for the files of both Quorate and etcd. `quorate serve` does not load this
+ * module.
  */
 import { VERSIONS } from "@quorate/server/offline-tools";
 import {
@@ -36,7 +36,7 @@ const GLOBAL_FLAGS: readonly Flag[] = [
   WRITE_OUT,
 ];
 
-/** `quorate utl version`, in the words of etcdutl, which scripts look for. */
+/** `quorate utl version`. It prints etcdutl's text, because scripts match on it. */
 const version: Command = {
   name: "version",
   summary: "Prints the version of etcdutl",
@@ -63,13 +63,16 @@ const ROOT: CommandGroup = {
   ],
 };
 
-/** Resolves with the exit code, which is that of etcdutl. `output` gets the pages of help and the errors. */
+/**
+ * Runs a `utl` command, and resolves with the exit code that etcdutl would return. Help pages and errors go to
+ * `output`.
+ */
 export function utl(args: readonly string[], output: Output = TERMINAL): Promise<number> {
   if (handleCompletionRequest(ROOT, GLOBAL_FLAGS, args, output)) return Promise.resolve(EXIT.ok);
   return runCommand({ root: ROOT, path: PATH, globalFlags: GLOBAL_FLAGS, formatter: UTL_FORMATTER }, args, output);
 }
 
-/** How `quorate utl` describes its commands and refuses arguments: in the words of etcdutl. */
+/** Formats the help pages and usage errors of `quorate utl` like etcdutl. */
 export const UTL_FORMATTER: HelpFormatter = {
   commandHelp(command, path, globalFlags) {
     const operands = command.operands === undefined ? "" : ` ${command.operands}`;
@@ -89,7 +92,7 @@ export const UTL_FORMATTER: HelpFormatter = {
 
   usage: (page) => page,
 
-  // Twice, before and after the page.
+  // etcdutl prints the error twice, before and after the help page.
   usageError: (message, help) => `Error: ${message}\n${help}\nError: ${message}\n`,
 
   unknownCommand(word, _root, path) {

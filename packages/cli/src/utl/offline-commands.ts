@@ -1,4 +1,4 @@
-/** What `quorate utl` does to files: snapshots, and the data directories of members that are stopped. */
+/** The `quorate utl` commands that operate on snapshot files and on the data directories of stopped members. */
 import {
   consoleLog,
   defragmentDirectory,
@@ -17,7 +17,7 @@ import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/comm
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { Printer, rowResult, sizeText } from "../command-line/result-printer.ts";
 
-/** Makes a data directory from a snapshot of Quorate or etcd. */
+/** Creates a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {
   name: "restore",
   operands: "<filename> --data-dir {output dir} [options]",
@@ -78,7 +78,7 @@ export const snapshotRestore: Command = {
         initialClusterToken: values.text("initial-cluster-token"),
         initialAdvertisePeerUrls: values.text("initial-advertise-peer-urls"),
         skipsHashCheck: values.isTrue("skip-hash-check"),
-        // restoreSnapshot refuses numbers that are not exact any more.
+        // restoreSnapshot rejects values beyond the safe integer range.
         bumpRevision: Number(bump),
       },
       consoleLog(TERMINAL.stderr),
@@ -86,7 +86,7 @@ export const snapshotRestore: Command = {
   },
 };
 
-/** Prints the hash, revision, keys and size of a snapshot of Quorate or etcd. */
+/** Prints the hash, revision, key count and size of a snapshot of Quorate or etcd. */
 export const snapshotStatus: Command = {
   name: "status",
   operands: "<filename>",
@@ -114,7 +114,7 @@ export const snapshotStatus: Command = {
   },
 };
 
-/** Made before the work, because an unknown format is refused then. Throws CommandError. */
+/** Creates the printer. Call it before the work starts, so that an unknown format fails early. Throws CommandError. */
 function printerOf(values: FlagValues): Printer {
   return new Printer(values.text("write-out"), false, (bytes) => void process.stdout.write(bytes));
 }
@@ -129,7 +129,10 @@ async function statusWithin(path: string): ReturnType<typeof statusOf> {
   }
 }
 
-/** Prints the number that members compare, of a snapshot or of a stopped member's data directory. */
+/**
+ * Prints the KV hash, which members compare to detect corruption, of a snapshot or of a stopped member's data
+ * directory.
+ */
 export const hashkv: Command = {
   name: "hashkv",
   operands: "<filename>",
@@ -155,7 +158,7 @@ export const hashkv: Command = {
   },
 };
 
-/** Translates the store's errors to etcd's words. */
+/** Computes the hash, and translates the store's errors into etcd's messages. */
 async function hashWithin(options: Parameters<typeof keysHashOf>[0]): ReturnType<typeof keysHashOf> {
   try {
     return await keysHashOf(options);
@@ -171,7 +174,7 @@ const ETCD_MESSAGES: ReadonlyMap<string, string> = new Map([
   ["FutureRevision", "mvcc: required revision is a future revision"],
 ]);
 
-/** Gives back the free space of a stopped member's database. */
+/** Reclaims the free space in a stopped member's database. */
 export const defrag: Command = {
   name: "defrag",
   summary: "Defragments the storage of the etcd",
@@ -185,7 +188,8 @@ export const defrag: Command = {
       await defragmentDirectory({ directory, timeoutMs: timeoutOf(values), log });
     } catch (error) {
       if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
-      // Advice ends with a command, to which a bracket must not cling.
+      // Keep the advice outside the parentheses: it ends with a command, and a closing parenthesis would get copied
+      // with it.
       const [reason, ...advice] = (error as Error).message.split(/(?=; if (?:other|no) )/);
       const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
       throw new CommandError(EXIT.error, text, { cause: error });
@@ -193,7 +197,7 @@ export const defrag: Command = {
   },
 };
 
-/** Sets the version of etcd for which a stopped member's snapshots and exports are meant. */
+/** Sets the etcd storage version that a stopped member's snapshots and exports target. */
 export const migrate: Command = {
   name: "migrate",
   summary: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
@@ -220,7 +224,7 @@ export const migrate: Command = {
   },
 };
 
-/** "3.6.0" of "3.6". Throws CommandError. */
+/** Validates a version and expands it, such as "3.6" to "3.6.0". Throws CommandError. */
 function targetVersionOf(text: string): string {
   const reject = (problem: string): never => {
     throw new CommandError(EXIT.badArguments, problem);
@@ -238,7 +242,7 @@ function targetVersionOf(text: string): string {
   return `${text}.0`;
 }
 
-/** Those of the commands that carry a stopped member from etcd to Quorate and back, with its identity. */
+/** The WAL directory flags of `import-etcd` and `export-etcd`, which convert a stopped member and keep its identity. */
 function walFlags(theirs: string, ours: string): readonly Flag[] {
   return [
     flag("wal-dir", "string", `Where ${theirs}'s WAL is written, if not into its data directory`),
@@ -330,7 +334,9 @@ function print(
   );
 }
 
-/** How long a command waits for a member that uses the data directory, in milliseconds; 0: for ever. */
+/**
+ * Returns how long to wait for the lock on a data directory that a member is using, in milliseconds. 0 means no limit.
+ */
 export function timeoutOf(values: FlagValues): number {
   return Math.max(0, parseDurationMs(values.text("timeout")) ?? 0);
 }

@@ -1,4 +1,4 @@
-/** `quorate utl verify` and `dump`: look into the files of a stopped member, and change nothing. */
+/** `quorate utl verify` and `dump`: read-only inspection of a stopped member's files. */
 
 import { quoted } from "@quorate/platform";
 import { type DumpRow, InspectedDirectory } from "@quorate/server/offline-tools";
@@ -13,7 +13,7 @@ const FLAGS: readonly Flag[] = [
   flag("wal-dir", "string", "Where its WAL is, if not in its data directory"),
 ];
 const PARTS = ["keys", "records", "manifest", "wal"] as const;
-/** Output is written in pieces of about this size. */
+/** Output is buffered, and written in chunks of about this size. */
 const PIECE_LENGTH = 64 * 1024;
 
 export const verify: Command = {
@@ -101,7 +101,7 @@ function failIfCorrupt({ corruptions, advice }: InspectedDirectory): void {
   throw new CommandError(EXIT.error, `the data directory is corrupt; ${isHarmless ? harmless : advice}`);
 }
 
-/** name=value, with bytes and texts quoted as Go does it, and ids in hexadecimal. */
+/** Formats a row as name=value pairs, with bytes and strings quoted as in Go, and IDs in hexadecimal. */
 function textLine(row: DumpRow): string {
   const textOf = (value: DumpRow[string]): string => {
     if (value instanceof Uint8Array || typeof value === "string") return quoted(value);
@@ -113,7 +113,10 @@ function textLine(row: DumpRow): string {
     .join(" ");
 }
 
-/** Bytes are base64, as in etcdctl's JSON. Ids are decimal strings, because many readers round numbers above 2^53. */
+/**
+ * Formats a row as JSON. Bytes are base64, as in etcdctl's JSON. IDs are decimal strings, because many parsers round
+ * numbers above 2^53.
+ */
 function jsonLine(row: DumpRow): string {
   const plainOf = (value: DumpRow[string]): unknown => {
     if (value instanceof Uint8Array)
