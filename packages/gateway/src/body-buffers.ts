@@ -1,15 +1,15 @@
-/** The bodies of requests while they arrive: the bytes of each, and the memory that all may take together. */
+/** Buffers incoming request bodies, and limits the total memory that they use. */
 
 /**
- * Bytes of a request's body, put together while they arrive. Their buffer grows ahead of need: a client may send one byte at a
- * time, and a buffer for each would take more than a hundred times the memory.
+ * Accumulates the bytes of a request body. The buffer grows geometrically: a client may send one byte at a time, and
+ * one buffer per chunk would then use more than 100 times the memory.
  */
 export class BodyBuffer {
   readonly #maxBytes: number;
   #buffer: Buffer = NOTHING;
   #length = 0;
 
-  /** `maxBytes`: the longest body that the caller accepts. */
+  /** `maxBytes` is the maximum body size that the caller accepts. */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -18,7 +18,7 @@ export class BodyBuffer {
     return this.#length;
   }
 
-  /** What the buffer takes. */
+  /** The allocated size of the buffer, in bytes. */
   get memoryBytes(): number {
     return this.#buffer.length;
   }
@@ -35,7 +35,7 @@ export class BodyBuffer {
     this.#length = length;
   }
 
-  /** All that was added. It belongs to the caller, and nothing is left here. */
+  /** Returns the accumulated bytes and resets the buffer. Ownership passes to the caller. */
   take(): Buffer {
     const bytes = this.#buffer.subarray(0, this.#length);
     this.#buffer = NOTHING;
@@ -47,17 +47,17 @@ export class BodyBuffer {
 const NOTHING: Buffer = Buffer.alloc(0);
 
 export interface IncomingBody {
-  /** Answers the request with an error. */
+  /** Rejects the request with an error, to free its memory. */
   giveUp(): void;
 }
 
 /**
- * The memory that bodies may take together while they arrive, so that many slow clients cannot fill it. When it is used up, the
- * body that has stood still for longest is given up: clients that send nothing more would else keep out all others.
+ * Limits the total memory of partially received request bodies, so that many slow clients cannot exhaust it. At the
+ * limit, the body that has been idle longest is evicted. Otherwise stalled clients would lock out all others.
  */
 export class BodyMemoryLimiter {
   readonly #limitBytes: number;
-  /** What each body takes. The one that has stood still for longest comes first. */
+  /** The memory of each body, in bytes, ordered with the longest idle body first. */
   readonly #held = new Map<IncomingBody, number>();
   #heldBytes = 0;
 
@@ -69,7 +69,10 @@ export class BodyMemoryLimiter {
     return this.#heldBytes;
   }
 
-  /** More of `body` has arrived, and now it takes `bytes`. Others may be given up for it; the last to go is `body` itself. */
+  /**
+   * Records that `body` has received data and now uses `bytes`. Evicts other bodies if the limit is exceeded, and
+   * `body` itself as a last resort.
+   */
   grew(body: IncomingBody, bytes: number): void {
     this.release(body);
     this.#held.set(body, bytes);
@@ -81,7 +84,7 @@ export class BodyMemoryLimiter {
     }
   }
 
-  /** `body` takes nothing any more. */
+  /** Stops counting the memory of `body`. */
   release(body: IncomingBody): void {
     this.#heldBytes -= this.#held.get(body) ?? 0;
     this.#held.delete(body);

@@ -1,62 +1,65 @@
-/** What the faces of this package are given by the member that they serve. */
+/** The dependencies that the member provides to this package's HTTP handlers. */
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Clock, Random, Timers } from "@quorate/platform";
 import { type Method, ReadingTurns, type RpcHooks, type ServerCall } from "@quorate/rpc";
 
 export interface GatewayContext {
-  /** Every method by path, with the checks around it that calls over gRPC pass as well. */
+  /** All methods by gRPC path, wrapped in the same interceptors as for gRPC calls. */
   readonly methods: ReadonlyMap<string, Method>;
-  /** Calls the same methods with messages instead of bytes. */
+  /** Calls the same methods with decoded messages instead of bytes. */
   readonly services: Services;
-  /** Counts and traces calls, those over gRPC likewise. */
+  /** The metrics and tracing hooks, shared with gRPC calls. */
   readonly hooks: RpcHooks | null;
-  /** The largest message that a client may send, in bytes of protobuf. */
+  /** The maximum size of a client's message, in bytes of protobuf. */
   readonly maxMessageBytes: number;
-  /** The largest write, in bytes: --max-request-bytes. */
+  /** The maximum size of a write, in bytes (--max-request-bytes). */
   readonly maxRequestBytes: number;
-  /** The user in whose name requests without credentials read below /kv/: --anonymous-reader. Default: nobody. */
+  /** The user as whom unauthenticated reads under /kv/ run (--anonymous-reader). Default: none. */
   readonly anonymousReader?: string | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
 }
 
-/** In whose name a call is made: what the checks ask about its client. */
+/** The client on whose behalf a call is made: the properties that the authentication and authorization checks need. */
 export type CallOrigin = Pick<
   ServerCall,
   "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
 
-/** The status that a call ended with. */
+/** The gRPC status of a failed call. */
 export interface CallFailure {
   readonly code: number;
   readonly message: string;
 }
 
-/** A call that goes on. */
+/** A handle to a call in progress. */
 export interface RunningCall {
-  /** Gives the call up. Nothing is called back any more. */
+  /** Cancels the call. No more callbacks are invoked. */
   abandon(): void;
-  /** Keeps messages back, so that the service slows down. */
+  /** Stops delivering messages, which applies backpressure to the service. */
   pause(): void;
   unpause(): void;
 }
 
-/** Gets what a stream answers. */
+/** Receives the responses of a streaming call. */
 export interface StreamReader {
-  /** The service sends no more while this many bytes wait to be received. Default: as many as for a client's connection. */
+  /** The service stops sending while this many bytes are queued. Default: the same as for a client connection. */
   readonly highWaterBytes?: number;
-  /** The stream fails when the member has lost the leader for a while. Default: it goes on, and may go silent. */
+  /**
+   * If true, the stream fails when the member has had no leader for a while. Default: the stream stays open and may go
+   * silent.
+   */
   readonly requiresLeader?: boolean;
   /**
-   * The stream fails when its client may no longer see what it asks for. A failure, for whatever reason, then comes at once, also
-   * while the call is paused: messages that have not been received are dropped. Default: false.
+   * If true, the stream fails when its client loses the permission to read the requested keys. Any failure is then
+   * delivered immediately, even while the call is paused, and undelivered messages are dropped. Default: false.
    */
   readonly requiresRights?: boolean;
-  /** A whole message, which may be kept. */
+  /** Called with each complete message. The reader may keep the buffer. */
   received(message: Buffer): void;
-  /** Called last, with null if the stream ended without an error. */
+  /** The last callback. `failure` is null if the stream completed successfully. */
   ended(failure: CallFailure | null): void;
 }
 
@@ -66,7 +69,10 @@ export interface UnaryMethod<Request extends object, Response extends object> {
   readonly response: MessageType<Response>;
 }
 
-/** Calls services inside the member, in a client's name. Answers come in a later turn, never within the call. */
+/**
+ * Calls the member's services in-process, on behalf of a client. Callbacks always run in a later event-loop turn, never
+ * synchronously.
+ */
 export interface Services {
   unary<Request extends object, Response extends object>(
     origin: CallOrigin,
@@ -83,7 +89,7 @@ export interface Services {
   ): RunningCall;
 }
 
-/** The HTTP status for each gRPC status, as grpc-gateway has it. */
+/** The HTTP status for each gRPC status code, as in grpc-gateway. */
 const HTTP_STATUS: readonly number[] = [
   200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401,
 ];
@@ -93,9 +99,9 @@ export function httpStatusOf(code: number): number {
 }
 
 /**
- * Shares a little of each turn of the event loop among all answers that are long. Each is made in portions that take about half a
- * millisecond, and a portion that finds no time waits for a later turn. So a hundred clients that list everything get their
- * answers more slowly, and nobody else does.
+ * Creates the scheduler that shares a small time budget per event-loop turn among all long responses. Each response is
+ * produced in batches of about half a millisecond, and a batch that exceeds the budget waits for a later turn. So 100
+ * clients that list all keys slow each other down, but do not delay other requests.
  */
 export function turnsOf({ clock, timers }: Pick<GatewayContext, "clock" | "timers">): ReadingTurns {
   return new ReadingTurns(clock, timers, MS_PER_TURN);

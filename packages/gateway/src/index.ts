@@ -1,7 +1,7 @@
 /**
- * HTTP for people and tools: etcd's JSON API below /v3/, and keys as plain URLs below /kv/. Both only translate: a request
- * becomes calls of the services that gRPC clients call, through the same checks. What carries the bytes of HTTP is the server's
- * business (HttpExchange in packages/rpc).
+ * The HTTP gateway: etcd's JSON API under /v3/, and keys as plain URLs under /kv/. Both only translate: each request
+ * becomes calls to the same services, with the same checks, as for gRPC clients. The HTTP transport belongs to the
+ * server (HttpExchange in packages/rpc).
  */
 export type { CallFailure, CallOrigin, GatewayContext, RunningCall, Services, StreamReader } from "./context.ts";
 export { httpStatusOf } from "./context.ts";

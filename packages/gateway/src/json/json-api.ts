@@ -1,4 +1,4 @@
-/** etcd's JSON API: POST /v3/kv/put and the others, each of which calls a method of a service. */
+/** etcd's JSON API: POST /v3/kv/put and the other routes, each of which calls one gRPC method. */
 
 import { assert } from "@quorate/platform";
 import { type HttpExchange, type HttpRequest, StatusCode } from "@quorate/rpc";
@@ -16,7 +16,7 @@ import {
 import { SharedResources } from "./shared-resources.ts";
 
 const FORM = "application/x-www-form-urlencoded";
-/** The most calls whose clients have gone and whose work goes on. */
+/** The maximum number of calls that are still running although their clients have disconnected. */
 const HELD_SLOTS_MAX = 10_000;
 
 export class JsonApi {
@@ -26,7 +26,7 @@ export class JsonApi {
     this.#shared = new SharedResources(context);
   }
 
-  /** `path`: without the query, which the API does not use. */
+  /** Handles one request. `path` excludes the query string, which the API does not use. */
   handle(exchange: HttpExchange, path: string): void {
     const route = routeOf(path);
     if (isWebSocketUpgrade(exchange.request)) return this.#handleWebSocket(exchange, path);
@@ -57,7 +57,10 @@ export class JsonApi {
     if (socket !== null) this.handle(socket, path);
   }
 
-  /** Looks whether the path is only written in another way. As in etcd, escapes are decoded, and dots and slashes redirected. */
+  /**
+   * Handles a path without a route, which may be a non-canonical form of a known path. As in etcd, percent escapes are
+   * decoded, and dot segments and duplicate slashes cause a redirect.
+   */
   #handleUnknown(exchange: HttpExchange, path: string): void {
     const decoded = decodedPathOf(path);
     if (decoded === null) {
@@ -71,7 +74,7 @@ export class JsonApi {
   }
 }
 
-/** A form may name another method than the one it was sent with. */
+/** Returns the effective HTTP method. A form POST may override it with the X-HTTP-Method-Override header. */
 function methodOf(request: HttpRequest): string {
   if (request.method !== "POST") return request.method;
   const override = request.header("x-http-method-override");

@@ -1,12 +1,12 @@
 /**
- * A call of a service that came as JSON over HTTP. The service sees a ServerCall like that of a gRPC client, and answers it in
- * protobuf; this turns the answer into JSON:
+ * Adapts a JSON request over HTTP to a gRPC call. The service sees an ordinary ServerCall and responds in protobuf,
+ * which this class converts to JSON:
  *
- *   unary     one object, whose HTTP status tells the error
- *   streams   a line {"result": ...} for each message, and a last line {"error": ...} if the call fails
+ *   unary     one object; the HTTP status reflects the error
+ *   streams   one line {"result": ...} per message, and a final line {"error": ...} if the call fails
  *
  *   request-body.ts ─ messageReceived ─▶ the method ─▶ respond, respondFrom, send*, end, fail ─▶ the exchange
- *   the deadline passes, the client goes away ─▶ owner.cancelled
+ *   the deadline expires, or the client disconnects ─▶ owner.cancelled
  */
 import { BEHIND, ERRORS } from "@quorate/api";
 import { MalformedJson } from "@quorate/api/messages";
@@ -34,7 +34,7 @@ import type { Queued, SharedResources } from "./shared-resources.ts";
 import { jsonOf, LongJson, lineOf, protobufOf, sharedLineOf } from "./transcoding.ts";
 
 const JSON_TYPE = { "content-type": "application/json" } as const;
-/** Sent with answers that come from the method. Its errors have the content type alone, as in etcd. */
+/** The headers of successful responses. Error responses have only the content type, as in etcd. */
 const RESPONSE_HEADERS = { ...JSON_TYPE, "grpc-metadata-content-type": "application/grpc" } as const;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
 
@@ -44,9 +44,9 @@ export class JsonCall
   readonly path: string;
   readonly connection: ServerPeer;
   readonly deadlineMs: number;
-  /** When the method was called: slow uploads are no slow calls. */
+  /** The time at which the method was invoked, so that a slow upload does not count as a slow call. */
   openedMs = 0;
-  /** The certificate of a gateway's client never counts as a user, as in etcd. */
+  /** As in etcd, a client certificate never authenticates a user through the JSON gateway. */
   readonly peerCommonName = null;
   owner: CallOwner | null = null;
   state: unknown = undefined;
@@ -63,24 +63,24 @@ export class JsonCall
   readonly #shared: SharedResources;
   readonly #body: SingleMessage | MessageStream;
   #responseHeaders: HeaderFields = RESPONSE_HEADERS;
-  /** Null unless the client streams and the stream was opened. */
+  /** The queue of incoming messages; null unless this is a client-streaming call that has been opened. */
   #inbox: Inbox | null = null;
-  /** The client has sent all that counts. */
+  /** True once the request stream has ended. Any further input is ignored. */
   #isRequestEnded = false;
   #chunkedResponse: ChunkedResponse | null = null;
   #timer: Timer | null = null;
-  /** The method was called, or a stream was opened. */
+  /** True once the method was invoked or the stream was opened. */
   #isCalled = false;
   #hasMessage = false;
   #hasBegun = false;
   #hasResponded = false;
-  /** The exchange will say when the client has read. */
+  /** True if the send queue is full. The exchange calls `drained` when the client has read it. */
   #isQueueFull = false;
-  /** {@link ShortQueues} will say it. */
+  /** True while this call is registered with the {@link DrainPoller}. */
   #isAwaited = false;
   #holdsSlot = false;
 
-  /** `timeoutMs`: Infinity for none. */
+  /** `timeoutMs` is Infinity if the call has no deadline. */
   constructor(exchange: HttpExchange, route: Route, method: Method, timeoutMs: number, shared: SharedResources) {
     this.path = route.path;
     this.connection = exchange.connection;
@@ -94,7 +94,10 @@ export class JsonCall
     exchange.owner = this;
   }
 
-  /** Opens a stream, or reads the message of another call before that begins. */
+  /**
+   * Starts reading the request body. A client-streaming call is opened immediately; other calls start once their
+   * message has arrived.
+   */
   start(): void {
     if (this.#method.kind === "stream" && this.#open()) {
       this.#inbox = new Inbox(this, this);
@@ -165,7 +168,7 @@ export class JsonCall
     if (this.isOpen && !this.#isQueueFull) this.#exchange.resumeBody();
   }
 
-  /** Other requests need the memory of the paused messages. */
+  /** Called when this call's buffered messages are evicted because other requests need the memory. */
   giveUp(): void {
     this.reject(StatusCode.Unavailable, "too many messages are waiting to be handled");
   }
@@ -182,14 +185,17 @@ export class JsonCall
     reject(this.#exchange, code, message);
   }
 
-  /** The client has gone. */
+  /** Called when the client has disconnected. */
   cancelled(): void {
     if (this.#hasResponded) return;
     this.#responded(StatusCode.Canceled);
     this.owner?.cancelled(this, "cancelled");
   }
 
-  /** Nearly always the client has gone. Few would still read, and nobody may get a lock who has given up waiting for it. */
+  /**
+   * Called when the client half-closes the connection, which nearly always means that it has disconnected. Few clients
+   * would still read, and a client that has stopped waiting for a lock must not acquire it.
+   */
   sideClosed(): void {
     if (!this.isOpen || !this.#route.endsWithClient) return;
     this.fail(ERRORS.ContextCanceled.code, ERRORS.ContextCanceled.message);
@@ -197,8 +203,9 @@ export class JsonCall
   }
 
   /**
-   * What is malformed ends the call, except behind a first message of a stream. There it only ends the request, as in etcd, where
-   * a watch goes on although something else follows it.
+   * Converts one JSON message to protobuf. Malformed JSON fails the call, except after the first message of a stream,
+   * where it only ends the request stream. This matches etcd, where a watch continues even if garbage follows its
+   * request.
    */
   #read(text: Buffer): Uint8Array | null {
     try {
@@ -211,7 +218,7 @@ export class JsonCall
     }
   }
 
-  /** Begins the call, unless its deadline has passed already. */
+  /** Starts the call. Returns false, after rejecting the request, if its deadline has already expired. */
   #open(): boolean {
     const { clock, hooks, timers } = this.#shared.context;
     this.openedMs = clock.monotonicMs();
@@ -234,7 +241,9 @@ export class JsonCall
     this.owner?.cancelled(this, "deadline");
   }
 
-  /** The header leaves with the first message, because a failure before that still decides the HTTP status. */
+  /**
+   * The header is sent with the first message, because a failure before that message still determines the HTTP status.
+   */
   sendHeader(name: string, value: string): void {
     if (this.#responseHeaders === RESPONSE_HEADERS) this.#responseHeaders = { ...RESPONSE_HEADERS, [name]: value };
   }
@@ -264,7 +273,9 @@ export class JsonCall
     this.#chunkedResponse?.resume();
   }
 
-  /** What has begun is left incomplete. Otherwise there is an error that makes clients ask again. */
+  /**
+   * Aborts the call. A response that has started is truncated. Otherwise the client gets an error that makes it retry.
+   */
   cutOff(): void {
     if (this.#chunkedResponse !== null) return this.#chunkedResponse.cutOff();
     if (!this.#hasBegun) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
@@ -345,7 +356,10 @@ export class JsonCall
     if (this.#hasResponded) this.#shared.heldSlots--;
   }
 
-  /** A client that does not read gets to send no more messages either, whose answers would have to be queued. */
+  /**
+   * Sends one response line. If the client is not reading, its request body is paused too, because further requests
+   * would queue more responses.
+   */
   #sendLine(line: Uint8Array): boolean {
     if (!this.#hasBegun) this.#exchange.begin(200, this.#responseHeaders);
     this.#hasBegun = true;
@@ -375,12 +389,12 @@ export class JsonCall
 const PIECE_BYTES = 64 * 1024;
 
 /**
- * An answer that is read from its source, turned into JSON and sent in pieces, as fast as the client reads:
+ * A large response that is read from its source, converted to JSON and sent in chunks, as fast as the client reads:
  *
  *   source ── read ─▶ LongJson ── send ─▶ the exchange
  *     │ null: wait for resume                │ full: wait for drained
  *
- * The answers of all clients take turns, so that many long ones do not hold up the event loop.
+ * The responses of all clients are scheduled in turn, so that many large responses do not block the event loop.
  */
 class ChunkedResponse implements ExchangeOwner, Reader {
   readonly #exchange: HttpExchange;
@@ -388,13 +402,13 @@ class ChunkedResponse implements ExchangeOwner, Reader {
   readonly #json: LongJson;
   readonly #shared: SharedResources;
   #leftBytes: number;
-  /** The answer waits for its turn. */
+  /** True while this response is waiting in the scheduler's queue. */
   #isQueued = false;
-  /** The source has returned null, and must not be read until it says so. */
+  /** True if the source returned null. It must not be read again until `resume` is called. */
   #isSourceWaiting = false;
   #isOver = false;
 
-  /** The answer has been begun, and there is room for what `source` holds. */
+  /** The caller must have sent the response headers, and reserved the memory that `source` holds. */
   constructor(exchange: HttpExchange, totalBytes: number, source: BodySource, json: LongJson, shared: SharedResources) {
     this.#exchange = exchange;
     this.#source = source;
@@ -404,7 +418,7 @@ class ChunkedResponse implements ExchangeOwner, Reader {
     exchange.owner = this;
   }
 
-  /** Reads on from the source, which has more now. */
+  /** Called when the source has more data. */
   resume(): void {
     this.#isSourceWaiting = false;
     this.drained();
@@ -436,7 +450,7 @@ class ChunkedResponse implements ExchangeOwner, Reader {
     this.#finish();
   }
 
-  /** Gives up in the middle, so that the client notices. */
+  /** Aborts the response midway, in a way that the client can detect. */
   cutOff(): void {
     if (this.#isOver) return;
     this.#finish();
@@ -453,12 +467,12 @@ class ChunkedResponse implements ExchangeOwner, Reader {
 
 const UNAUTHENTICATED = 16;
 
-/** Errors of the JSON API: an object with the gRPC status, which also decides the HTTP status. */
+/** Formats an error body of the JSON API: an object with the gRPC status code and message. */
 function statusText(code: number, message: string): string {
   return JSON.stringify({ code, message });
 }
 
-/** Answers with this error alone. */
+/** Sends an error response, with the HTTP status that corresponds to the gRPC `code`. */
 export function reject(exchange: HttpExchange, code: number, message: string): void {
   const headers: HeaderFields =
     code === UNAUTHENTICATED ? { ...JSON_TYPE, "www-authenticate": message.replace(/[^\x20-\x7e]/g, "?") } : JSON_TYPE;

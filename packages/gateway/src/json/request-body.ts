@@ -1,23 +1,23 @@
-/** Reads the JSON messages in the body of a request, and passes them to its call. */
+/** Reads the JSON messages in a request body, and passes them to the call. */
 import { type BodyReader, StatusCode } from "@quorate/rpc";
 import { BodyBuffer, type IncomingBody } from "../body-buffers.ts";
 import type { SharedResources } from "./shared-resources.ts";
 import { isByteOrderMarkByte } from "./transcoding.ts";
 
-/** The call that the messages are for. */
+/** The call that receives the messages. */
 export interface RequestListener {
   readonly isOpen: boolean;
-  /** Whether more messages of a stream are wanted. */
+  /** True while the call accepts more stream messages. */
   readonly isReading: boolean;
-  /** A whole message, borrowed until return. */
+  /** Called with each complete message, which is borrowed until return. */
   messageReceived(text: Buffer): void;
-  /** The client will send no more messages of a stream. */
+  /** Called when the client has sent the last message of a stream. */
   requestEnded(): void;
-  /** The request cannot be read, and is to be answered with this error. */
+  /** Called if the request cannot be read. The call must respond with this error. */
   reject(code: number, message: string): void;
 }
 
-/** The body of a call while it arrives, which shares its room with all others. */
+/** The base class of body readers. The buffered bytes count against a memory limit that all requests share. */
 abstract class IncomingMessages implements IncomingBody {
   protected readonly call: RequestListener;
   protected readonly shared: SharedResources;
@@ -31,7 +31,7 @@ abstract class IncomingMessages implements IncomingBody {
     this.call.reject(StatusCode.Unavailable, "too many incomplete requests are being received");
   }
 
-  /** Refuses the request if a message of `bytes` is too long. */
+  /** Returns true, and rejects the request, if a message of `bytes` exceeds the size limit. */
   protected isTooLong(bytes: number): boolean {
     const { maxTextBytes } = this.shared;
     if (bytes <= maxTextBytes) return false;
@@ -40,7 +40,7 @@ abstract class IncomingMessages implements IncomingBody {
   }
 }
 
-/** The body of a call with one message. Text that follows its first JSON value is ignored, as in etcd. */
+/** Reads the body of a call with a single request message. Text after the first JSON value is ignored, as in etcd. */
 export class SingleMessage extends IncomingMessages implements BodyReader {
   readonly #text: BodyBuffer = new BodyBuffer(this.shared.maxTextBytes);
 
@@ -56,14 +56,14 @@ export class SingleMessage extends IncomingMessages implements BodyReader {
     if (this.call.isOpen) this.call.messageReceived(text);
   }
 
-  /** Forgets what has arrived. */
+  /** Discards the buffered bytes. */
   release(): void {
     this.shared.bodyMemory.release(this);
     this.#text.take();
   }
 }
 
-/** The body of a call with any number of messages, each of which is passed on when it is complete. */
+/** Reads the body of a client-streaming call, and passes on each message as soon as it is complete. */
 export class MessageStream extends IncomingMessages implements BodyReader {
   readonly #messages: MessageSplitter = new MessageSplitter(this.shared.maxTextBytes);
 
@@ -88,7 +88,7 @@ export class MessageStream extends IncomingMessages implements BodyReader {
     this.call.requestEnded();
   }
 
-  /** Forgets what has arrived of a message that is not complete. */
+  /** Discards the buffered bytes of an incomplete message. */
   release(): void {
     this.shared.bodyMemory.release(this);
     this.#messages.rest();
@@ -103,18 +103,18 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
 /**
- * Cuts the body of a streaming request into its JSON messages while it arrives. They may follow each other with or without
- * whitespace, and pieces of the body may end anywhere:
+ * Splits the body of a streaming request into JSON messages as it arrives. Whitespace between messages is optional, and
+ * chunk boundaries may fall anywhere:
  *
  *     {"create_request": │ {"key":"Zm9v"}} {"cancel_re │ quest":{"watch_id":"0"}}
  *     ─────── first message ──────────────┘└───────── second message ──────────────┘
  *
- * It only looks for the end of each message, where as many braces have been closed as were opened. Whether that is a valid
- * message is for its reader to say. What does not begin like an object or an array has no end that could be found, so everything
- * behind it belongs to it.
+ * The splitter only finds the end of each message, where the braces balance; the JSON parser validates the message
+ * later. Input that does not start like an object or array has no detectable end, so the rest of the chunk is treated
+ * as one message.
  */
 export class MessageSplitter {
-  /** The message whose end has not arrived. */
+  /** The buffered start of an incomplete message. */
   readonly #held: BodyBuffer;
   #bytes: Buffer = Buffer.alloc(0);
   #at = 0;
@@ -122,28 +122,28 @@ export class MessageSplitter {
   #isInString = false;
   #isEscaped = false;
 
-  /** `maxBytes`: the longest message that the caller accepts. */
+  /** `maxBytes` is the maximum message size that the caller accepts. */
   constructor(maxBytes: number) {
     this.#held = new BodyBuffer(maxBytes);
   }
 
-  /** Bytes of the message whose end has not arrived. */
+  /** The number of buffered bytes of the incomplete message. */
   get heldBytes(): number {
     return this.#held.length;
   }
 
-  /** The memory that they take. */
+  /** The memory allocated for the incomplete message, in bytes. */
   get memoryBytes(): number {
     return this.#held.memoryBytes;
   }
 
-  /** Adds a piece of the body, which is borrowed until `next` has returned null. */
+  /** Adds a chunk of the body. The chunk is borrowed until `next` has returned null. */
   add(bytes: Buffer): void {
     this.#bytes = bytes;
     this.#at = 0;
   }
 
-  /** The next message that is complete, borrowed until the next call; null if more of the body is needed. */
+  /** Returns the next complete message, which is borrowed until the next call, or null if more input is needed. */
   next(): Buffer | null {
     const bytes = this.#bytes;
     if (this.heldBytes === 0) this.#skipWhitespace();
@@ -156,7 +156,7 @@ export class MessageSplitter {
     return isWhole ? this.#held.take() : null;
   }
 
-  /** What has arrived of a message that will not be completed; null if there is none. */
+  /** Removes and returns the buffered bytes of an incomplete message, or null if there are none. */
   rest(): Buffer | null {
     return this.heldBytes === 0 ? null : this.#held.take();
   }
@@ -167,7 +167,10 @@ export class MessageSplitter {
       this.#at++;
   }
 
-  /** Moves behind the end of the message, and returns true; or to the end of the piece if the message goes on. */
+  /**
+   * Advances past the end of the message and returns true. If the message is incomplete, advances to the end of the
+   * chunk and returns false.
+   */
   #findEnd(): boolean {
     const bytes = this.#bytes;
     for (let at = this.#at; at < bytes.length; at++) {

@@ -1,13 +1,13 @@
 /**
- * What the head of a request over HTTP says of the call that it makes: the method, which its path names, perhaps in another spelling,
- * and the metadata and the deadline, which are in its headers.
+ * Maps an HTTP request to a gRPC call: the path, which may be non-canonical, selects the method, and the headers supply
+ * the metadata and the deadline.
  */
 import { MAX_AGE, METHODS_BY_PATH, type MethodKind, MIN_REVISION } from "@quorate/api";
 import { MESSAGE_TYPES, type MessageType, OWN_MESSAGE_TYPES } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 import type { HttpRequest } from "@quorate/rpc";
 
-/** Finds the method for a path of the JSON API. */
+/** The gRPC method that a path of the JSON API maps to. */
 export interface Route {
   /** The gRPC method's path. */
   readonly path: string;
@@ -15,8 +15,8 @@ export interface Route {
   readonly request: MessageType<object>;
   readonly response: MessageType<object>;
   /**
-   * The call ends when its client closes its side, because it would last as long as the client, or waits in a queue for something
-   * that the client then holds.
+   * True if the call is canceled when its client half-closes the connection. That applies to calls that would otherwise
+   * run forever, and to calls that queue for a lock or leadership.
    */
   readonly endsWithClient: boolean;
 }
@@ -41,7 +41,10 @@ const ROUTES: ReadonlyMap<string, Route> = new Map(
   }),
 );
 
-/** `path`: without a query. etcd still serves the prefix of its release 3.3. */
+/**
+ * Returns the route for `path`, which must not include a query string. Like etcd, it also accepts the /v3beta/ prefix
+ * of etcd 3.3.
+ */
 export function routeOf(path: string): Route | undefined {
   return ROUTES.get(path.startsWith("/v3beta/") ? `/v3/${path.slice("/v3beta/".length)}` : path);
 }
@@ -53,8 +56,8 @@ function typeOf(name: string): MessageType<object> {
 }
 
 /**
- * The path with its escapes decoded, and with /v3/ in place of the older prefix; null if an escape is malformed. Bytes that are
- * not UTF-8 become replacement characters.
+ * Returns the percent-decoded path, with /v3beta/ replaced by /v3/, or null if an escape is malformed. Invalid UTF-8
+ * becomes U+FFFD.
  */
 export function decodedPathOf(path: string): string | null {
   if (/%(?![0-9a-fA-F]{2})/.test(path)) return null;
@@ -64,7 +67,7 @@ export function decodedPathOf(path: string): string | null {
     .replace(/^\/v3beta\//, "/v3/");
 }
 
-/** The path without empty and dot segments. The root of the API ends with a slash. */
+/** Returns the path without empty and dot segments. The API root "/v3" gets a trailing slash. */
 export function cleanPathOf(path: string): string {
   if (path === "/v3") return "/v3/";
   const segments: string[] = [];
@@ -75,7 +78,7 @@ export function cleanPathOf(path: string): string {
   return `/${segments.join("/")}${segments.length > 0 && path.endsWith("/") ? "/" : ""}`;
 }
 
-/** Where to send a client that asked for `target`, with its query. */
+/** Returns the redirect location for the canonical `path`, keeping the query string of the original `target`. */
 export function locationOf(path: string, target: string): string {
   const question = target.indexOf("?");
   const query = question < 0 ? "" : target.slice(question);
@@ -83,16 +86,17 @@ export function locationOf(path: string, target: string): string {
 }
 
 const FROM_HTTP = "grpcgateway-";
-/** gRPC's metadata is printable ASCII. etcd's gateway leaves out anything else. */
+/** gRPC metadata must be printable ASCII. etcd's gateway drops any other value. */
 const printablePattern = /^[\x20-\x7e]*$/;
 const timeoutPattern = /^([+-]?[0-9]+)([HMSmun])$/;
 const INT64_MAX = 2n ** 63n - 1n;
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000_001 };
 
 /**
- * The metadata `name`, in lower case, of the call that this request makes. As in etcd's gateway, the header `Authorization` carries a
- * token, `Grpc-Metadata-X` the metadata `x`, `Grpc-Timeout` a deadline, and the others reach no method, except that some are
- * known there as `grpcgateway-<name>`. The bounds on a read's age and revision may come without the prefix.
+ * Returns the call's gRPC metadata value for the lower-case `name`. As in etcd's gateway, the `Authorization` header
+ * carries a token, `Grpc-Metadata-X` becomes the metadata `x`, and `Grpc-Timeout` sets a deadline. Other headers are
+ * not visible to methods, except as `grpcgateway-<name>`. The bounded-staleness headers are also accepted without the
+ * prefix.
  */
 export function metadataOf(request: HttpRequest, name: string): string | undefined {
   if (name === ":authority") return request.host;
@@ -102,38 +106,44 @@ export function metadataOf(request: HttpRequest, name: string): string | undefin
     if (token !== undefined) return token;
   }
   const value = request.header(`grpc-metadata-${name}`);
-  // A bound that is not text has to be refused, not left out.
+  // A staleness bound that is not printable ASCII must be rejected, not silently dropped.
   if (name === MAX_AGE || name === MIN_REVISION) return value ?? request.header(name);
   return value === undefined || name.endsWith("-bin") || printablePattern.test(value) ? value : undefined;
 }
 
-/** The bytes of {@link metadataOf}; those of names ending in "-bin" are sent in base64. */
+/** Returns {@link metadataOf} as bytes. Values of names that end in "-bin" are decoded from base64. */
 export function metadataBytesOf(request: HttpRequest, name: string): Uint8Array | undefined {
   const value = metadataOf(request, name);
   return value === undefined ? undefined : Buffer.from(value, name.endsWith("-bin") ? "base64" : "latin1");
 }
 
-/** How long the call may take, in milliseconds: Infinity without the header, NaN if its value is invalid. */
+/**
+ * Parses the Grpc-Timeout header into milliseconds. Returns Infinity if the header is missing, and NaN if it is
+ * invalid.
+ */
 export function timeoutOf(request: HttpRequest): number {
   const value = request.header("grpc-timeout");
   if (value === undefined || value === "") return Number.POSITIVE_INFINITY;
   const [, amount = "", unit = ""] = timeoutPattern.exec(value) ?? [];
   if (amount === "" || amount.length > 30 || BigInt(amount.replace("+", "")) > INT64_MAX) return Number.NaN;
-  // To etcd's gateway, too, zero means none.
+  // As in etcd's gateway, zero means no timeout.
   return Number(amount) * UNIT_MS[unit]! || Number.POSITIVE_INFINITY;
 }
 
-/** Headers whose rest is no name of gRPC's are left out of the metadata, whatever they say. */
+/**
+ * Matches binary metadata headers. Headers whose suffix is not a valid gRPC metadata name are ignored, whatever their
+ * value.
+ */
 const binaryNamePattern = /^grpc-metadata-(?:[\w.-]*-)?bin$/;
 
 /**
- * Checks the headers `Grpc-Metadata-…-Bin`, whose values are base64. etcd refuses a request with one that is not. Returns why the
- * request is refused; null if it is not.
+ * Validates that all `Grpc-Metadata-…-Bin` headers are base64, because etcd rejects the request otherwise. Returns the
+ * error message, or null if all are valid.
  */
 export function binaryMetadataProblem(request: HttpRequest): string | null {
   for (const name of request.names()) {
     if (!binaryNamePattern.test(name)) continue;
-    // The header may have come more than once.
+    // The values of a repeated header are joined by commas.
     for (const value of request.header(name)!.split(", ")) {
       const at = invalidBase64Offset(value);
       if (at < 0) continue;
@@ -144,12 +154,14 @@ export function binaryMetadataProblem(request: HttpRequest): string | null {
   return null;
 }
 
-/** Where etcd would say that `value` stops being base64, with padding or without; -1 if all of it is. */
+/**
+ * Returns the offset at which etcd would report invalid base64 in `value`, or -1 if it is valid. Padding is optional.
+ */
 function invalidBase64Offset(value: string): number {
   const { length } = value;
   const at = value.search(/[^A-Za-z0-9+/]/);
   if (at < 0) return length % 4 === 1 ? length - 1 : -1;
-  // Padding fills up the last group of four.
+  // Padding must complete the last group of four characters.
   const padding = length % 4 === 0 ? ["", "", "==", "="][at % 4]! : "";
   if (padding === "" || !value.startsWith(padding, at)) return at;
   const end = at + padding.length;

@@ -1,4 +1,4 @@
-/** What all calls of the JSON API of one member share. */
+/** The memory limits and schedulers that all JSON API calls of one member share. */
 
 import type { Timers } from "@quorate/platform";
 import type { ReadingTurns } from "@quorate/rpc";
@@ -11,13 +11,16 @@ export class SharedResources {
   readonly context: GatewayContext;
   readonly turns: ReadingTurns;
   readonly drainPoller: DrainPoller;
-  /** The longest JSON text of one message. Base64 and the names of fields make it longer than the message itself. */
+  /** The maximum size of one message as JSON. Base64 and field names make the JSON larger than the protobuf message. */
   readonly maxTextBytes: number;
-  /** For texts of requests whose end has not arrived. */
+  /** Limits the memory of partially received request bodies. */
   readonly bodyMemory: BodyMemoryLimiter;
-  /** What the sources of long answers hold until they are read. */
+  /** Limits the memory that the sources of large responses hold until the clients have read them. */
   readonly responseMemory: MemoryBudget = new MemoryBudget(1024 * MIB);
-  /** Calls whose clients have gone, but whose work goes on: {@link ServerCall.holdSlot}. */
+  /**
+   * The number of calls that are still running although their clients have disconnected: see
+   * {@link ServerCall.holdSlot}.
+   */
   heldSlots = 0;
 
   constructor(context: GatewayContext) {
@@ -29,7 +32,7 @@ export class SharedResources {
   }
 }
 
-/** Counts bytes that are held, up to a limit. */
+/** Tracks reserved bytes against a limit. */
 export class MemoryBudget {
   readonly #limitBytes: number;
   #usedBytes = 0;
@@ -38,7 +41,10 @@ export class MemoryBudget {
     this.#limitBytes = limitBytes;
   }
 
-  /** Counts `bytes` more, or returns false if there is no room for them. What is larger than the limit has room alone. */
+  /**
+   * Reserves `bytes`, or returns false if that would exceed the limit. A reservation larger than the limit succeeds if
+   * it is the only one.
+   */
   take(bytes: number): boolean {
     if (this.#usedBytes > 0 && this.#usedBytes + bytes > this.#limitBytes) return false;
     this.#usedBytes += bytes;
@@ -50,29 +56,30 @@ export class MemoryBudget {
   }
 }
 
-/** A call with bytes in its queue. */
+/** A call with response bytes in its send queue. */
 export interface Queued {
   readonly isOpen: boolean;
   readonly queuedBytes: number;
-  /** Bytes that were queued when the call began to wait. */
+  /** The queue size in bytes when the call started waiting. */
   awaitedBytes: number;
-  /** The client has read at least half of them. */
+  /** Called when the client has read at least half of `awaitedBytes`. */
   queueRead(): void;
 }
 
 const POLL_MS = 50;
 
 /**
- * Tells calls that their client has read what was queued, also if that was little. An exchange says so only after a queue that was
- * full, but a service may wait with less: watches share a budget (ServerCall.awaitDrain).
+ * Notifies calls when their client has read the queued bytes, even if the queue was short. An exchange reports a drain
+ * only after its queue was full, but a service may wait with fewer bytes queued, because watches share a memory budget
+ * (ServerCall.awaitDrain).
  *
- * Most queues are empty in the next turn. The others are looked at again from time to time, all with one timer.
+ * Most queues are empty by the next event-loop turn. The others are polled periodically, with one shared timer.
  */
 export class DrainPoller {
   readonly #timers: Timers;
-  /** Calls that wait since this turn. */
+  /** The calls that started waiting in this event-loop turn. */
   #new: Queued[] = [];
-  /** Calls whose clients had not read by the next turn. */
+  /** The calls whose clients had not read the queue by the next event-loop turn. */
   #slow: Queued[] = [];
   #isTimed = false;
 
@@ -80,7 +87,9 @@ export class DrainPoller {
     this.#timers = timers;
   }
 
-  /** Calls `call.queueRead` once, unless the call ends before. Must not be called again until then. */
+  /**
+   * Invokes `call.queueRead` once, unless the call closes first. Must not be called again for the same call until then.
+   */
   wait(call: Queued): void {
     this.#new.push(call);
     if (this.#new.length === 1) this.#timers.nextTurn(this.#pollNew);

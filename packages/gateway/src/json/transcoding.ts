@@ -1,29 +1,33 @@
-/** Messages from JSON to protobuf and back. Only this file knows the codec. */
+/** Converts messages between JSON and protobuf. This is the only file in the package that uses the JSON codec. */
 import { JsonPieces, JsonReader, JsonWriter, MalformedJson, type MessageType, SharedJson } from "@quorate/api/messages";
 
-/** etcd escapes `<`, `>` and `&` in the lines of streams, and not in other answers. */
+/** etcd escapes `<`, `>` and `&` in stream responses, but not in unary responses. */
 const UNARY_OPTIONS = { escapesHtml: false };
 const STREAM_OPTIONS = { escapesHtml: true };
 
-// The first three hold nothing between calls, and the last only what others hold too.
+// These can be module-level: the first three keep no state between calls, and the last retains only data that is
+// referenced elsewhere too.
 const reader = new JsonReader();
 const unaryWriter = new JsonWriter(UNARY_OPTIONS);
 const lineWriter = new JsonWriter(STREAM_OPTIONS);
 const sharedJson = new SharedJson(STREAM_OPTIONS);
 
-/** The message in `text` as protobuf, which belongs to the caller. Throws MalformedJson. */
+/** Converts the JSON message in `text` to protobuf. The caller owns the result. Throws MalformedJson. */
 export function protobufOf(type: MessageType<object>, text: Buffer): Uint8Array {
   return reader.read(type, withoutByteOrderMark(text));
 }
 
-/** The answer of a unary call, which belongs to the caller. */
+/** Converts the response of a unary call to JSON. The caller owns the result. */
 export function jsonOf(type: MessageType<object>, buffer: Uint8Array, start: number, end: number): Uint8Array {
   unaryWriter.reset();
   unaryWriter.message(type, buffer, start, end);
   return unaryWriter.copy();
 }
 
-/** The line for a message of a stream. Borrowed until the next call of this function or {@link sharedLineOf}. */
+/**
+ * Converts a stream message to a line of JSON. The result is borrowed until the next call of this function or
+ * {@link sharedLineOf}.
+ */
 export function lineOf(type: MessageType<object>, buffer: Uint8Array, start: number, end: number): Uint8Array {
   lineWriter.reset();
   lineWriter.text('{"result":');
@@ -33,8 +37,8 @@ export function lineOf(type: MessageType<object>, buffer: Uint8Array, start: num
 }
 
 /**
- * The line for a message whose last fields are shared with other calls, in one piece or in several, and never change. Borrowed like
- * that of {@link lineOf}.
+ * Like {@link lineOf}, for a message whose trailing fields (`tail`, in one or more buffers) are immutable and shared
+ * with other calls. The result is borrowed in the same way.
  */
 export function sharedLineOf(
   type: MessageType<object>,
@@ -49,7 +53,7 @@ export function sharedLineOf(
   return lineWriter.bytes();
 }
 
-/** Turns a large message into JSON while it is being read. */
+/** Converts a large protobuf message to JSON incrementally. */
 export class LongJson {
   readonly #pieces: JsonPieces;
 
@@ -57,7 +61,9 @@ export class LongJson {
     this.#pieces = new JsonPieces(type, totalBytes, UNARY_OPTIONS);
   }
 
-  /** Takes the next piece of the message, and returns what it adds to the JSON. Both are borrowed until the next call. */
+  /**
+   * Consumes the next chunk of the message, and returns the JSON for it. Both buffers are borrowed until the next call.
+   */
   add(piece: Uint8Array): Uint8Array {
     return this.#pieces.add(piece);
   }
@@ -67,21 +73,22 @@ const [MARK_0, MARK_1, MARK_2] = [0xef, 0xbb, 0xbf] as const;
 const NOT_UTF8 = "the JSON is in UTF-16 or UTF-32; save or send it in UTF-8";
 
 /**
- * JSON is exchanged in UTF-8 (RFC 8259, section 8.1). Editors and shells on Windows put a byte order mark before it, which a reader
- * may ignore. Others save UTF-16, and get to know it: "invalid character" would tell them nothing.
+ * Returns `text` without a leading byte order mark. Throws {@link MalformedJson} if it is UTF-16 or UTF-32.
  *
- * Returns `text` without the mark. Throws {@link MalformedJson} if it is not in UTF-8.
+ * JSON must be UTF-8 (RFC 8259, section 8.1). Some editors and shells on Windows prepend a byte order mark, which a
+ * parser may ignore. Others save UTF-16, which gets a specific error, because "invalid character" would not help the
+ * user.
  */
 function withoutByteOrderMark(text: Buffer): Buffer {
   const [first, second] = text;
   if (first === MARK_0 && second === MARK_1 && text[2] === MARK_2) return text.subarray(3);
   const isMarkedUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-  // JSON begins with a character of ASCII, which has zero bytes in the other encodings.
+  // JSON starts with an ASCII character, which contains zero bytes in UTF-16 and UTF-32.
   if (isMarkedUtf16 || first === 0 || second === 0) throw new MalformedJson(NOT_UTF8);
   return text;
 }
 
-/** Whether it is one of the mark's bytes. None of them can begin a message. */
+/** True if `byte` is one of the bytes of the UTF-8 byte order mark. None of them can start a JSON message. */
 export function isByteOrderMarkByte(byte: number): boolean {
   return byte === MARK_0 || byte === MARK_1 || byte === MARK_2;
 }

@@ -1,17 +1,17 @@
 /**
- * Logs in clients that send a name and a password with each request (curl -u name:password). Services know tokens alone, so this
- * stands between the two:
+ * Supports HTTP basic auth (curl -u name:password). The services accept only tokens, so this wrapper logs in on the
+ * client's behalf:
  *
- *   call ─▶ has the client a password? ─ no ─▶ service
+ *   call ─▶ basic auth? ─── no ──────────────▶ service
  *                 │ yes
  *                 ▼
- *           its token is known ─────────────▶ service ─▶ the token has ended, or users have changed: log in again, once
+ *           token is cached ─────────────────▶ service ─▶ token expired, or users changed: log in again, once
  *                 │ no                           ▲
- *                 └─▶ Authenticate (one for all that wait with the same password) ─▶ token, remembered
+ *                 └─▶ Authenticate (shared by all calls with the same credentials) ─▶ token, cached
  *
- * A token is remembered by a keyed digest of the name and the password, so that the memory does not reveal them; the key is random
- * and never leaves this process. A wrong password is never remembered. How many passwords are checked at once is limited where
- * that is done (server/src/auth/passwords.ts), fairly for users and connections.
+ * Tokens are cached by an HMAC of the name and password, so that process memory does not reveal the credentials. The
+ * HMAC key is random and never leaves this process. Failed logins are never cached. The number of concurrent password
+ * checks is limited, fairly across users and connections, in server/src/auth/passwords.ts.
  */
 import { createHmac } from "node:crypto";
 import { ERRORS } from "@quorate/api";
@@ -33,10 +33,10 @@ const AUTHENTICATE = {
   request: AuthenticateRequest,
   response: AuthenticateResponse,
 } as const;
-/** Touches no key, and is refused if the token is not valid. */
+/** Validates a token with an empty transaction, which touches no key and fails if the token is invalid. */
 const TRY_TOKEN = { path: "/etcdserverpb.KV/Txn", request: TxnRequest, response: TxnResponse } as const;
 
-/** Gets a token; null while authentication is off, when services need none. */
+/** Receives the result of a login. The token is null if authentication is disabled, since services then need none. */
 type TokenReader = (failure: CallFailure | null, token: string | null) => void;
 
 interface Login {
@@ -47,7 +47,7 @@ interface Login {
 export class BasicAuthServices implements Services {
   readonly #services: Services;
   readonly #key: Uint8Array;
-  /** By digest. The one that was used last is at the end. */
+  /** The token cache, keyed by the digest of the credentials, in LRU order: the most recently used entry is last. */
   readonly #tokens = new Map<string, string>();
   readonly #running = new Map<string, Login>();
 
@@ -86,11 +86,12 @@ export class BasicAuthServices implements Services {
     if (credentials === null) return this.#services.open(origin, path, type, requests, reader);
     const call = new SteppedCall();
     const fail = (failure: CallFailure | null): void => reader.ended(failure);
-    // A stream may tell of an invalid token in the middle of its answer, so the token is tried before.
+    // A stream may report an invalid token only after the response has started, so validate the token first.
     this.#withToken(origin, credentials, call, fail, (named, retriesLogin) => {
       call.continueWith(
         this.#services.unary(named, TRY_TOKEN, {}, (failure) => {
-          // A learner tries no tokens. It opens only lists, which begin with a Range that has tried this one.
+          // A learner rejects this check. It serves only list streams, which are preceded by a Range call that has
+          // already validated the token.
           const isTried = failure === null || failure.message === ERRORS.NotSupportedForLearner.message;
           if (isTried) call.continueWith(this.#services.open(named, path, type, requests, reader));
           else if (!retriesLogin(failure)) fail(failure);
@@ -101,8 +102,8 @@ export class BasicAuthServices implements Services {
   }
 
   /**
-   * Calls `run` with an origin that has a token. `run` shows its failure to `retriesLogin`, which returns true if that was due to the
-   * token: then `run` is called again, with a new one. `fail` is called if the log-in fails.
+   * Calls `run` with a call origin that carries a token. `run` passes any failure to `retriesLogin`, which returns true
+   * if the token was stale; `run` is then called again with a new token. `fail` is called if the login fails.
    */
   #withToken(
     origin: CallOrigin,
@@ -172,7 +173,7 @@ export class BasicAuthServices implements Services {
   }
 }
 
-/** A call that consists of several, one after the other. */
+/** One handle for a sequence of calls, such as a login followed by the actual request. */
 class SteppedCall implements RunningCall {
   #current: RunningCall | null = null;
   #isAbandoned = false;
@@ -200,7 +201,7 @@ class SteppedCall implements RunningCall {
   }
 }
 
-/** Gives a client's calls this token instead of its password. */
+/** Returns a call origin that carries `token` instead of the client's password. */
 function withToken(origin: CallOrigin, token: string | null): CallOrigin {
   const { connection, deadlineMs, peerCommonName } = origin;
   const metadata = (name: string): string | undefined => {
@@ -215,7 +216,7 @@ function withToken(origin: CallOrigin, token: string | null): CallOrigin {
   return { connection, deadlineMs, peerCommonName, metadata, metadataBytes, sendHeader };
 }
 
-/** Whether a new log-in may help. etcd's own client decides by these errors, too. */
+/** True if logging in again may fix the failure. etcd's client retries on the same errors. */
 function isStale({ message }: CallFailure): boolean {
   return message === ERRORS.InvalidAuthToken.message || message === ERRORS.AuthOldRevision.message;
 }

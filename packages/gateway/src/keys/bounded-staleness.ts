@@ -1,8 +1,10 @@
 /**
- * The parameters by which a GET says how old its answer may be: `max-age=2s` and `min-revision=17`. With either, the member answers from
- * what it has, once that is new enough, and tells its age in the header `quorate-age`.
+ * Bounded staleness for GET requests: the query parameters `max-age=2s` and `min-revision=17`. With either, the member
+ * serves the read from its local data once that is fresh enough, and reports the data's age in the `quorate-age`
+ * header.
  *
- * The bound goes with a request's first read and with its watch. The reads in between name the revision that the first has learnt.
+ * The bound applies to a request's first read and to its watch. The reads in between use the revision that the first
+ * read returned.
  */
 import { type Bound, MAX_AGE, MIN_REVISION, parseMaxAge, parseMinRevision } from "@quorate/api";
 import type { CallOrigin } from "../context.ts";
@@ -15,11 +17,14 @@ export function isBounded({ parameters }: KeyRequest): boolean {
   return BOUND_PARAMETERS.some((name) => parameters.has(name));
 }
 
-/** The request as the origin of a call that keeps its bound, if it has one, and `stricter` as well then. Throws BadRequest. */
+/**
+ * Returns the call origin for a request, with its staleness bound as metadata. `stricter` tightens the bound, but only
+ * if the request has one. Throws BadRequest.
+ */
 export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}): CallOrigin {
   if (!isBounded(request)) return request;
   const { assumedUser, connection, deadlineMs, exchange, parameters, peerCommonName } = request;
-  // A number alone means seconds, as in `ttl` and `timeout`.
+  // A bare number means seconds, as for `ttl` and `timeout`.
   const requestedAge = parameters.get("max-age")?.replace(/^\s*([\d.]+)\s*$/, "$1s");
   const requestedMs = requestedAge === undefined ? undefined : checked("max-age", parseMaxAge(requestedAge));
   const ageMs = stricter.maxAgeMs ?? requestedMs;
@@ -34,13 +39,16 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
     metadata: (name) => (name === MAX_AGE ? age : name === MIN_REVISION ? revision : request.metadata(name)),
     metadataBytes: (name) => request.metadataBytes(name),
     sendHeader: (name, value) => {
-      // The first read fixes the revision that is shown, so its age is the answer's.
+      // Keep the first header value: the first read determines the response's revision, and therefore its age.
       exchange.commonHeaders = { [name]: value, ...exchange.commonHeaders };
     },
   };
 }
 
-/** What the link to a next page needs so that no leader is asked for it either. Another member may be the one that gets it. */
+/**
+ * Returns the query suffix that lets the next page be served without the leader too. A different member may receive
+ * that request.
+ */
 export function consistencyQuery(request: KeyRequest, revision: number): string {
   if (isBounded(request)) return `&min-revision=${revision}`;
   return request.parameters.has("serializable") ? "&serializable" : "";

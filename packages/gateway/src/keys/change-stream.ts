@@ -1,6 +1,6 @@
 /**
- * The changes of one key, or of all keys below a prefix, from some revision on. They come in portions, and only as fast as their
- * reader takes them.
+ * Streams the changes to one key or prefix from a given revision. Changes are delivered in batches, and only as fast as
+ * the listener consumes them.
  */
 
 import { ERRORS, watchCancelReasons } from "@quorate/api";
@@ -12,12 +12,12 @@ import type { KeyRequest, KeySpan } from "./key-request.ts";
 import { ElementBatcher, splitRepeatedField, type ViewContext } from "./streaming-reads.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
-/** Number of the field `events` in WatchResponse. */
+/** The field number of `events` in WatchResponse. */
 const EVENTS = 11;
 interface WatchedKeys extends KeySpan {
-  /** The changes after this revision are wanted. */
+  /** Only changes after this revision are delivered. */
   readonly after: number;
-  /** Events have the record that they replace, in `prevKv`. */
+  /** If true, events include the previous key-value pair in `prevKv`. */
   readonly withPrevious: boolean;
 }
 
@@ -28,28 +28,34 @@ export interface Change {
 }
 
 export interface ChangeListener {
-  /** The watch has begun, and the client may read all of these keys. */
+  /** Called when the watch has been created, which implies that the client may read all of its keys. */
   started(): void;
-  /** Returns false if no more can be taken until `resume` is called. */
+  /** Called with each batch of changes. Returns false to pause delivery until `resume` is called. */
   changed(changes: readonly Change[]): boolean;
-  /** Everything up to this revision has been passed on. */
+  /** Called when all changes up to `revision` have been delivered. */
   progressed(revision: number): void;
-  /** Changes were compacted before they could be passed on. Those after `revision` are still there. Called last. */
+  /**
+   * Called if changes were compacted before delivery. Changes after `revision` are still available. No callback
+   * follows.
+   */
   compacted(revision: number): void;
-  /** Called last, if it was not `compacted`. */
+  /** Called when the stream closes for any reason other than a compaction. No callback follows. */
   ended(failure: CallFailure | null): void;
 }
 
 export class ChangeStream implements StreamReader {
-  /** A member that is cut off sees no changes, so the client had better ask another one. With `max-age` it has said when. */
+  /**
+   * A partitioned member sees no changes, so the stream fails without a leader and the client can try another member.
+   * With `max-age`, that bound applies instead.
+   */
   readonly requiresLeader: boolean;
   readonly requiresRights = true;
   readonly #reader: ChangeListener;
   readonly #call: RunningCall;
   readonly #batcher: ElementBatcher;
-  /** The message under way ends in the middle of a revision. */
+  /** True if the current message is a fragment that ends in the middle of a revision. */
   #isFragment = false;
-  /** The last event that was read. It is held until the next one shows whether its revision goes on. */
+  /** The most recent event. It is held back until the next event shows whether it was the last of its revision. */
   #held: Event | null = null;
 
   constructor(
@@ -71,7 +77,7 @@ export class ChangeStream implements StreamReader {
     this.#call.abandon();
   }
 
-  /** Call when more can be taken again, after `changed` has returned false. */
+  /** Resumes delivery after `changed` has returned false. */
   resume(): void {
     this.#batcher.resume();
   }
@@ -103,7 +109,10 @@ export class ChangeStream implements StreamReader {
     return changes.length === 0 || this.#reader.changed(changes);
   }
 
-  /** Holds `event` in place of the one before, which is now known to be or not to be the last of its revision. */
+  /**
+   * Holds back `event`, and appends the previously held event to `changes`, since it is now known whether that one
+   * ended its revision.
+   */
   #hold(event: Event | null, changes: Change[]): void {
     const held = this.#held;
     this.#held = event;
@@ -115,11 +124,11 @@ export class ChangeStream implements StreamReader {
 const KINDS = ["PermissionDenied", "InvalidAuthToken", "AuthOldRevision", "UserEmpty"] as const;
 
 /**
- * Why a watch was refused, as the status that a unary call ends with for the same reason. The Watch service says it in a text, where
- * other services end with a status.
+ * Converts a watch's cancel reason to the status that a unary call would fail with. The Watch service reports errors as
+ * text, whereas other services use a gRPC status.
  */
 function failureOf(cancelReason: string): CallFailure {
   const kind = KINDS.find((each) => watchCancelReasons[each] === cancelReason);
-  // Any other reason is that this member has reached one of its limits.
+  // Any other cancel reason means that the member has reached one of its resource limits.
   return kind === undefined ? { code: StatusCode.ResourceExhausted, message: cancelReason } : ERRORS[kind];
 }

@@ -1,6 +1,6 @@
 /**
- * Errors below /kv/: a sentence that says what is wrong, and where it helps a second one that says what to do. A program that
- * asks for JSON gets an object, everybody else a line of text.
+ * Error responses under /kv/. Each has a message that says what is wrong and, optionally, a hint that says what to do.
+ * Clients that accept JSON get an object, and all others get one line of text.
  */
 import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
 import { Rejection, type Timer, type Timers } from "@quorate/platform";
@@ -10,13 +10,16 @@ import { type KeyRequest, watchedSpan } from "./key-request.ts";
 
 export interface Problem {
   readonly status: number;
-  /** Without a full stop. */
+  /** The error message, without a trailing period. */
   readonly error: string;
   readonly hint?: string;
   readonly headers?: HeaderFields;
 }
 
-/** Thrown by what reads a request, before anything is asked of a service. {@link KeyUrls} answers with the problem. */
+/**
+ * Thrown while a request is parsed, before any service is called. {@link KeyUrls} catches it and responds with
+ * `problem`.
+ */
 export class BadRequest extends Rejection {
   readonly problem: Problem;
 
@@ -42,8 +45,8 @@ export function respondWithProblem(exchange: HttpExchange, problem: Problem): vo
 }
 
 /**
- * An EventSource gives up for good on every status but 200, and asks again when a stream ends. So what passes by itself is told in
- * a stream that ends at once.
+ * A browser's EventSource stops permanently on any status but 200, but reconnects when a stream ends. So a transient
+ * error is sent as an event stream that ends immediately.
  */
 function respondToEventSource(exchange: HttpExchange, { error, headers }: Problem): void {
   exchange.respond(200, { ...headers, ...EVENT_STREAM }, `: ${error}\nretry: ${RETRY_MS}\n\n`);
@@ -53,18 +56,18 @@ function isEventSource(request: HttpRequest): boolean {
   return request.method === "GET" && request.header("accept")?.includes("text/event-stream") === true;
 }
 
-/** Answers with what a service has refused. */
+/** Sends the error response for a failed service call. */
 export function respondWithFailure(request: KeyRequest, failure: CallFailure): void {
   respondWithProblem(request.exchange, problemOf(failure, request));
 }
 
-/** Time for the client to read the last line, and between two looks at whether it has. */
+/** How long to wait for the client to read the final error line, and the polling interval during that wait. */
 const DRAIN_TIMEOUT_MS = 10_000;
 const DRAIN_POLL_MS = 50;
 
 /**
- * Ends lines of JSON in the middle. The last one says why, with `error` and `hint` as every error has them. Then the answer is cut
- * off, so that a client which does not look at it notices all the same that lines are missing.
+ * Aborts a newline-delimited JSON response. A final line has the usual `error` and `hint` fields. The response is then
+ * cut off, so that even a client that ignores that line notices the truncation.
  */
 export function abortWithError(timers: Timers, request: KeyRequest, failure: CallFailure): void {
   const { exchange } = request;
@@ -81,12 +84,14 @@ export function abortWithError(timers: Timers, request: KeyRequest, failure: Cal
   exchange.owner = { cancelled: () => timer.cancel() };
 }
 
-/** What a service has refused. With the request it can name the user and the key. */
+/**
+ * Converts a failed service call to an HTTP error. If `request` is given, the message can name the user and the key.
+ */
 export function problemOf({ code, message }: CallFailure, request?: KeyRequest): Problem {
   const kind = KINDS.get(message);
   if (kind === "PermissionDenied" && request !== undefined) return deniedTo(request);
   const name = request?.user ?? null;
-  // Who sends a password has never seen the token that was made for it.
+  // A basic auth client never saw the token that was issued for it, so the error must not mention a token.
   if (kind === "InvalidAuthToken" && name !== null) {
     return {
       status: 401,
@@ -108,7 +113,7 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
   return isChange ? { ...problem, hint: `${AGAIN}; ${MAY_BE_DONE}` } : problem;
 }
 
-/** Whether a change that ended so may have been made, or may still be. */
+/** True if a write that failed with this status may have been applied, or may still be applied. */
 export function isOutcomeUnknown({ code, message }: CallFailure): boolean {
   const kind = KINDS.get(message);
   return (kind === undefined || KNOWN[kind] === undefined) && isOutOfTime(httpStatusOf(code));
@@ -119,8 +124,9 @@ function isOutOfTime(status: number): boolean {
 }
 
 /**
- * A browser that is challenged asks its user for a password, and from then on sends it with every request to this server. A
- * log-in belongs to the page that asks for it, so browsers are not challenged. Without TLS they send no Sec-Fetch headers.
+ * True if the request seems to come from a browser. On a WWW-Authenticate challenge, a browser prompts for a password
+ * and then sends it with every request to this server. A login should belong to one page, so browsers are not
+ * challenged. The user agent is checked too, because browsers send no Sec-Fetch headers without TLS.
  */
 function isFromBrowser(request: HttpRequest): boolean {
   return request.header("sec-fetch-mode") !== undefined || /^Mozilla\//.test(request.header("user-agent") ?? "");
@@ -133,15 +139,15 @@ function deniedTo(keyRequest: KeyRequest): Problem {
   const isConditional = request.header("if-match") !== undefined || request.header("if-none-match") !== undefined;
   const action = change === null ? "read" : isConditional ? `both read and ${change}` : change;
   const name = user === null ? "this user" : `the user ${JSON.stringify(user)}`;
-  // A user who may read this key may still lack the permission for the keys below it.
+  // A user who may read this key may still lack the permission for other keys with that prefix.
   const isMany = isForMany(keyRequest);
   const what = isMany ? `all keys that begin with ${shownKey}` : shownKey;
-  // A log-in may help, and some clients send their password only after this status.
+  // Use 401, because logging in may help, and some clients send their password only after this status.
   if (assumedUser !== undefined) {
     const error = `unauthenticated requests run as the user ${JSON.stringify(assumedUser)}, who may not read ${what}`;
     return { status: 401, error, hint: LOG_IN };
   }
-  // It replaces what the role may do with the key so far, so it does not grant writing alone.
+  // Suggest readwrite, not write: a grant replaces the role's existing permission for the key.
   const granted = `${change === null ? "read" : "readwrite"} ${isMany ? "--prefix " : ""}KEY`;
   const hint = `root can grant it: quorate ctl role grant-permission ROLE ${granted}`;
   return { status: 403, error: `${name} may not ${action} ${what}`, hint };
@@ -161,7 +167,7 @@ const MAY_BE_DONE = "the change may have been made nevertheless";
 const LOG_IN = "curl -u NAME:PASSWORD, or the header Authorization: Bearer TOKEN";
 const WITHOUT_REVISION = "without ?revision you get what is stored now";
 
-/** Errors that clients meet here, in words that fit a URL. All others keep etcd's text. */
+/** Common errors, reworded for HTTP clients. All other errors keep etcd's text. */
 const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   Compacted: { status: 410, error: "that revision was removed by a compaction", hint: WITHOUT_REVISION },
   FutureRevision: { status: 400, error: "the store has not reached that revision yet", hint: WITHOUT_REVISION },
@@ -189,7 +195,7 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   AuthFailed: { status: 401, error: "wrong name or password" },
   NoPasswordUser: { status: 401, error: "wrong name or password" },
   Corrupt: { status: 500, error: "the cluster's data is corrupt", hint: "quorate ctl alarm list says where" },
-  // No request below /kv/ names a lease, so it is the one that was made for this key.
+  // Requests under /kv/ never name a lease, so the missing lease is the one that was granted for this key's ?ttl.
   LeaseNotFound: unavailable("the ttl had passed before the key could be stored"),
   LeaseTtlTooLarge: { status: 400, error: "that ttl is too long" },
 };
@@ -198,19 +204,19 @@ const KINDS: ReadonlyMap<string, ErrorKind> = new Map(
   (Object.keys(ERRORS) as ErrorKind[]).map((kind) => [ERRORS[kind].message, kind]),
 );
 
-/** Whether the client asks for JSON where others get text. */
+/** True if the client's Accept header prefers JSON to plain text. */
 export function prefersJson({ request }: Pick<HttpExchange, "request">): boolean {
   return /\bjson\b/i.test(request.header("accept") ?? "");
 }
 
-/** A browser connects again after this time. */
+/** The delay after which a browser's EventSource reconnects. */
 export const RETRY_MS = 1000;
 
-/** What all streams of Server-Sent Events have in common. */
+/** The headers of every Server-Sent Events response. */
 export const EVENT_STREAM: HeaderFields = {
   "content-type": "text/event-stream",
   "cache-control": "no-store",
   "x-content-type-options": "nosniff",
-  // nginx would keep events back until its buffer is full.
+  // Without this header, nginx would hold back events until its buffer is full.
   "x-accel-buffering": "no",
 };

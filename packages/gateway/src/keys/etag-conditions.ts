@@ -1,10 +1,12 @@
 /**
- * Conditions by entity tags (RFC 9110, sections 8.8.3 and 13), for GET, PUT and DELETE of a key. The tag of a key is the revision of its last change in quotes, as in ETag: "17".
+ * Conditional GET, PUT and DELETE by entity tags (RFC 9110, sections 8.8.3 and 13). A key's ETag is its mod revision in
+ * quotes, as in ETag: "17".
  *
- *   If-Match        holds if the tag is one of these, or, with *, if there is a key
- *   If-None-Match   holds if the tag is none of these, or, with *, if there is no key
+ *   If-Match        holds if the ETag is in the list or, with *, if the key exists
+ *   If-None-Match   holds if the ETag is not in the list or, with *, if the key does not exist
  *
- * A proxy that compresses makes tags weak (W/"17"). Such a tag is good enough to ask for news, but never to permit a change.
+ * A compressing proxy makes ETags weak (W/"17"). A weak ETag is accepted for cache validation, but never permits a
+ * write.
  */
 
 import { CompareResult, CompareTarget } from "@quorate/api";
@@ -14,14 +16,16 @@ import type { UnaryMethod } from "../context.ts";
 import { BadRequest, type Problem } from "./error-responses.ts";
 
 export interface EntityTag {
-  /** Null for a tag that no key can have. */
+  /** Null if the tag is not a valid revision, and so can match no key. */
   readonly revision: number | null;
   readonly isWeak: boolean;
 }
 
 export type EntityTags = "*" | readonly EntityTag[];
 
-/** More would be no conditions but a list of everything there is. Transactions have a limit as well, by default 128. */
+/**
+ * The maximum number of ETags in a header. Each becomes a compare, and transactions are limited too, by default to 128.
+ */
 const TAGS_MAX = 64;
 
 export function entityTag(revision: number): string {
@@ -29,7 +33,7 @@ export function entityTag(revision: number): string {
 }
 
 /**
- * Reads the header If-Match or If-None-Match. Takes a revision without its quotes, too, for shells swallow them. Throws
+ * Parses an If-Match or If-None-Match header. Also accepts a revision without quotes, because shells strip them. Throws
  * BadRequest.
  */
 export function entityTagsOf(text: string, header: string): EntityTags {
@@ -46,13 +50,13 @@ export function entityTagsOf(text: string, header: string): EntityTags {
   return tags;
 }
 
-/** Null if there is no such header. */
+/** Returns the ETags in a request header, or null if the header is missing. */
 export function tagsIn({ request }: HttpExchange, header: "If-Match" | "If-None-Match"): EntityTags | null {
   const text = request.header(header.toLowerCase());
   return text === undefined ? null : entityTagsOf(text, header);
 }
 
-/** The revisions that match. `isStrict`: weak tags match nothing. */
+/** Returns the revisions that the tags match. If `isStrict`, weak tags match nothing. */
 export function revisionsOf(tags: readonly EntityTag[], isStrict: boolean): number[] {
   return tags.flatMap(({ revision, isWeak }) => (revision === null || (isStrict && isWeak) ? [] : [revision]));
 }
@@ -65,22 +69,22 @@ export const TXN: UnaryMethod<TxnRequest, TxnResponse> = {
 
 export interface Condition {
   readonly compare: readonly { readonly result: number; readonly target: number; readonly revision: number }[];
-  /** What the comparisons have to come to. */
+  /** The condition holds if the transaction's `succeeded` equals this value. */
   readonly holdsIf: boolean;
-  /** If the condition holds: whether the key is there. Null if it may be either. */
+  /** Whether the key exists, given that the condition holds. Null if the condition does not imply either. */
   readonly keyExists: boolean | null;
-  /** What to tell a client whose key was there, but did not match. */
+  /** The hint for the error response if the key exists but does not match. */
   readonly hint: string;
 }
 
 const READ_AGAIN = "read it again before you decide";
-/** A proxy that compresses answers puts W/ in front of their tags, and its clients see no other. */
+/** A proxy that compresses responses prefixes their ETags with W/, so its clients only ever see weak ETags. */
 const WEAK_TAG = 'a tag that begins with W/ permits no change; send it without, as in If-Match: "17"';
 const ALWAYS: Condition = { compare: [], holdsIf: true, keyExists: null, hint: READ_AGAIN };
 const EXISTS = { result: CompareResult.GREATER, target: CompareTarget.CREATE, revision: 0 };
 const IS_MISSING = { result: CompareResult.EQUAL, target: CompareTarget.CREATE, revision: 0 };
 
-/** Throws BadRequest. */
+/** Parses the condition of a write from the If-Match and If-None-Match headers. Throws BadRequest. */
 export function conditionOf(exchange: HttpExchange): Condition {
   const ifMatch = tagsIn(exchange, "If-Match");
   const ifNoneMatch = tagsIn(exchange, "If-None-Match");
@@ -104,11 +108,12 @@ export function isConditional(condition: Condition): boolean {
 }
 
 /**
- * A transaction that does `operations` if the condition holds, and else looks the key up. So nobody can change the key between the
- * comparison and the change.
+ * Builds a transaction that applies `operations` if the condition holds, and otherwise reads the key. The check and the
+ * write are therefore atomic.
  *
- * The comparisons of a transaction are joined by "and", while If-Match holds if one of its tags does. It is therefore asked the
- * other way round: if the revision differs from each of the tags the condition does not hold, and otherwise the change is made.
+ * A transaction combines its compares with AND, whereas If-Match holds if any of its tags matches. So If-Match is
+ * negated: if the revision differs from every tag, the condition fails, and the write goes in the transaction's failure
+ * branch.
  */
 export function guarded(
   key: Uint8Array,
@@ -126,7 +131,7 @@ export function guarded(
     : { compare, success: look, failure: operations };
 }
 
-/** What to answer if the condition did not hold; null if it did. */
+/** Returns the 412 error if the condition did not hold, or null if it did. */
 export function brokenCondition({ holdsIf, hint }: Condition, { succeeded, responses }: TxnResponse): Problem | null {
   if (succeeded === holdsIf) return null;
   const found = responses[0]?.responseRange?.kvs[0];

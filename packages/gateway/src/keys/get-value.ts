@@ -1,11 +1,11 @@
 /**
- * GET of a key: its value as it was stored. What else there is to know of the key comes in headers:
+ * GET /kv/KEY: returns the stored value as the body, and the key's metadata in headers:
  *
- *   etag             the revision of its last change, in quotes
- *   key-created      the revision that made it
- *   key-version      how many times it was written since
- *   key-lease        the lease that it ends with, in hexadecimal as etcdctl has it; missing if there is none
- *   store-revision   the store's revision when it was read: what happens after it is still to be seen
+ *   etag             the mod revision, in quotes
+ *   key-created      the create revision
+ *   key-version      the number of writes since the key was created
+ *   key-lease        the lease ID, in hexadecimal as in etcdctl; omitted if the key has no lease
+ *   store-revision   the store's revision at the time of the read; a watch can resume after it
  */
 
 import { isUtf8 } from "node:buffer";
@@ -18,7 +18,10 @@ import { type EntityTags, entityTag, revisionsOf, tagsIn } from "./etag-conditio
 import type { KeyRequest } from "./key-request.ts";
 import { isGiven, revisionOf } from "./query-parameters.ts";
 
-/** What a GET may have. Only the first four get here; who misspells one of the others is told their names, too. */
+/**
+ * The query parameters of a GET. Only the first four reach this handler. The others are listed so that the error for a
+ * misspelled parameter names them too.
+ */
 export const VALUE_PARAMETERS: readonly string[] = [
   "revision",
   "serializable",
@@ -37,7 +40,7 @@ export const RANGE: UnaryMethod<RangeRequest, RangeResponse> = {
 
 type KeyValue = RangeResponse["kvs"][number];
 
-/** Throws BadRequest. */
+/** Handles GET and HEAD for a key's value. Throws BadRequest. */
 export function handleGet({ services }: GatewayContext, request: KeyRequest): void {
   const { exchange, key, parameters } = request;
   const revision = revisionOf(parameters) ?? 0;
@@ -67,7 +70,7 @@ export function handleGet({ services }: GatewayContext, request: KeyRequest): vo
   exchange.owner = { cancelled: () => call.abandon() };
 }
 
-/** The headers that describe a key; its value has none. */
+/** Returns the headers with a key's metadata, without those that describe the value. */
 export function headersOf({
   modRevision,
   createRevision,
@@ -87,7 +90,7 @@ export function leaseText(lease: bigint): string {
   return BigInt.asUintN(64, lease).toString(16);
 }
 
-/** Answers with the value, or the part of it that is asked for, whatever the conditions in the request say. */
+/** Responds with the value, or with the requested byte range of it. Does not evaluate If-Match or If-None-Match. */
 export function respondWithValue(
   exchange: HttpExchange,
   { value, modRevision }: Pick<KeyValue, "value" | "modRevision">,
@@ -122,19 +125,19 @@ function includes(tags: EntityTags, { modRevision }: KeyValue, isStrict: boolean
   return tags === "*" || revisionsOf(tags, isStrict).includes(modRevision);
 }
 
-/** Bytes from `start` on, without the one at `end`. */
+/** A byte range from `start` (inclusive) to `end` (exclusive). */
 interface ByteRange {
   readonly start: number;
   readonly end: number;
 }
 
 /**
- * Reads the header Range (RFC 9110, section 14): which part of a value a client wants.
+ * Parses the Range header (RFC 9110, section 14).
  *
- *   bytes=0-99   the first hundred      bytes=100-   all from there on      bytes=-100   the last hundred
+ *   bytes=0-99   the first 100 bytes      bytes=100-   from offset 100 on      bytes=-100   the last 100 bytes
  *
- * A server may answer any such request with the whole value, and does so here for several parts at once, other units and
- * whatever cannot be read: "whole". "none" means that there is no such part.
+ * A server may always respond with the whole value. This function returns "whole" for multiple ranges, other units and
+ * malformed headers, and "none" if the range is unsatisfiable.
  */
 export function byteRangeOf(header: string | undefined, sizeBytes: number): ByteRange | "whole" | "none" {
   const match = /^bytes=\s*(\d*)-(\d*)\s*$/i.exec(header ?? "");
@@ -150,10 +153,10 @@ export function byteRangeOf(header: string | undefined, sizeBytes: number): Byte
   return { start, end: last === "" ? sizeBytes : Math.min(Number(last) + 1, sizeBytes) };
 }
 
-/** Parsing this much takes about a millisecond. */
+/** The largest value that is parsed to detect JSON. Parsing this much takes about a millisecond. */
 const PARSED_BYTES_MAX = 256 * 1024;
 const SEARCHED_BYTES = 4096;
-/** One character per byte. */
+/** Magic numbers and their content types. The strings are Latin-1, one character per byte. */
 const BEGINNINGS: readonly (readonly [string, string])[] = [
   ["\x89PNG\r\n\x1a\n", "image/png"],
   ["\xff\xd8\xff", "image/jpeg"],
@@ -163,7 +166,7 @@ const BEGINNINGS: readonly (readonly [string, string])[] = [
   ["PK\x03\x04", "application/zip"],
 ];
 
-/** Sent with every value. A page of another origin cannot embed it, either. */
+/** Security headers that are sent with every value. They also prevent pages of other origins from embedding it. */
 const SANDBOXED: HeaderFields = {
   "x-content-type-options": "nosniff",
   "content-security-policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
@@ -171,14 +174,14 @@ const SANDBOXED: HeaderFields = {
 };
 
 /**
- * Tells from a value what it is, because its type is not stored. Whatever a browser could run is called plain text: HTML, scripts,
- * SVG. So opening a value shows it, and never runs it in the name of the console, which has the same origin. `nosniff` keeps a
- * browser from guessing otherwise, and SANDBOXED from trusting the page if it does.
+ * Detects the content type of a value, since no type is stored. Anything that a browser could execute (HTML, scripts,
+ * SVG) is served as plain text. So opening a value never runs code in the origin of the web console. `nosniff` stops
+ * the browser from guessing another type, and SANDBOXED limits the damage if it does.
  *
- *   PNG, JPEG, GIF, WebP, gzip, ZIP   by their first bytes
- *   JSON objects and arrays           if they can be parsed; above 256 KiB that would take too long, and they are text
- *   text                              UTF-8 without control characters at its beginning
- *   anything else                     application/octet-stream, which a browser saves
+ *   PNG, JPEG, GIF, WebP, gzip, ZIP   by their magic numbers
+ *   JSON objects and arrays           if they parse; values above 256 KiB would take too long, and count as text
+ *   text                              UTF-8 without control characters near the start
+ *   anything else                     application/octet-stream, which a browser downloads
  */
 export function contentTypeOf(value: Uint8Array): string {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
@@ -189,7 +192,10 @@ export function contentTypeOf(value: Uint8Array): string {
   return isJson(bytes, beginning) ? "application/json" : "text/plain; charset=utf-8";
 }
 
-/** Whether texts have no such byte. They may have tabs, line ends, form feeds, and escapes for colours. */
+/**
+ * True for control characters that do not occur in text. Tabs, line endings, form feeds and ANSI color escapes are
+ * allowed.
+ */
 function isControl(byte: number): boolean {
   return byte < 0x20 && (byte < 0x09 || byte > 0x0d) && byte !== 0x1b;
 }

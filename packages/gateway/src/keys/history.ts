@@ -1,11 +1,11 @@
 /**
- * GET /kv/KEY?history: the versions of a key that are still kept, newest first, as lines of JSON:
+ * GET /kv/KEY?history: the retained versions of a key, newest first, as newline-delimited JSON:
  *
  *     {"type":"delete","key":"app/config","revision":19,"time":"2026-12-24T17:00:00.000Z","user":"ann","address":"10.0.0.7","request":"txn"}
  *     {"type":"put","key":"app/config","value":"…","revision":18,"createRevision":3,"version":2,"time":…}
  *
- * The member says which versions there are, and when and by whom they were made. Each value is then read by itself, as fast as the
- * client takes them, so that a history of large values is never in memory as a whole.
+ * The member first returns the list of versions, with the time and caller of each. The values are then read one at a
+ * time, as fast as the client consumes them, so that a history of large values is never fully in memory.
  */
 
 import { ERRORS, KEY_VERSIONS } from "@quorate/api";
@@ -24,11 +24,11 @@ import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 const VERSIONS = { ...RANGE, path: KEY_VERSIONS } as const;
 const STAMPS = { path: "/quorate.History/Stamps", request: StampsRequest, response: StampsResponse } as const;
 
-/** Versions on a page: if nothing is said, and at most. */
+/** The default and maximum number of versions per page. */
 const LIMIT = 100;
 const LIMIT_MAX = STAMPS_MAX;
 
-/** Throws BadRequest. */
+/** Handles GET /kv/KEY?history. Throws BadRequest. */
 export function handleHistory(context: ViewContext, request: KeyRequest): void {
   const { services } = context;
   const { exchange, key, parameters } = request;
@@ -72,7 +72,10 @@ export function handleHistory(context: ViewContext, request: KeyRequest): void {
   });
 }
 
-/** Passes on the stamps by their revisions, or answers the request with a failure. */
+/**
+ * Fetches the revision metadata (time, user, address) of the versions and passes it to `go`. On failure, sends an error
+ * response instead.
+ */
 function readStamps(
   { services }: ViewContext,
   request: KeyRequest,
@@ -87,7 +90,7 @@ function readStamps(
   request.exchange.owner = { cancelled: () => call.abandon() };
 }
 
-/** Leaves out what is unknown, or not for this user to know. */
+/** Formats revision metadata as JSON fields. Omits fields that are unknown or hidden from this user. */
 function jsonStampOf(stamp: Stamp | undefined): Readonly<Record<string, string>> {
   if (stamp === undefined) return {};
   const { timeMs, user, address, request } = stamp;
@@ -107,11 +110,11 @@ class VersionLines implements ExchangeOwner {
   readonly #versions: readonly KeyValue[];
   readonly #stamps: ReadonlyMap<number, Stamp>;
   #next = 0;
-  /** At this revision the next version is the key's newest. */
+  /** The revision at which to read the next version: one at which that version is the key's current value. */
   #readAt: number;
   #call: RunningCall | null = null;
 
-  /** The versions were found at `revision`. */
+  /** `revision` is the revision at which the versions were listed. */
   constructor(
     context: ViewContext,
     request: KeyRequest,
@@ -136,7 +139,7 @@ class VersionLines implements ExchangeOwner {
     if (this.#call === null) this.sendNext();
   }
 
-  /** Sends versions until the client has to read first. */
+  /** Sends versions until the send queue is full. */
   sendNext(): void {
     const version = this.#versions[this.#next++];
     if (version === undefined) return this.#exchange.end();
@@ -144,7 +147,7 @@ class VersionLines implements ExchangeOwner {
     const revision = this.#readAt;
     this.#readAt = version.modRevision - 1;
     if (version.version === 0) return this.#send({ type: "delete", ...jsonKeyOf(key), revision: version.modRevision });
-    // Not at its own revision, which may have been compacted although the version is kept.
+    // Do not read at the version's own mod revision, which may be compacted even though the version is retained.
     this.#call = this.#context.services.unary(
       this.#request,
       RANGE,
@@ -162,7 +165,10 @@ class VersionLines implements ExchangeOwner {
     if (this.#exchange.send(`${JSON.stringify(line)}\n`)) this.sendNext();
   }
 
-  /** A compaction in the meantime has removed this version and all older ones, so the history ends here. */
+  /**
+   * Handles a failed read. If a concurrent compaction removed this version, all older ones are gone too, and the
+   * response ends normally.
+   */
   #fail(failure: CallFailure): void {
     if (failure.message === ERRORS.Compacted.message) this.#exchange.end();
     else abortWithError(this.#context.timers, this.#request, failure);

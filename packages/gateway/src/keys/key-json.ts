@@ -1,4 +1,4 @@
-/** Keys, their values and their changes as text: in lines that people copy, and in JSON. */
+/** Formats keys, values and change events as plain text lines and as JSON. */
 import { isUtf8 } from "node:buffer";
 import { EventType } from "@quorate/api";
 import type { Event, KeyValue } from "@quorate/api/messages";
@@ -7,8 +7,8 @@ import { leaseText } from "./get-value.ts";
 import { pathOf } from "./key-request.ts";
 
 /**
- * The key as it is written behind "/kv/", and as a parameter's value. It holds nothing that a shell, a URL parser or a terminal
- * takes for anything but text.
+ * Returns the key percent-encoded for use after "/kv/" or as a query parameter value. The result has no characters that
+ * are special to a shell, a URL parser or a terminal.
  */
 export function nameOf(key: Uint8Array): string {
   return pathOf(key).replace(/[!$&'()*+;]/g, (character) => {
@@ -16,24 +16,24 @@ export function nameOf(key: Uint8Array): string {
   });
 }
 
-/** Headers of an answer that has one JSON object in each line. */
+/** The headers of a newline-delimited JSON response. */
 export const JSON_LINES: HeaderFields = {
   "content-type": "application/x-ndjson",
   "x-content-type-options": "nosniff",
 };
 
-/** Bytes without a copy, with the methods of Buffer. */
+/** Returns a Buffer view of `bytes`, without copying. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** What names a key, or a group of keys, in a list. */
+/** The name of a key, or of a group of keys, in a list response. */
 export interface JsonName {
-  /** As text, with U+FFFD for what is not UTF-8. */
+  /** The name as text, with U+FFFD in place of invalid UTF-8. */
   readonly name: string;
-  /** The bytes, only if they are not UTF-8. */
+  /** The raw bytes in base64. Present only if the name is not valid UTF-8. */
   readonly nameBase64?: string;
-  /** What to put behind "/kv/", only if it is not simply the name. */
+  /** The percent-encoded path to append to "/kv/". Present only if it differs from the name. */
   readonly path?: string;
 }
 
@@ -44,11 +44,11 @@ export function jsonNameOf(key: Buffer): JsonName {
   return isUtf8(key) ? { name, path } : { name, nameBase64: key.toString("base64"), path };
 }
 
-/** What names a key that comes with its value or a change. */
+/** The key of a key-value pair or change event in a JSON response. */
 interface JsonKey {
-  /** As text, with U+FFFD for what is not UTF-8. */
+  /** The key as text, with U+FFFD in place of invalid UTF-8. */
   readonly key: string;
-  /** The bytes, only if they are not UTF-8. */
+  /** The raw bytes in base64. Present only if the key is not valid UTF-8. */
   readonly keyBase64?: string;
 }
 
@@ -65,14 +65,14 @@ function jsonValueOf(bytes: Uint8Array): JsonValue {
   return isUtf8(value) ? { value: value.toString() } : { valueBase64: value.toString("base64") };
 }
 
-/** The revisions, the version and the lease of a key. */
+/** A key's metadata: its revisions, version and lease. */
 export interface JsonKeyFacts {
-  /** The revision of its last change. */
+  /** The key's mod revision. */
   readonly revision: number;
   readonly createRevision: number;
-  /** How many times it was written since it was created. */
+  /** The number of writes to the key since its creation. */
   readonly version: number;
-  /** Its lease in hexadecimal digits, as etcdctl shows it; left out if it has none. */
+  /** The lease ID in hexadecimal, as etcdctl shows it. Omitted if the key has no lease. */
   readonly lease?: string;
 }
 
@@ -88,7 +88,7 @@ export type JsonChange = JsonKey & { readonly previous?: JsonVersion } & (
     | { readonly type: "delete"; readonly revision: number }
   );
 
-/** With `previous` if the event has it. */
+/** Formats a watch event as JSON. Includes `previous` if the event has the previous key-value pair. */
 export function jsonChangeOf({ type, kv, prevKv }: Event): JsonChange {
   const key = jsonKeyOf(kv!.key);
   const previous = prevKv === undefined ? {} : { previous: jsonVersionOf(prevKv) };

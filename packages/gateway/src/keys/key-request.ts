@@ -1,8 +1,8 @@
 /**
- * A request below /kv/, taken apart: the key that its path names, the parameters of its query, and who asks.
+ * A parsed request under /kv/: the key from its path, its query parameters, and the client's identity.
  *
- * The key is everything between "/kv/" and "?", percent-decoded to bytes. The path counts exactly as it was sent: nothing is
- * normalised, for "a/../b" is a key of its own.
+ * The key is everything between "/kv/" and "?", percent-decoded to bytes. The path is not normalized, because "a/../b"
+ * is a valid key in its own right.
  */
 
 import { MAX_AGE, MIN_REVISION, prefixEnd } from "@quorate/api";
@@ -10,9 +10,12 @@ import type { HttpExchange, ServerPeer } from "@quorate/rpc";
 import type { CallOrigin } from "../context.ts";
 
 const PREFIX = "/kv/";
-/** The most characters of a key's path in an error. */
+/** The maximum length of a key's path in an error message. */
 const SHOWN_MAX = 200;
-/** The JSON API's headers for bounds stand for these parameters. A read that ignored them would be older than it was asked to be. */
+/**
+ * The JSON API's bounded-staleness headers are aliases for these query parameters. Ignoring them could return staler
+ * data than the client requested.
+ */
 const BOUND_HEADERS = [
   [MAX_AGE, "max-age"],
   [MIN_REVISION, "min-revision"],
@@ -24,10 +27,10 @@ export class KeyRequest implements CallOrigin {
   readonly parameters: URLSearchParams;
   readonly connection: ServerPeer;
   readonly deadlineMs: number = Number.POSITIVE_INFINITY;
-  /** Undefined unless the request only reads and shows no credentials, and the member has a user for such requests. */
+  /** The anonymous reader, if one is configured and this request is a read without credentials. Otherwise undefined. */
   readonly assumedUser: string | undefined;
 
-  /** Throws URIError for a "%" without two hexadecimal digits. */
+  /** Throws URIError if a "%" in the path is not followed by two hexadecimal digits. */
   constructor(exchange: HttpExchange, anonymousReader?: string) {
     const { method, target } = exchange.request;
     const question = target.indexOf("?");
@@ -45,25 +48,34 @@ export class KeyRequest implements CallOrigin {
     this.assumedUser = isAssumed ? anonymousReader : undefined;
   }
 
-  /** Null also for a certificate without a name: who shows one can still log in. */
+  /**
+   * The common name of the client certificate. Null also if that name is empty, so that the client can still log in
+   * with a password.
+   */
   get peerCommonName(): string | null {
     return this.connection.peerCommonName || null;
   }
 
-  /** The name that the client gives itself, by a password or a certificate; null for a token, which has none that is readable. */
+  /**
+   * The user name that the client claims through basic auth or its certificate. Null for a token, from which no name
+   * can be read.
+   */
   get user(): string | null {
     const authorization = this.exchange.request.header("authorization");
     if (authorization === undefined) return this.peerCommonName;
     return credentialsOf(authorization)?.name ?? null;
   }
 
-  /** The key as its URL has it, for errors. A long one is cut. */
+  /** The key's URL path for error messages, truncated if it is long. */
   get shownKey(): string {
     const path = PREFIX + pathOf(this.key);
     return path.length <= SHOWN_MAX ? path : `${path.slice(0, SHOWN_MAX)}...`;
   }
 
-  /** Services see the token and the program's name alone. Other headers have no meaning for them, though they may be called like gRPC's metadata. */
+  /**
+   * Exposes only the Authorization and User-Agent headers to services. Other headers are hidden, even if their names
+   * match gRPC metadata.
+   */
   metadata(name: string): string | undefined {
     if (name === "user-agent") return this.exchange.request.header(name);
     return name === "authorization" ? this.exchange.request.header(name)?.replace(/^bearer +/i, "Bearer ") : undefined;
@@ -75,7 +87,7 @@ export class KeyRequest implements CallOrigin {
   }
 }
 
-/** The bytes that a percent-encoded path stands for. `path` has one character per byte. */
+/** Decodes a percent-encoded path to bytes. `path` is Latin-1, one character per byte. */
 export function bytesOf(path: string): Buffer {
   if (/%(?![0-9a-fA-F]{2})/.test(path)) throw new URIError(`a "%" in a path is followed by two hexadecimal digits`);
   const decoded = path.replace(/%(..)/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
@@ -83,27 +95,30 @@ export function bytesOf(path: string): Buffer {
 }
 
 /**
- * The path of a key, to be put behind "/kv/". No URL parser changes it, unless the whole key is "." or "..": then only a client
- * that sends paths as they are reaches it (curl --path-as-is).
+ * Percent-encodes a key as the path after "/kv/". URL parsers leave the result unchanged, unless the whole key is "."
+ * or "..". Only a client that sends paths verbatim can reach those two keys (curl --path-as-is).
  */
 export function pathOf(key: Uint8Array): string {
   const text = Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
   const encoded = text.replace(/[^A-Za-z0-9/_.~:@!$&'()*+,;=-]/g, (character) => {
     return `%${character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
   });
-  // Parsers take "." and ".." between slashes away, however these are written.
+  // URL parsers remove "." and ".." segments even if they are percent-encoded, so encode the slashes instead.
   return encoded.split("/").some((segment) => segment === "." || segment === "..")
     ? encoded.replaceAll("/", "%2F")
     : encoded;
 }
 
-/** The name and password in a header `Authorization: Basic …`, as `curl -u name:password` sends it. */
+/** The user name and password from an `Authorization: Basic …` header, as sent by `curl -u name:password`. */
 export interface Credentials {
   readonly name: string;
   readonly password: string;
 }
 
-/** Null if the header is of another kind. What is no base64, or has no colon, gives a log-in that fails. */
+/**
+ * Parses basic auth credentials. Returns null for other schemes. Invalid base64 or a missing colon yields credentials
+ * whose login fails.
+ */
 export function credentialsOf(authorization: string): Credentials | null {
   const encoded = /^basic +(\S*)/i.exec(authorization)?.[1];
   if (encoded === undefined) return null;
@@ -112,24 +127,29 @@ export function credentialsOf(authorization: string): Credentials | null {
   return colon < 0 ? { name: text, password: "" } : { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
-/** As the end of a range: all keys from its first on. As its first key: the smallest there is. */
+/**
+ * As a range end, a zero byte means all keys from the start key on. As a start key, it is the smallest possible key.
+ */
 const ZERO: Buffer = Buffer.from([0]);
-/** As the end of a range: the first key alone. */
+/** An empty range end selects only the start key. */
 const NOTHING: Buffer = Buffer.alloc(0);
 const SLASH: number = "/".charCodeAt(0);
 
-/** The keys that a path stands for, as a range of a request. */
+/** The key range that a path denotes, in the form of etcd's requests. */
 export interface KeySpan {
   readonly key: Buffer;
   readonly rangeEnd: Buffer;
 }
 
-/** All keys that begin with `prefix`. */
+/** Returns the range of all keys that start with `prefix`. */
 export function spanBelow(prefix: Buffer): KeySpan {
   return { key: prefix.length === 0 ? ZERO : prefix, rangeEnd: prefixEnd(prefix) };
 }
 
-/** What a watch of this path covers: all keys below it if it is empty or ends with "/", else the one key. */
+/**
+ * Returns the range that a watch on `path` covers: a prefix if the path is empty or ends with "/", otherwise the single
+ * key.
+ */
 export function watchedSpan(path: Buffer): KeySpan {
   return path.length === 0 || path.at(-1) === SLASH ? spanBelow(path) : { key: path, rangeEnd: NOTHING };
 }

@@ -1,13 +1,13 @@
 /**
- * Keys as plain URLs below /kv/. What a request asks for is decided here by its method and the parameters of its query:
+ * Routes requests under /kv/, which exposes keys as plain URLs, by HTTP method and query parameters:
  *
- *   GET, HEAD   the value; of an older revision with ?revision=N                     get-value.ts
- *               ?list, ?list&values   the keys below a prefix, page by page          list.ts
- *               ?history              all versions of a key that are still kept      history.ts
- *               ?watch                changes as they happen (Server-Sent Events)    sse-watch.ts
- *               ?wait                 the next change, once                          long-poll.ts
+ *   GET, HEAD   the value; at an older revision with ?revision=N                     get-value.ts
+ *               ?list, ?list&values   the keys under a prefix, paginated             list.ts
+ *               ?history              all retained versions of a key                 history.ts
+ *               ?watch                a stream of changes (Server-Sent Events)       sse-watch.ts
+ *               ?wait                 the next change (long polling)                 long-poll.ts
  *   PUT         stores the body as the value                                         put-and-delete.ts
- *   DELETE      removes the key                                                      put-and-delete.ts
+ *   DELETE      deletes the key                                                      put-and-delete.ts
  */
 import type { HttpExchange } from "@quorate/rpc";
 import { type GatewayContext, turnsOf } from "../context.ts";
@@ -36,7 +36,7 @@ export class KeyUrls {
     this.#uploads = new Uploads(context.maxRequestBytes);
   }
 
-  /** The request's path is "/kv", or begins with "/kv/". */
+  /** Handles a request whose path is "/kv" or starts with "/kv/". */
   handle(exchange: HttpExchange): void {
     if (!exchange.request.target.startsWith("/kv/")) return respondWithProblem(exchange, NO_SLASH);
     try {
@@ -88,7 +88,7 @@ function notAllowed(method: string): Parameters<typeof respondWithProblem>[1] {
   return { status: 405, error, hint, headers: { allow: "GET, HEAD, PUT, DELETE" } };
 }
 
-/** Answers that show more than the value of a key, by the parameter that asks for them. */
+/** A handler for a GET that returns something other than the key's value. A query parameter selects it. */
 type View = (context: ViewContext, request: KeyRequest) => void;
 
 const VIEWS: readonly (readonly [string, View])[] = [

@@ -1,10 +1,11 @@
 /**
- * GET /kv/PREFIX?list: the names of the keys below a prefix, page by page. A page is lines of text, or one JSON object for those
- * who accept JSON:
+ * GET /kv/PREFIX?list: a paginated list of the key names under a prefix. A page is plain text with one key per line, or
+ * one JSON object if the client accepts JSON:
  *
  *     {"revision":17,"keys":[{"name":"app/a",...}],"groups":[{"name":"app/b/"}],"next":"?list&..."}
  *
- * All pages of a list show the keys at the same revision: the first page learns it, and the link to the next one carries it on.
+ * All pages of a list are read at the same revision: the first page determines it, and each link to the next page
+ * includes it.
  */
 import { keyAfter, prefixEnd } from "@quorate/api";
 import { KeyValue, RangeRequest, RangeStreamResponse } from "@quorate/api/messages";
@@ -34,28 +35,28 @@ import {
   type ViewContext,
 } from "./streaming-reads.ts";
 
-/** Entries on a page: if nothing is said, and at most. */
+/** The default and maximum number of entries per page. */
 const LIMIT = 1000;
 const LIMIT_MAX = 5000;
 
-/** A page as JSON. */
+/** One page of a list in JSON format. */
 export interface JsonList {
   readonly revision: number;
   readonly keys: readonly (JsonName & JsonKeyFacts)[];
-  /** What the delimiter has grouped: each stands for all keys that begin with its name. */
+  /** The common prefixes that the delimiter produces, as in S3. Each represents all keys that start with its name. */
   readonly groups: readonly JsonName[];
-  /** The query that asks for the next page; null on the last one. */
+  /** The query string for the next page; null on the last page. */
   readonly next: string | null;
 }
 
 interface ListQuery {
   readonly list: ListRequest;
   readonly wantsValues: boolean;
-  /** The page has a limit that the client has set. */
+  /** True if the client has set a page size with `limit`. */
   readonly isLimited: boolean;
 }
 
-/** Throws BadRequest. */
+/** Handles GET /kv/PREFIX?list. Throws BadRequest. */
 export function handleList(context: ViewContext, request: KeyRequest): void {
   const { services } = context;
   const { exchange } = request;
@@ -106,7 +107,7 @@ function listQueryOf(request: KeyRequest): ListQuery {
   return { list, wantsValues, isLimited: limit !== null };
 }
 
-/** `page` says which keys the page has; null: all of them. */
+/** Responds with keys and their values. `page` selects the keys; null means all keys under the prefix. */
 function respondWithValues(context: ViewContext, request: KeyRequest, list: ListRequest, page: ListPage | null): void {
   const { exchange } = request;
   const { prefix, after, revision } = list;
@@ -133,7 +134,7 @@ function respondWithNames(request: KeyRequest, list: ListRequest, { entries, nex
   exchange.respond(200, headers, isJson ? jsonOf(list.revision, entries, next) : textOf(entries));
 }
 
-/** `next` is the query for the next page. */
+/** Returns the headers of a list response. `next` is the query string for the next page. */
 function headersOf({ revision }: ListRequest, next: string | null): HeaderFields {
   const headers = { "store-revision": `${revision}`, "cache-control": "no-cache" };
   return next === null ? headers : { ...headers, link: `<${next}>; rel="next"` };
@@ -154,7 +155,7 @@ function jsonOf(revision: number, entries: readonly ListEntry[], next: string | 
   return `${JSON.stringify(list)}\n`;
 }
 
-/** Asks for the page that begins behind `last`. */
+/** Returns the query string for the page that starts after the entry `last`. */
 function queryAfter(request: KeyRequest, list: ListRequest, last: Buffer, flags: "" | "&values"): string {
   const { delimiter, contains, limit, revision } = list;
   const grouping = delimiter === null ? "" : `&delimiter=${nameOf(delimiter)}`;
@@ -164,56 +165,57 @@ function queryAfter(request: KeyRequest, list: ListRequest, last: Buffer, flags:
 
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
 
-/** The names on a page together take about this much at most. One key may have more than a megabyte. */
+/** The approximate limit on the total size of the names on a page. A single key may exceed a megabyte. */
 const PAGE_BYTES = 1024 * 1024;
-/** A search goes through so much for a page: some ten thousand names, in about a tenth of a second. */
+/** A search scans at most this many bytes per page: some tens of thousands of names, in about 100 ms. */
 const SEARCHED_BYTES = 4 * 1024 * 1024;
 
 interface ListRequest {
   readonly prefix: Buffer;
-  /** null: no groups. Never empty. */
+  /** Null if keys are not grouped. Never empty. */
   readonly delimiter: Buffer | null;
-  /** Only names that have this behind the prefix; null: all. Never empty. */
+  /** Selects only names that contain these bytes after the prefix; null selects all names. Never empty. */
   readonly contains: Buffer | null;
-  /** The page begins behind this key, and behind its group; null for the first page. */
+  /** The page starts after this key, and after the key's group. Null for the first page. */
   readonly after: Buffer | null;
-  /** Entries on the page, at most. */
+  /** The maximum number of entries on the page. */
   readonly limit: number;
   readonly revision: number;
-  /** This member's own revision will do, and no leader is needed. */
+  /** If true, the member's local revision is acceptable, and no leader is needed. */
   readonly isSerializable: boolean;
 }
 
 interface ListEntry {
-  /** The key; of a group what its keys begin with, delimiter included. */
+  /** The key or, for a group, the common prefix of its keys, including the delimiter. */
   readonly name: Buffer;
-  /** Without its value; null for a group. */
+  /** The key's metadata, without the value; null for a group. */
   readonly kv: KeyValue | null;
 }
 
 interface ListPage {
-  /** In the order of their names. */
+  /** The entries, sorted by name. */
   readonly entries: readonly ListEntry[];
-  /** The next page begins behind this key or group; null: this is the last one. */
+  /** The next page starts after this key or group; null on the last page. */
   readonly next: Buffer | null;
 }
 
 /**
- * Reads one page of the keys below a prefix. With a delimiter, all keys that have it behind the prefix form groups by what stands
- * before it, and a group is one entry however many keys it has:
+ * Reads one page of the keys under a prefix. With a delimiter, keys that contain it after the prefix are grouped by
+ * their common prefix up to the delimiter. A group is one entry, however many keys it has:
  *
  *     prefix "app/", delimiter "/"     app/a   app/b/1  app/b/2  …  app/b/999999   app/c
  *                                      key     group app/b/                        key
- *                                              └─ a new stream begins behind the group ─┘
+ *                                              └─ a new stream starts after the group ─┘
  *
- * Keys come from RangeStream, since Range counts all keys up to the end of the range. Its first chunk has few keys and each
- * later one about twice as many. So a page costs little more than its entries, whatever lies below them.
+ * Keys are read with RangeStream, because Range counts all keys up to the end of the range. The first chunk of a stream
+ * has few keys, and each later chunk about twice as many. So the cost of a page depends on its entries, not on the
+ * number of keys inside its groups.
  *
- * A search for names that contain a text has to go through all of them. It ends after so many bytes, with or without entries, and the
- * next page goes on from there. With a delimiter, groups then end at the first one behind the text.
+ * A substring search has to scan all names. It stops after SEARCHED_BYTES, even if it found no entries, and the next
+ * page continues from there. With a delimiter, a group then ends at the first delimiter after the substring.
  */
 class ListPageReader implements StreamReader {
-  /** The stream pauses after each chunk, for the next one may not be needed. */
+  /** Pause the stream after each chunk, because the next chunk may not be needed. */
   readonly highWaterBytes = 1;
   readonly requiresRights = true;
   readonly #services: Services;
@@ -239,7 +241,7 @@ class ListPageReader implements StreamReader {
     this.#end = prefixEnd(request.prefix);
   }
 
-  /** Calls `done` once, perhaps at once, unless the page is abandoned. */
+  /** Reads the page. Calls `done` exactly once, possibly synchronously, unless `abandon` is called first. */
   read(): void {
     const { prefix, after } = this.#request;
     const group = after === null ? null : this.#groupOf(after);
@@ -256,10 +258,10 @@ class ListPageReader implements StreamReader {
     const { contains, limit, prefix } = this.#request;
     this.#searchedBytes += message.length;
     const mustStop = contains !== null && this.#searchedBytes >= SEARCHED_BYTES;
-    // Most messages of a search have nothing for it, and finding that out takes no decoding.
+    // In a search, most chunks contain no match, which can be detected without decoding them.
     if (contains !== null && !mustStop && message.indexOf(contains) < 0) return;
     const { header, kvs } = RangeStreamResponse.decode(message).rangeResponse!;
-    /** How many keys of this chunk belong to the last entry. */
+    /** The number of keys in this chunk that belong to the last entry. */
     let inLast = 0;
     for (const kv of kvs) {
       const key = bufferOf(kv.key);
@@ -286,7 +288,7 @@ class ListPageReader implements StreamReader {
       return this.#finish(this.#groupOf(key) ?? key);
     }
     if (isLastChunk || last?.kv !== null || inLast * 2 < kvs.length) return;
-    // Most of what was read belongs to one group, so its end may be far away.
+    // Most of this chunk belongs to one group, which may be large, so skip past the group with a new stream.
     this.#call?.abandon();
     this.#readAfter(last.name);
   }
@@ -298,14 +300,14 @@ class ListPageReader implements StreamReader {
 
   #readAfter(group: Buffer): void {
     const key = prefixEnd(group);
-    // A group whose name ends with the highest byte may be the last that there can be.
+    // If the group's name ends with the byte 0xff, no key of the range may be able to follow it.
     if (key.equals(this.#end)) this.#finish(null);
     else this.#readFrom(key);
   }
 
   #readFrom(key: Buffer): void {
     const { revision } = this.#request;
-    // The caller has learnt the revision from this member, so no other has to be asked.
+    // The caller got the revision from this member, so a serializable read is enough.
     const range = { key, rangeEnd: this.#end, revision, keysOnly: true, serializable: true };
     this.#call = this.#services.open(this.#origin, RANGE_STREAM, RangeRequest, [range], this);
   }
@@ -329,7 +331,7 @@ class ListPageReader implements StreamReader {
   }
 }
 
-/** Numbers of the fields `range_response` in RangeStreamResponse and `kvs` in RangeResponse. */
+/** The field numbers of `range_response` in RangeStreamResponse and of `kvs` in RangeResponse. */
 const RANGE_RESPONSE = 1;
 const KVS = 2;
 
@@ -338,8 +340,9 @@ interface ValuesRange extends KeySpan {
 }
 
 /**
- * Answers GET /kv/PREFIX?list&values with the keys in this range and their values, as lines of JSON. However many there are, they are
- * sent as fast as the client reads, and all show the same revision. `headers` come besides those for the lines.
+ * Responds to GET /kv/PREFIX?list&values with the keys and values in `range`, as newline-delimited JSON. Any number of
+ * keys is streamed as fast as the client reads, all at the same revision. `headers` are sent in addition to the content
+ * type headers.
  *
  *     {"key":"app/config","value":"…","revision":17,"createRevision":3,"version":2}
  */
@@ -348,7 +351,7 @@ function sendValues(context: ViewContext, request: KeyRequest, range: ValuesRang
 }
 
 class ValueLines implements StreamReader, ExchangeOwner {
-  /** One chunk in each turn of the loop. */
+  /** Receive one chunk per event-loop turn. */
   readonly highWaterBytes = 1;
   readonly requiresRights = true;
   readonly #timers: Timers;

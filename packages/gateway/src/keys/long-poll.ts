@@ -1,10 +1,11 @@
 /**
- * GET /kv/KEY?wait&revision=N: the first change after revision N, at once if there has been one; for those who cannot read a
- * stream of events. Whoever asks again with the revision of the answer (`store-revision`) misses nothing.
+ * GET /kv/KEY?wait&revision=N: long polling, for clients that cannot read an event stream. It returns the first change
+ * after revision N, immediately if there already is one. A client that repeats the request with the response's
+ * `store-revision` misses no change.
  *
- *     one key                       its new value, as GET answers it; 404 if the change deleted it
- *     all keys below a path         every change of that revision, as lines of JSON; also for one key if the client accepts JSON
- *     nothing until the timeout     204
+ *     one key                       the new value, as for a GET; 404 if the key was deleted
+ *     all keys under a prefix       all changes of that revision, as lines of JSON; also for one key if the client accepts JSON
+ *     no change until the timeout   204
  */
 import { EventType } from "@quorate/api";
 import type { Timer, Timers } from "@quorate/platform";
@@ -21,11 +22,11 @@ import { checkParameters, isGiven, revisionOf, secondsOf } from "./query-paramet
 import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision } from "./streaming-reads.ts";
 
-/** How long an answer may take: if nothing is said, and at most. Many proxies give up after a minute. */
+/** The default and maximum wait time. Many proxies time out after one minute. */
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3600;
 
-/** Throws BadRequest. */
+/** Handles GET /kv/KEY?wait. Throws BadRequest. */
 export function handleWait(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkParameters(parameters, ["wait", "revision", "timeout", ...BOUND_PARAMETERS]);
@@ -72,7 +73,7 @@ class Wait implements ExchangeOwner, ChangeListener {
     this.#changes.abandon();
   }
 
-  /** Nearly always the client has gone. */
+  /** A half-close nearly always means that the client has disconnected. */
   sideClosed(): void {
     this.cancelled();
     this.#exchange.cutOff();
@@ -90,7 +91,7 @@ class Wait implements ExchangeOwner, ChangeListener {
     const { kv, type } = wanted.at(-1)!.event;
     const headers = { "store-revision": `${kv!.modRevision}`, "cache-control": "no-store" };
     if (this.#isForValue) {
-      // A transaction may delete the key and then put it.
+      // Wait for the last event of the revision: a transaction may delete the key and then put it again.
       if (last < 0) return true;
       if (type === EventType.DELETE) {
         respondWithProblem(this.#exchange, {

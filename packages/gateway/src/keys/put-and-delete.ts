@@ -1,12 +1,11 @@
 /**
- * PUT and DELETE of a key. With PUT, the body becomes its value, byte for byte.
+ * PUT and DELETE of a key. PUT stores the request body as the value, byte for byte.
  *
- *   body ─▶ ?ttl: a lease of the key's own ─▶ a put, in a transaction if it has a condition ─▶ 201 for a new key, else 204
- *                                                 │ refused
- *                                                 └─▶ the lease is revoked
+ *   body ─▶ ?ttl: grant a lease for this key ─▶ put, in a transaction if it is conditional ─▶ 201 for a new key, else 204
+ *                                                 │ rejected
+ *                                                 └─▶ revoke the lease
  *
- * Nobody knows what became of a put that was not answered in time. Its writer may find the key and rely on it, so it keeps its
- * lease.
+ * If a put times out, its outcome is unknown. The client may find the key and rely on it, so the lease is not revoked.
  */
 import {
   DeleteRangeRequest,
@@ -42,7 +41,7 @@ import { leaseText, RANGE } from "./get-value.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { ttlSeconds } from "./query-parameters.ts";
 
-/** The parameters that this file reads. */
+/** The query parameters that a PUT accepts. */
 export const WRITE_PARAMETERS: readonly string[] = ["ttl"];
 
 const PUT = { path: "/etcdserverpb.KV/Put", request: PutRequest, response: PutResponse } as const;
@@ -58,7 +57,7 @@ const REVOKE = {
 } as const;
 const NO_LEASE = 0n;
 
-/** Throws BadRequest. */
+/** Handles PUT /kv/KEY. Throws BadRequest. */
 export function write({ services }: GatewayContext, uploads: Uploads, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkBody(exchange.request);
@@ -71,7 +70,10 @@ export function write({ services }: GatewayContext, uploads: Uploads, request: K
   });
 }
 
-/** Refuses what would store something else than the client means. */
+/**
+ * Rejects encoded, multipart and partial bodies, which would store something other than the value that the client
+ * intends.
+ */
 function checkBody(request: HttpRequest): void {
   const coding = request.header("content-encoding") ?? "identity";
   if (coding.toLowerCase() !== "identity") {
@@ -90,7 +92,10 @@ function checkBody(request: HttpRequest): void {
   }
 }
 
-/** Without one, a PUT may be a mistake: `curl -X PUT` with nothing to send must not empty the value. */
+/**
+ * True if the headers declare a body. A PUT without one is probably a mistake: a bare `curl -X PUT` must not empty the
+ * value.
+ */
 function announcesBody(request: HttpRequest): boolean {
   return request.header("content-length") !== undefined || request.header("transfer-encoding") !== undefined;
 }
@@ -130,7 +135,8 @@ class Write {
     if (!isConditional(this.#condition)) {
       this.#services.unary(this.#request, PUT, put, (failure, response) => {
         if (failure !== null) this.#fail(failure);
-        // The member tells a gateway of its own that there was no such key, if the client may read it (member/src/services/kv/kv.ts).
+        // For in-process calls, the member reports a new key as a `prevKv` with version 0, if the client may read the
+        // key (member/src/services/kv/kv.ts).
         else this.#done(response!.prevKv?.version === 0, response!.header!.revision);
       });
       return;
@@ -147,7 +153,7 @@ class Write {
     });
   }
 
-  /** Finds out whether the key was made at `revision`. */
+  /** Reads the key to find out whether the write at `revision` created it, and then responds. */
   #checkIfCreated(revision: number): void {
     const now = { key: this.#request.key, keysOnly: true, serializable: true };
     this.#services.unary(this.#request, RANGE, now, (_failure, response) => {
@@ -167,9 +173,9 @@ class Write {
     else this.#reject(problem);
   }
 
-  /** The key was not written. */
+  /** Responds with an error for a write that was definitely not applied, and revokes its lease. */
   #reject(problem: Problem): void {
-    // If this fails, too, the lease ends by itself.
+    // If the revocation fails too, the lease expires on its own.
     if (this.#lease !== NO_LEASE) this.#services.unary(this.#request, REVOKE, { ID: this.#lease }, () => {});
     respondWithProblem(this.#request.exchange, problem);
   }
@@ -182,10 +188,10 @@ const DELETE = {
 } as const;
 
 /**
- * DELETE of a key. It removes this one key; there is no way to remove all keys below a prefix.
+ * Handles DELETE /kv/KEY. It deletes exactly one key; there is no way to delete a prefix.
  *
- * As in an object store, it succeeds if there is no such key. Only then does the answer have a body, so that people see it.
- * Throws BadRequest.
+ * As in an object store, it succeeds if the key does not exist. Only in that case does the response have a body, so
+ * that a person notices. Throws BadRequest.
  */
 export function remove({ services }: GatewayContext, request: KeyRequest): void {
   const { exchange, key } = request;
@@ -196,7 +202,7 @@ export function remove({ services }: GatewayContext, request: KeyRequest): void 
     else exchange.respond(200, { ...headers, "content-type": "text/plain" }, NOTHING);
   };
   if (!isConditional(condition)) {
-    // A plain call, because a transaction would need the permission to read.
+    // Use a plain DeleteRange, because a transaction would also require read permission.
     services.unary(request, DELETE, { key }, (failure, response) => {
       if (failure !== null) respondWithFailure(request, failure);
       else removed(response!.deleted, response!.header!.revision);
@@ -217,25 +223,28 @@ const NOTHING = "there was no such key; a DELETE removes one key, not those belo
 const UPLOAD_MEMORY_BYTES = 64 * 1024 * 1024;
 
 /**
- * Gathers the bodies of requests. A body that is too large is refused by its length, before the client sends it, and otherwise as
- * soon as it has become too large. All bodies that are on their way share some room.
+ * Reads the bodies of PUT requests. An oversized body is rejected by its Content-Length before the client sends it, or
+ * else as soon as it exceeds the limit. All uploads in progress share one memory limit.
  */
 export class Uploads {
   readonly #maxBytes: number;
   readonly #memory: BodyMemoryLimiter;
 
-  /** `maxBytes`: the largest body. `memoryBytes`: for all together; default 64 MiB, but room for four of the largest. */
+  /**
+   * `maxBytes` is the maximum size of one body. `memoryBytes` is the limit for all bodies together; the default is 64
+   * MiB, or four times `maxBytes` if that is more.
+   */
   constructor(maxBytes: number, memoryBytes: number = Math.max(UPLOAD_MEMORY_BYTES, 4 * maxBytes)) {
     this.#maxBytes = maxBytes;
     this.#memory = new BodyMemoryLimiter(memoryBytes);
   }
 
-  /** Memory for bodies that have not ended. */
+  /** The memory used by uploads in progress, in bytes. */
   get heldBytes(): number {
     return this.#memory.heldBytes;
   }
 
-  /** Calls back with the whole body, unless it is refused or the client goes away. */
+  /** Calls `done` with the complete body, unless the body is rejected or the client disconnects. */
   readBody(exchange: HttpExchange, done: (body: Buffer) => void): void {
     if (Number(exchange.request.header("content-length") ?? 0) > this.#maxBytes) {
       respondWithProblem(exchange, tooLarge(this.#maxBytes));

@@ -1,9 +1,12 @@
-/** Reads the parameters of a query. Whatever an action does not know is refused, because a misspelt one would change what is done. */
+/**
+ * Parses query parameters. Unknown parameters are rejected, because ignoring a misspelled one would change what the
+ * request does.
+ */
 
 import { BadRequest } from "./error-responses.ts";
 import { bytesOf, type KeyRequest } from "./key-request.ts";
 
-/** Throws BadRequest for parameters that are not among `known`, and for those that are given twice. */
+/** Throws BadRequest for parameters that are not in `known`, and for duplicate parameters. */
 export function checkParameters(parameters: URLSearchParams, known: readonly string[]): void {
   const hint = `known here: ${known.join(", ") || "none"}`;
   for (const name of new Set(parameters.keys())) {
@@ -12,7 +15,9 @@ export function checkParameters(parameters: URLSearchParams, known: readonly str
   }
 }
 
-/** A whole number above zero; undefined if it is not given. Throws BadRequest for anything else. */
+/**
+ * Parses a revision parameter, which must be a positive integer. Returns undefined if it is missing. Throws BadRequest.
+ */
 export function revisionOf(parameters: URLSearchParams, name: string = "revision"): number | undefined {
   const text = parameters.get(name);
   if (text === null) return undefined;
@@ -21,7 +26,10 @@ export function revisionOf(parameters: URLSearchParams, name: string = "revision
   throw new BadRequest(`${name} is a whole number above zero, as in ?${name}=12`);
 }
 
-/** Whether ?name is there. Throws BadRequest if it has a value, for ?name=false would be taken for true. */
+/**
+ * True if the boolean parameter `name` is present. Throws BadRequest if it has a value, because ?name=false would
+ * otherwise count as true.
+ */
 export function isGiven(parameters: URLSearchParams, name: string): boolean {
   const text = parameters.get(name);
   if (text !== null && text !== "") throw new BadRequest(`${name} takes no value`, `write ?${name}, or leave it out`);
@@ -29,8 +37,9 @@ export function isGiven(parameters: URLSearchParams, name: string): boolean {
 }
 
 /**
- * The bytes of a parameter that is a key, or a part of one, as in `after=a%FF`: URLSearchParams would replace what is not text. Null if
- * it is not given. Its name is plain letters. As in a form, "+" stands for a space.
+ * Returns the raw bytes of a parameter that holds a key or part of one, as in `after=a%FF`, or null if it is missing.
+ * URLSearchParams would replace invalid UTF-8. `name` must consist of plain letters. As in form encoding, "+" means a
+ * space.
  */
 export function bytesGiven({ exchange }: KeyRequest, name: string): Buffer | null {
   const { target } = exchange.request;
@@ -44,7 +53,7 @@ export function bytesGiven({ exchange }: KeyRequest, name: string): Buffer | nul
   }
 }
 
-/** The parameter `limit`: a whole number from 1 to `max`; null if it is not given. Throws BadRequest for anything else. */
+/** Parses the `limit` parameter, an integer from 1 to `max`. Returns null if it is missing. Throws BadRequest. */
 export function limitOf(parameters: URLSearchParams, max: number): number | null {
   const text = parameters.get("limit");
   if (text === null) return null;
@@ -55,14 +64,14 @@ export function limitOf(parameters: URLSearchParams, max: number): number | null
 
 const SECONDS: Readonly<Record<string, number>> = { d: 86_400, h: 3600, m: 60, s: 1 };
 
-/** How long a key is to live, in seconds, at least 1. Throws BadRequest. */
+/** Parses the `ttl` parameter into seconds, at least 1. Throws BadRequest. */
 export function ttlSeconds(text: string): number {
   return secondsOf(text, "ttl");
 }
 
 /**
- * Reads a time as people write it: 30, 30s, 5m, 1h30m, 7d. Returns seconds, at least 1. `name` is the parameter that has the time.
- * Throws BadRequest.
+ * Parses a duration such as 30, 30s, 5m, 1h30m or 7d into seconds, at least 1. `name` is the parameter's name for the
+ * error message. Throws BadRequest.
  */
 export function secondsOf(text: string, name: string): number {
   const parts = /^\d+$/.test(text) ? `${text}s` : text;

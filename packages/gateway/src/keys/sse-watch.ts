@@ -1,19 +1,20 @@
 /**
- * GET /kv/KEY?watch: changes as they happen, as Server-Sent Events. A path that is empty or ends with "/" means all keys below it.
+ * GET /kv/KEY?watch: streams changes as Server-Sent Events. A path that is empty or ends with "/" watches all keys with
+ * that prefix.
  *
  *     retry: 1000
- *     id: 17                                                       where to go on if nothing happens until the connection breaks
+ *     id: 17                                                       the resume point if the connection fails before any change
  *
  *     id: 18
  *     data: {"type":"put","key":"app/config","value":"…","revision":18,…}
  *
- * A stream that can't go on says why in its last event:
+ * If the stream fails, its last event has the reason:
  *
  *     event: ended
  *     data: {"type":"ended","error":"the user \"alice\" may not read …","hint":"…"}
  *
- * A client that connects again sends the last id and gets what came after that revision. So of several changes in one revision
- * only the last has an id: after any other, the rest would be lost.
+ * A reconnecting client sends the last event ID, and receives the changes after that revision. So only the last change
+ * of a revision has an ID; otherwise a reconnect in the middle of a revision would lose its remaining changes.
  */
 
 import type { Timer } from "@quorate/platform";
@@ -29,16 +30,16 @@ import { checkParameters, isGiven, revisionOf } from "./query-parameters.ts";
 import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 
-/** Proxies close connections on which nothing is sent, many of them after a minute. */
+/** Proxies close idle connections, many of them after one minute. */
 const HEARTBEAT_MS = 15_000;
 
-/** Throws BadRequest. */
+/** Handles GET /kv/KEY?watch. Throws BadRequest. */
 export function handleWatch(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkParameters(parameters, ["watch", "revision", "previous", ...BOUND_PARAMETERS]);
   isGiven(parameters, "watch");
   const withPrevious = isGiven(parameters, "previous");
-  // A browser connects again with the URL as it was, so the header is newer.
+  // A browser reconnects with the original URL, so the Last-Event-ID header takes precedence over ?revision.
   const resumed = lastEventId(exchange);
   const requested = revisionOf(parameters) ?? null;
   readCurrentRevision(context.services, request, { known: resumed === null ? requested : null, resumed }, (newest) => {
@@ -63,7 +64,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
   readonly #withPrevious: boolean;
   #changes: ChangeStream | null = null;
   #after = 0;
-  /** The client has seen revisions that the store does not have. */
+  /** True if the client has seen revisions beyond the store's current revision, as after a restore. */
   #isRestored = false;
   #heartbeat: Timer | null = null;
 
@@ -81,8 +82,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   /**
-   * Begins at the newest revision for a client that has seen later ones, as after a restore from a backup. An error would end a
-   * browser's EventSource for good.
+   * Starts at the current revision for a client that has seen later revisions, as after a restore from a backup. An
+   * error response would stop a browser's EventSource permanently.
    */
   watchRestored(newest: number): void {
     this.#isRestored = true;
@@ -94,7 +95,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
     this.#changes?.abandon();
   }
 
-  /** Nearly always the client has gone. */
+  /** A half-close nearly always means that the client has disconnected. */
   sideClosed(): void {
     this.cancelled();
     this.#exchange.cutOff();
@@ -111,7 +112,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
       return respondToHead(this.#exchange, EVENT_STREAM);
     }
     this.#exchange.begin(200, EVENT_STREAM);
-    // Sending may end in `cancelled`, which stops the heartbeat.
+    // Schedule the heartbeat first: sending may synchronously call `cancelled`, which must be able to cancel it.
     this.#scheduleHeartbeat();
     this.#exchange.send(`retry: ${RETRY_MS}\nid: ${this.#after}\n\n`);
     if (this.#isRestored) this.#sendGap(this.#after, `the store was set back to revision ${this.#after}`);
@@ -126,12 +127,17 @@ class EventStream implements ExchangeOwner, ChangeListener {
     return this.#exchange.send(text);
   }
 
-  /** An id without data is remembered and shown to nobody. It spares a client on a quiet key that its place is compacted. */
+  /**
+   * Sends an ID without data, which advances the client's resume point without firing an event. This keeps the resume
+   * point of a rarely changed key from being compacted.
+   */
   progressed(revision: number): void {
     this.#exchange.send(`id: ${revision}\n\n`);
   }
 
-  /** The feed goes on with what is left. Only the client can know what it has to read anew. */
+  /**
+   * Reports the gap and continues after the compacted revision. Only the client knows which keys it has to read again.
+   */
   compacted(revision: number): void {
     this.#sendGap(revision, `some changes up to revision ${revision} were removed by a compaction`);
     if (this.#exchange.isOpen) this.watch(revision);
@@ -139,7 +145,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
 
   ended(failure: CallFailure | null): void {
     this.#heartbeat?.cancel();
-    // A browser connects again by itself, perhaps to another member. If it may not, it gets a status then.
+    // A browser reconnects automatically, perhaps to another member. If it lacks permission, that request gets an error
+    // status.
     if (this.#heartbeat !== null) {
       if (failure !== null) this.#exchange.send(`event: ended\ndata: ${this.#endOf(failure)}\n\n`);
       this.#exchange.end();

@@ -1,6 +1,6 @@
 /**
- * What lists, histories, watches and waits have in common: they learn the newest revision first, and pass on what they find in portions,
- * as fast as the client reads.
+ * Shared code for list, history, watch and wait requests: they first read the current revision, and then stream their
+ * results in batches, as fast as the client reads.
  */
 
 import { Reader, WireType } from "@quorate/protobuf";
@@ -11,25 +11,25 @@ import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { RANGE } from "./get-value.ts";
 import { type KeyRequest, spanBelow } from "./key-request.ts";
 
-/** What lists, histories and watches are given. */
+/** The dependencies of the list, history, watch and wait handlers. */
 export interface ViewContext extends GatewayContext {
   readonly turns: ReadingTurns;
 }
 
 interface RevisionCheck {
-  /** A revision that the client has seen, or null. */
+  /** A revision that the client has seen, or null. It is an error if the store has not reached it. */
   readonly known: number | null;
-  /** A revision that the client has seen, and that the store may lack without an error. Default: null. */
+  /** A revision from which the client resumes. It is not an error if the store has not reached it. Default: null. */
   readonly resumed?: number | null;
-  /** The newest revision of this member alone will do, and no leader is needed. Default false. */
+  /** If true, the member's local revision is acceptable, and no leader is needed. Default: false. */
   readonly isSerializable?: boolean;
 }
 
 /**
- * The first read of every list, watch and wait. It learns the newest revision, so that whatever follows has a fixed one, and it
- * finds out whether the client may read at all, before an answer is begun. Answers the request if it fails. If the store has not come to the revision
- * that the client knows, as after a restore from a backup, that is an error: whoever waited for what follows would miss everything
- * until then. Throws BadRequest for a malformed bound.
+ * Performs the first read of a list, watch or wait, and passes the current revision to `go`. This pins a revision for
+ * later reads, and checks read permission before the response starts. On failure it sends an error response. It is also
+ * an error if the store has not reached the revision that the client knows, as after a restore from a backup, because
+ * the client would miss all changes up to that revision. Throws BadRequest for a malformed staleness bound.
  */
 export function readCurrentRevision(
   services: Services,
@@ -45,7 +45,8 @@ export function readCurrentRevision(
     const call = services.unary(origin, RANGE, range, (failure, response) => {
       if (failure !== null) return respondWithFailure(request, failure);
       const newest = response!.header!.revision;
-      // Within its bound this member may be behind the one that the client comes from. Only a current one can tell a restore.
+      // Within the staleness bound, this member may lag behind the member that the client used before. Only an
+      // up-to-date read can detect a restore.
       if (newest < (resumed ?? known ?? 0) && !isCurrent && isBounded(request)) return read(true);
       if (known === null || known <= newest) return go(newest);
       respondWithProblem(exchange, {
@@ -60,32 +61,32 @@ export function readCurrentRevision(
   read(false);
 }
 
-/** A portion ends after this many elements, or this many bytes. */
+/** The maximum size of a batch, in elements and in bytes. */
 const BATCH_ELEMENTS = 100;
 const BATCH_BYTES = 64 * 1024;
 
 /**
- * Gets encoded elements; `isEnd` with the last ones of a message. Returns false if no more can be taken until
- * {@link Portions.resume}.
+ * Consumes a batch of encoded elements. `isEnd` is true for the last batch of a message. Returns false to pause
+ * delivery until {@link ElementBatcher.resume} is called.
  */
 type TakeElements = (elements: readonly Buffer[], isEnd: boolean) => boolean;
 
 /**
- * Passes on the elements of long messages in portions, for as long as their reader takes them. A message may list a thousand keys,
- * or the events of a deletion of a million: decoded at once, they would hold up everybody else. The call that they come from is
- * paused meanwhile.
+ * Delivers the elements of large messages in batches, with backpressure. A message may hold 1,000 keys, or the events
+ * of a million deletions, and decoding it at once would block the event loop. The call that produced the message is
+ * paused in the meantime.
  *
- *     message ─▶ elements ─▶ portion ─▶ take ─▶ true: the next portion, when there is time (ReadingTurns)
- *                                            └─▶ false: the next portion after `resume`
+ *     message ─▶ elements ─▶ batch ─▶ take ─▶ true: next batch, when the scheduler has time
+ *                                          └─▶ false: next batch after `resume`
  */
 export class ElementBatcher implements TurnReader {
   readonly #turns: ReadingTurns;
   readonly #take: TakeElements;
   #call: RunningCall | null = null;
   #elements: readonly Buffer[] = [];
-  /** How many of `#elements` have been passed on. */
+  /** The number of `#elements` that have been delivered. */
   #passed = 0;
-  /** The reader could take no more. */
+  /** True if the consumer has paused delivery. */
   #isBlocked = false;
 
   constructor(turns: ReadingTurns, take: TakeElements) {
@@ -93,7 +94,7 @@ export class ElementBatcher implements TurnReader {
     this.#take = take;
   }
 
-  /** Passes on the elements of a message that `call` has brought, the first of them in a later turn. */
+  /** Pauses `call` and delivers the elements of its latest message, starting in a later event-loop turn. */
   begin(call: RunningCall, elements: readonly Buffer[]): void {
     call.pause();
     this.#call = call;
@@ -102,14 +103,14 @@ export class ElementBatcher implements TurnReader {
     this.#turns.wait(this);
   }
 
-  /** Call when more can be taken again. */
+  /** Resumes delivery after the consumer has paused it. */
   resume(): void {
     if (!this.#isBlocked) return;
     this.#isBlocked = false;
     this.#passLater();
   }
 
-  /** Nothing is taken any more. */
+  /** Stops delivery, and drops the remaining elements. */
   stop(): void {
     this.#call = null;
     this.#elements = [];
@@ -133,13 +134,16 @@ export class ElementBatcher implements TurnReader {
 }
 
 interface SplitMessage {
-  /** The message without the list. */
+  /** The encoded message without the repeated field. */
   readonly rest: Buffer;
   /** The encoded elements, which share the message's memory. */
   readonly elements: readonly Buffer[];
 }
 
-/** Takes a list out of a message; `listField` is the number of a repeated field that holds messages. */
+/**
+ * Splits a repeated field out of an encoded message without decoding it. `listField` is the number of a repeated field
+ * of message type.
+ */
 export function splitRepeatedField(message: Buffer, listField: number): SplitMessage {
   const reader = new Reader();
   reader.reset(message, 0, message.length);
@@ -161,7 +165,10 @@ export function splitRepeatedField(message: Buffer, listField: number): SplitMes
   return { rest: Buffer.concat(others), elements };
 }
 
-/** Answers a HEAD request for what GET sends in pieces. How long that is nobody knows, and a length of 0 would be wrong. */
+/**
+ * Responds to a HEAD request whose GET response would be streamed. It sends no Content-Length, because the length is
+ * unknown and 0 would be wrong.
+ */
 export function respondToHead(exchange: HttpExchange, headers: HeaderFields): void {
   exchange.begin(200, headers);
   exchange.end();

@@ -1,24 +1,24 @@
 /**
- * A request over HTTP without a connection, and its answer. It obeys the contract of HttpExchange (packages/rpc). The test sends
- * the body piece by piece, and decides when the client reads.
+ * A fake HTTP request and response for tests, without a connection. It follows the contract of HttpExchange
+ * (packages/rpc). The test sends the body chunk by chunk, and controls when the client reads.
  */
 import { PassThrough } from "node:stream";
 import type { BodyReader, ExchangeOwner, HeaderFields, HttpExchange, HttpRequest, ServerPeer } from "@quorate/rpc";
 
-/** `send` returns false from this queue length on. */
+/** `send` returns false once this many bytes are queued. */
 const HIGH_WATER_BYTES = 64 * 1024;
-/** Stands for the sockets of all these requests; nothing is read from it or written to it. */
+/** A placeholder socket that all fake requests share. It is never read or written. */
 const NO_SOCKET = new PassThrough();
 
 export interface FakeRequest {
-  /** Names in lower case. */
+  /** The request headers, with lower-case names. */
   readonly headers?: HeaderFields;
-  /** The name in the client's certificate. */
+  /** The common name of the client certificate. */
   readonly peerCommonName?: string;
   readonly version?: HttpRequest["version"];
 }
 
-/** A class, as on a connection, where `header` needs its object. */
+/** A class, like the real request, so that tests catch code that calls `header` without its `this`. */
 class FakeHead implements HttpRequest {
   readonly method: string;
   readonly target: string;
@@ -48,14 +48,17 @@ export class FakeExchange implements HttpExchange {
   readonly connection: ServerPeer;
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = {};
-  /** 0: nothing was answered yet. */
+  /** The response status; 0 until the response has started. */
   status = 0;
   headers: HeaderFields = {};
-  /** What the client has read so far. */
+  /** The part of the response body that the client has read so far. */
   body: Buffer = Buffer.alloc(0);
   isEnded = false;
   isCutOff = false;
-  /** The client reads everything at once. If false, the answer stays queued until {@link read}. */
+  /**
+   * If true, the client reads the response immediately. If false, the response stays queued until {@link read} is
+   * called.
+   */
   isReading = true;
   isBodyPaused = false;
   #queued: Buffer = Buffer.alloc(0);
@@ -74,7 +77,7 @@ export class FakeExchange implements HttpExchange {
     };
   }
 
-  /** Whether the body was asked for. */
+  /** True once the handler has started reading the request body. */
   get isBodyWanted(): boolean {
     return this.#reader !== null;
   }
@@ -83,19 +86,19 @@ export class FakeExchange implements HttpExchange {
     return this.body.toString();
   }
 
-  /** Sends a piece of the body. */
+  /** Sends a chunk of the request body. */
   upload(piece: string | Uint8Array): this {
     if (this.isOpen) this.#reader?.received(Buffer.from(piece));
     return this;
   }
 
-  /** Ends the body. */
+  /** Ends the request body. */
   uploaded(): this {
     if (this.isOpen) this.#reader?.ended();
     return this;
   }
 
-  /** Takes what is queued. */
+  /** Simulates the client reading all queued response bytes. */
   read(): void {
     this.body = Buffer.concat([this.body, this.#queued]);
     this.#queued = Buffer.alloc(0);
@@ -104,14 +107,14 @@ export class FakeExchange implements HttpExchange {
     this.owner?.drained?.();
   }
 
-  /** The client goes away. */
+  /** Simulates the client disconnecting. */
   leave(): void {
     const wasOpen = this.isOpen;
     this.#isGone = true;
     if (wasOpen) this.owner?.cancelled();
   }
 
-  /** The client closes its side, which may mean that it has gone. */
+  /** Simulates the client half-closing the connection, which may mean that it has disconnected. */
   closeSide(): void {
     if (this.isOpen) this.owner?.sideClosed?.();
   }

@@ -1,25 +1,28 @@
 /**
- * Takes messages out of the bytes of a WebSocket client (RFC 6455), and passes them on while they arrive. A message may come in
- * several frames, with pings between them. A client that breaks the protocol is told so by a status code.
+ * Parses the frames of a WebSocket client (RFC 6455), and passes on message data as it arrives. A message may span
+ * several frames, with pings between them. A protocol violation closes the connection with a status code.
  *
- *   byte 0    final frame? │ three bits for extensions │ opcode
- *   byte 1    masked?      │ length, or 126 or 127: 2 or 8 bytes of length follow
- *   4 bytes   the mask, which is XORed to the payload
+ *   byte 0    FIN │ three reserved bits │ opcode
+ *   byte 1    MASK │ payload length; 126 or 127 means that 2 or 8 length bytes follow
+ *   4 bytes   the masking key, which is XORed with the payload
  */
 
 export const Opcode = { Continuation: 0, Text: 1, Binary: 2, Close: 8, Ping: 9, Pong: 10 } as const;
 
-/** Why a connection is closed, as the other side is told. */
+/** The status codes that are sent in a close frame. */
 export const CloseCode = { Normal: 1000, GoingAway: 1001, ProtocolError: 1002 } as const;
 
 export interface FrameSink {
-  /** A piece of a message, text or binary. Borrowed until return. */
+  /** Called with each chunk of a text or binary message. The chunk is borrowed until return. */
   received(bytes: Buffer): void;
-  /** The message is complete; it may have had no bytes. */
+  /** Called when a message is complete. The message may have been empty. */
   messageEnded(): void;
-  /** Must be answered with a pong of the same bytes, which are borrowed until return. */
+  /** Called for a ping. The sink must reply with a pong that has the same bytes, which are borrowed until return. */
   ping(bytes: Buffer): void;
-  /** The connection is to be closed with this code, or without one if the client gave none. Nothing more is read. */
+  /**
+   * Called when the connection must be closed with `code`, which is null if the client's close frame had none. No more
+   * frames are read.
+   */
   closed(code: number | null): void;
 }
 
@@ -30,14 +33,14 @@ export class FrameReader {
   readonly #sink: FrameSink;
   readonly #header: Buffer = Buffer.alloc(HEADER_BYTES_MAX);
   #headerBytes = 0;
-  /** Payload of the frame being read that has not arrived; -1 while its header is read. */
+  /** The number of payload bytes of the current frame that are still to arrive; -1 while its header is being read. */
   #payloadLeft = -1;
   #opcode = 0;
   #isFinal = false;
   #maskAt = 0;
-  /** Bytes of this frame's payload that have arrived. */
+  /** The number of payload bytes of the current frame that have arrived. */
   #payloadRead = 0;
-  /** A message was begun whose last frame has not ended. */
+  /** True between the first and the final frame of a message. */
   #isInMessage = false;
   readonly #control: Buffer = Buffer.alloc(CONTROL_BYTES_MAX);
   #isClosed = false;
@@ -46,7 +49,10 @@ export class FrameReader {
     this.#sink = sink;
   }
 
-  /** Reads `chunk` from `start` until `framesMax` frames have ended. Returns where it stopped. Takes the mask off in place. */
+  /**
+   * Parses `chunk` from `start`, completing at most `framesMax` frames. Returns the offset at which it stopped. Unmasks
+   * the payload in place.
+   */
   read(chunk: Buffer, start: number, framesMax: number): number {
     let at = start;
     for (let frames = 0; frames < framesMax && at < chunk.length && !this.#isClosed; ) {
@@ -68,7 +74,7 @@ export class FrameReader {
       if (this.#headerBytes < 2) continue;
       const short = header[1]! & 0x7f;
       const lengthBytes = short === 126 ? 2 : short === 127 ? 8 : 0;
-      // Without a mask it is wrong, however long it is.
+      // An unmasked frame has no masking key to wait for. `#begin` rejects it, whatever its length.
       const maskBytes = (header[1]! & 0x80) === 0 ? 0 : 4;
       if (this.#headerBytes < 2 + lengthBytes + maskBytes) continue;
       this.#maskAt = 2 + lengthBytes;
@@ -78,7 +84,7 @@ export class FrameReader {
     return at;
   }
 
-  /** Checks the header of a frame with `payloadBytes`. */
+  /** Validates the header of a frame whose payload has `payloadBytes` bytes. */
   #begin(payloadBytes: number): void {
     const [first, second] = this.#header as unknown as readonly [number, number];
     const opcode = first & 0x0f;
@@ -127,7 +133,10 @@ export class FrameReader {
   }
 }
 
-/** The code to answer a client with that closes the connection: its own, if that may be sent at all. */
+/**
+ * Returns the status code for the reply to a close frame: the client's own code if that is valid to send, otherwise a
+ * protocol error.
+ */
 function closeCodeOf(payload: Buffer): number | null {
   if (payload.length === 0) return null;
   const code = payload.length === 1 ? 0 : payload.readUInt16BE(0);
@@ -139,7 +148,7 @@ function readLength(header: Buffer): number {
   return header.readUInt32BE(2) * 2 ** 32 + header.readUInt32BE(6);
 }
 
-/** A frame from the server, which is never masked. */
+/** Encodes a server frame. Server frames are never masked. */
 export function frameOf(opcode: number, isFinal: boolean, payload: Uint8Array): Buffer {
   const { length } = payload;
   const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8;

@@ -1,14 +1,15 @@
 /**
- * A request whose body and answer travel over a WebSocket, for browsers, which cannot send a body while they read the answer:
+ * Tunnels an HTTP request and its response through a WebSocket. This is for browsers, which cannot send a request body
+ * while they read the response:
  *
- *   each message of the client   a line of the request's body
- *   each line of the answer      a message to the client
+ *   each client message   one line of the request body
+ *   each response line    one message to the client
  *
- * A call with a single request is answered after the first message. When the answer is complete, or the client closes, the
- * connection ends:
+ * A call with a single request starts after the first message. The connection closes when the response is complete or
+ * the client closes it:
  *
  *   accepted ──first message──▶ in use, for as long as the call lasts ──▶ closing ──▶ closed
- *       └────────── nothing arrives for UNUSED_MS ─────────────────────────┘ └─ nothing moves for CLOSING_MS ─▶ destroyed
+ *       └────────── nothing arrives for UNUSED_MS ─────────────────────────┘ └─ no progress for CLOSING_MS ─▶ destroyed
  */
 
 import { createHash } from "node:crypto";
@@ -17,9 +18,15 @@ import type { Timer, Timers } from "@quorate/platform";
 import type { BodyReader, ExchangeOwner, HeaderFields, HttpExchange, HttpRequest, ServerPeer } from "@quorate/rpc";
 import { CloseCode, FrameReader, type FrameSink, frameOf, Opcode } from "./frame-reader.ts";
 
-/** Frames that are read in one turn, so that a client with many small ones does not hold the others up. */
+/**
+ * The maximum number of frames parsed per event-loop turn, so that a client with many small frames does not delay other
+ * clients.
+ */
 const FRAMES_PER_TURN = 100;
-/** A connection on which nothing was asked would keep a gRPC client's place. Those of gRPC may be without calls for as long. */
+/**
+ * The idle timeout before the first request, since an unused connection occupies a slot that a gRPC client could use.
+ * Idle gRPC connections have the same limit.
+ */
 export const UNUSED_MS = 300_000;
 export const CLOSING_MS = 60_000;
 const NEWLINE = Buffer.from("\n");
@@ -35,22 +42,25 @@ export class SocketExchange implements HttpExchange, FrameSink {
   readonly #hasOneRequest: boolean;
   readonly #frames: FrameReader = new FrameReader(this);
   #reader: BodyReader | null = null;
-  /** Received, and not read yet. */
+  /** Bytes that were received but not yet parsed. */
   #unread: Buffer | null = null;
   #receivedBytes = 0;
   #isScheduled = false;
   #isPaused = false;
-  /** A message was begun whose last piece has not been sent. */
+  /** True if an outgoing message has been started, and its final frame has not been sent. */
   #isInMessage = false;
   #hasResponded = false;
-  /** Set while there is no call. */
+  /** The idle timer. It runs only while no call is in progress. */
   #idleTimer: Timer | null = null;
-  /** Changes whenever the client sends or reads something. */
+  /**
+   * The value of `#moved()` when the idle timer started. That value changes whenever the client sends or reads data.
+   */
   #progress = 0;
 
   /**
-   * Accepts the client's handshake. Null if it was wrong or cannot be had, and then the exchange has been answered. With
-   * `hasOneRequest` the body ends after the first message, otherwise when the client closes.
+   * Accepts the WebSocket handshake. Returns null, after sending an error response, if the handshake is invalid or the
+   * connection cannot be upgraded. If `hasOneRequest`, the request body ends after the first message; otherwise it ends
+   * when the client closes.
    */
   static accept(outer: HttpExchange, hasOneRequest: boolean, timers: Timers): SocketExchange | null {
     const headers = acceptance(outer);
@@ -63,7 +73,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
 
   private constructor(outer: HttpExchange, socket: Duplex, hasOneRequest: boolean, timers: Timers) {
     const { target, host, isTls, version } = outer.request;
-    // etcd passes only these on.
+    // etcd forwards only these headers.
     const headers = new Map([
       ["authorization", authorizationOf(outer.request)],
       ["origin", outer.request.header("origin")],
@@ -139,7 +149,10 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.#readMore();
   }
 
-  /** Reads a turn's share of what has arrived. A client that does not read gets nothing more done, not even its pings answered. */
+  /**
+   * Parses one event-loop turn's share of the received frames. While the client is not reading, nothing is processed,
+   * not even pings.
+   */
   #readMore(): void {
     const socket = this.#socket;
     if (this.#isScheduled || this.#isPaused || socket.writableNeedDrain) return;
@@ -162,7 +175,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.#readMore();
   }
 
-  /** The client has gone without saying so. */
+  /** Handles a client that disconnected without a close frame. */
   #gone(): void {
     if (this.#hasResponded) return;
     this.#hasResponded = true;
@@ -170,7 +183,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.owner?.cancelled();
   }
 
-  /** The status and the headers have no place in a WebSocket: the body tells an error as well. */
+  /** A WebSocket cannot carry the status and headers, so only the body is sent. The body also describes any error. */
   respond(_status: number, _headers: HeaderFields, body: string | Uint8Array): void {
     this.send(body);
     this.end();
@@ -212,7 +225,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.#write(frameOf(opcode, isFinal, payload));
   }
 
-  /** What is written in one turn leaves together. */
+  /** Writes a frame. All frames of one event-loop turn are flushed together. */
   #write(frame: Buffer): void {
     const socket = this.#socket;
     if (socket.writableCorked === 0) {
@@ -222,7 +235,10 @@ export class SocketExchange implements HttpExchange, FrameSink {
     socket.write(frame);
   }
 
-  /** Says that no more will come, and leaves it to the client to end the connection, for as long as it reads what is left. */
+  /**
+   * Sends a close frame, and waits for the client to close the connection as long as it keeps reading the remaining
+   * data.
+   */
   #close(code: number | null): void {
     const socket = this.#socket;
     this.#reader = null;
@@ -246,13 +262,13 @@ export class SocketExchange implements HttpExchange, FrameSink {
     else this.closed(CloseCode.GoingAway);
   }
 
-  /** What still arrives after the answer counts for nothing. */
+  /** Returns a progress counter. Bytes that arrive after the response is complete do not count as progress. */
   #moved(): number {
     return (this.#hasResponded ? 0 : this.#receivedBytes) - this.#socket.writableLength;
   }
 }
 
-/** Every server appends this text to the client's key. */
+/** The GUID that RFC 6455 appends to the client's key to compute Sec-WebSocket-Accept. */
 const ACCEPT_SUFFIX = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 export function isWebSocketUpgrade(request: HttpRequest): boolean {
@@ -263,8 +279,8 @@ export function isWebSocketUpgrade(request: HttpRequest): boolean {
 }
 
 /**
- * The headers that accept the client's handshake (RFC 6455, section 4.2); null if it was wrong, which the client has then been told as
- * etcd's library does.
+ * Returns the response headers that accept the handshake (RFC 6455, section 4.2). If the handshake is invalid, sends
+ * the same error as etcd's WebSocket library and returns null.
  */
 function acceptance(exchange: HttpExchange): HeaderFields | null {
   const { request } = exchange;
@@ -283,8 +299,9 @@ function acceptance(exchange: HttpExchange): HeaderFields | null {
 }
 
 /**
- * The client's token, as the header Authorization has it. Browsers cannot set that header for a WebSocket, so the token comes as a
- * protocol ("Bearer, <token>") or as the cookie "token". Other clients may send the header, which etcd does not look at.
+ * Returns the client's token as an Authorization header value. Browsers cannot set that header on a WebSocket, so the
+ * token comes as a subprotocol ("Bearer, <token>") or as the cookie "token". Other clients may send the header itself,
+ * which etcd ignores.
  */
 function authorizationOf(request: HttpRequest): string | undefined {
   const cookie = /(?:^|;\s*)token=([^;]*)/.exec(request.header("cookie") ?? "")?.[1];
