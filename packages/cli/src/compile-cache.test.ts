@@ -14,19 +14,19 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { runCompiled } from "./compile-cache.ts";
 
-describe("kept code", () => {
+describe("the compile cache", () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-kept-code-"));
   after(() => rmSync(directory, { recursive: true }));
 
   const keptIn = (installation: string): string => join(installation, "node_modules/.cache/quorate");
 
-  // `npm test` sets it.
+  // `npm test` sets this environment variable.
   delete process.env.NODE_COMPILE_CACHE;
 
-  /** Runs a program, which has to work in any case, and keeps its code. */
+  /** Runs a bundle, which must work with or without a cache, and saves its compile cache. */
   function run(name: string, installation: string): void {
     const program = join(directory, name);
-    // Each has a text of its own, because V8 remembers what this process has compiled.
+    // Each bundle has a unique source, because V8 also caches compiled code in memory within this process.
     writeFileSync(
       program,
       `(function (require, module) { module.exports = (path) => require("node:path").basename(path); /* ${name} */ })`,
@@ -36,7 +36,7 @@ describe("kept code", () => {
     keepCode();
   }
 
-  it("is written once, and again if it was damaged or V8 refuses it", () => {
+  it("is written once, and rewritten if it is corrupt or V8 rejects it", () => {
     const installation = join(directory, "new");
     const cacheDirectory = keptIn(installation);
     run("one.cjs", installation);
@@ -47,7 +47,7 @@ describe("kept code", () => {
     assert.equal(statSync(join(cacheDirectory, name!)).ino, ino);
 
     const corrupt = join(cacheDirectory, name!.replace("one", "two"));
-    // V8 would end this process over such code.
+    // V8 would crash this process if it loaded this corrupt cache.
     writeFileSync(corrupt, readFileSync(join(cacheDirectory, name!)).fill(0xff, size / 2));
     run("two.cjs", installation);
     assert.notEqual(readFileSync(corrupt).at(-5), 0xff);
@@ -61,7 +61,7 @@ describe("kept code", () => {
     assert.notDeepEqual(readFileSync(refused), readFileSync(join(cacheDirectory, name!)));
   });
 
-  it("is made anew when the text has changed, even to one of the same length, and old code gives way", () => {
+  it("is rebuilt when the source changes, even at the same length, and old cache files are evicted", () => {
     const cacheDirectory = join(directory, "given");
     process.env.NODE_COMPILE_CACHE = cacheDirectory;
     try {
@@ -86,7 +86,7 @@ describe("kept code", () => {
     }
   });
 
-  it("has the strings, regular expressions and templates of its file, in any alphabet, also when it is run from kept code", () => {
+  it("preserves non-ASCII strings, regular expressions and templates, with and without a cache hit", () => {
     const program = join(directory, "letters-A.cjs");
     const literals = '["µs", /^1(µ|μ)s…$/u.test("1\\u03bcs\\u2026"), `é😀`, String.raw`\\ü`]';
     writeFileSync(program, `(function (require, module) { module.exports = ${literals}; })`);
@@ -97,7 +97,7 @@ describe("kept code", () => {
     }
   });
 
-  it("is not needed where it cannot be written, and not written where Node is told to keep none or cannot be told apart", () => {
+  it("is optional if it cannot be written, and is not written if it is disabled or the Node build cannot be identified", () => {
     run("three.cjs", join(directory, "three.cjs/folder"));
     process.env.NODE_DISABLE_COMPILE_CACHE = "1";
     try {

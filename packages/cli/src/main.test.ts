@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-test("signals that etcd lives through do not end the command", { skip: process.platform !== "linux" }, () => {
+test("signals that etcd survives do not terminate the command", { skip: process.platform !== "linux" }, () => {
   const main = JSON.stringify(join(import.meta.dirname, "main.ts"));
   for (const signal of ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGIO", "SIGPWR", "SIGXCPU"]) {
-    // A signal to oneself has ended the process, if it does, before kill() returns.
+    // A fatal signal that a process sends to itself terminates it before kill() returns.
     const script = `process.argv[2] = "help";
       process.exit = () => {};
       await import(${main});
@@ -19,7 +19,7 @@ test("signals that etcd lives through do not end the command", { skip: process.p
   }
 });
 
-test("a program that is called etcdctl has its commands, and calls itself so", () => {
+test("invoked as etcdctl, the program has etcdctl's commands and uses that name", () => {
   const folder = mkdtempSync(join(tmpdir(), "called-"));
   try {
     const link = join(folder, "etcdctl");
@@ -36,7 +36,7 @@ test("a program that is called etcdctl has its commands, and calls itself so", (
   }
 });
 
-test("commands of quorate ctl work without that word, and those of quorate itself keep their meaning", () => {
+test("ctl commands work without the word ctl, and do not shadow quorate's own subcommands", () => {
   const answerTo = (...words: string[]): string => {
     return spawnSync(process.execPath, [join(import.meta.dirname, "main.ts"), ...words], { encoding: "utf8" }).stdout;
   };
@@ -44,7 +44,7 @@ test("commands of quorate ctl work without that word, and those of quorate itsel
   assert.match(answerTo("version"), /^quorate /);
 });
 
-test("quorate ctl begins without those of Node's modules that few commands need, since they take as long as a call", () => {
+test("quorate ctl starts without loading rarely needed Node modules, which take as long as a request", () => {
   const tellModules = "data:text/javascript,process.on('exit', () => console.log(process.moduleLoadList.join()))";
   const words = ["--import", tellModules, join(import.meta.dirname, "main.ts"), "get", "--help"];
   const { stdout } = spawnSync(process.execPath, words, { encoding: "utf8" });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { suggestionFor } from "./typo-suggestions.ts";
 
-test("an unknown command is answered with the likely one", () => {
+test("an unknown command gets a suggestion", () => {
   const likely: Readonly<Record<string, string | null>> = {
     sevre: "quorate serve",
     serv: "quorate serve",
@@ -27,11 +27,11 @@ test("an unknown command is answered with the likely one", () => {
   for (const [typed, meant] of Object.entries(likely)) assert.equal(suggestionFor(typed), meant, typed);
 });
 
-test("Consul's commands for keys lead to ours", () => {
+test("Consul's kv commands suggest their Quorate equivalents", () => {
   assert.equal(suggestionFor("kv", "delete"), "quorate del");
   assert.equal(suggestionFor("kv"), null);
 });
 
-test("what is done to a file with a snapshot is found in quorate utl", () => {
+test("commands for snapshot files suggest quorate utl", () => {
   assert.equal(suggestionFor("snapshot", "restore"), "quorate utl snapshot restore");
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BodyBuffer, BodyMemoryLimiter, type IncomingBody } from "./body-buffers.ts";
 
-test("a body that comes byte by byte takes at most twice its size, and never more than the longest body", () => {
+test("a body that arrives byte by byte uses at most twice its size, and never more than the size limit", () => {
   const body = new BodyBuffer(1500);
   const piece = Buffer.alloc(1);
   for (let i = 0; i < 1500; i++) {
@@ -14,7 +14,7 @@ test("a body that comes byte by byte takes at most twice its size, and never mor
   assert.deepEqual([body.length, body.memoryBytes], [0, 0]);
 });
 
-test("what was taken does not change with what comes next", () => {
+test("bytes that were taken from the buffer are not changed by later additions", () => {
   const body = new BodyBuffer(10);
   body.add(Buffer.from("first"));
   const first = body.take();
@@ -22,7 +22,7 @@ test("what was taken does not change with what comes next", () => {
   assert.equal(first.toString(), "first");
 });
 
-test("when the room is used up, bodies that stand still are given up, the stillest first", () => {
+test("at the memory limit, idle bodies are evicted, the longest idle first", () => {
   const memory = new BodyMemoryLimiter(10);
   const givenUp: string[] = [];
   const bodyOf = (name: string): IncomingBody => ({ giveUp: () => givenUp.push(name) });

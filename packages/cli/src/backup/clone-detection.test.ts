@@ -12,24 +12,24 @@ function at(hour: number, series: string, isOwn = series === OURS): ListedBackup
 
 const hoursOf = (backups: readonly ListedBackup[]): number[] => backups.map(({ revision }) => revision);
 
-test("undelete takes the cluster's own backups and those from before its upgrade, and none of a clone", () => {
+test("undelete uses the cluster's own backups and those from before its upgrade, but never a clone's", () => {
   const listed = [at(1, ""), at(2, OURS), at(3, CLONE), at(4, ""), at(5, OURS), at(6, OURS, false)];
   assert.deepEqual(hoursOf(ownAmong(listed, listed)), [1, 2, 5]);
 });
 
-test("in a folder that the members do not list, the series decides", () => {
+test("in a directory that the members do not list, the backup series determines ownership", () => {
   const archive = [at(1, OURS), at(2, CLONE)];
   assert.deepEqual(hoursOf(ownAmong(archive, [at(9, OURS)])), [1]);
   assert.deepEqual(hoursOf(ownAmong(archive, [])), []);
   assert.deepEqual(hoursOf(ownAmong(archive.slice(0, 1), [])), [1]);
 });
 
-test("of backups that were copied without their markers, all are taken but those that the members list as a clone's", () => {
+test("backups copied without owner markers are used, except those that the members list as a clone's", () => {
   const archive = [1, 2, 3, 4].map((hour) => at(hour, ""));
   assert.deepEqual(hoursOf(ownAmong(archive, [at(1, OURS), at(3, CLONE)])), [1, 2, 4]);
 });
 
-test("several series with one cluster id are pointed out, and whether they overlap", () => {
+test("several backup series with one cluster ID produce a warning that says whether they overlap", () => {
   assert.deepEqual(seriesWarnings([at(1, OURS), at(2, OURS)]), []);
   assert.match(seriesWarnings([at(1, OURS), at(2, CLONE)])[0]!, /of 2 series\. A clone begins a new series, and so/);
   const lines = seriesWarnings([at(1, OURS), at(2, CLONE), at(3, OURS)]);

@@ -15,7 +15,7 @@ function listing(member: string, place: string, hours: readonly number[], proble
   };
 }
 
-test("a backup appears once, with the members that see it, whether they share a folder or each has its own", () => {
+test("a backup appears once, with the members that list it, whether or not they share a directory", () => {
   const { places, backups } = mergeListings([
     listing("m2", "/b", [1, 3]),
     listing("m1", "/b", [2, 3]),
@@ -28,7 +28,7 @@ test("a backup appears once, with the members that see it, whether they share a 
   );
 });
 
-test("members whose backups may be missing are named", () => {
+test("members whose backups may be missing are reported", () => {
   assert.deepEqual(mergeListings([{ member: "m1", response: "it is etcd" }, listing("m2", "/b", [], "denied")]), {
     places: [],
     backups: [],
@@ -36,7 +36,7 @@ test("members whose backups may be missing are named", () => {
   });
 });
 
-test("advice about certificates names the command's flags, and not the client's options", () => {
+test("hints about certificates name the command's flags, not the client library's options", () => {
   const { problems } = mergeListings([{ member: "m1", response: "an unknown authority; pass it as tls.ca" }]);
   assert.match(problems[0]!, /; name the CA certificate with --cacert$/);
 });

@@ -1,4 +1,4 @@
-/** Commands are found, refused and described as etcdutl's are. */
+/** Tests that command lookup, usage errors and help pages match etcdutl's. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UTL_FORMATTER } from "../utl/command.ts";
@@ -54,7 +54,7 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
   return { code, out, error, calls: [...calls] };
 }
 
-test("a command is found by its name or the beginning of it, between flags", async () => {
+test("a command is found by its name or a unique prefix, also between flags", async () => {
   for (const args of [
     ["snapshot", "status", "f", "-w", "json"],
     ["-w", "json", "snap", "st", "f"],
@@ -62,11 +62,11 @@ test("a command is found by its name or the beginning of it, between flags", asy
   ]) {
     assert.deepEqual(await run(...args), { code: 0, out: "", error: "", calls: ["status json f"] }, args.join(" "));
   }
-  // Two begin so.
+  // The prefix matches two commands.
   assert.match((await run("ha", "f")).error, /unknown command "ha" for "q utl"/);
 });
 
-test("a failure prints one line and exits with etcd's code; invalid arguments print the error twice, around the usage", async () => {
+test("a failure prints one line and exits with etcd's code; invalid arguments print the error before and after the usage", async () => {
   assert.deepEqual(await run("halt"), { code: 128, out: "", error: "Error: no\n", calls: [] });
   const { code, error } = await run("hash");
   const usage = "Usage:\n  q utl hash <file> [flags]\n\nFlags:\n  -h, --help   help for hash\n";
@@ -77,7 +77,7 @@ test("a failure prints one line and exits with etcd's code; invalid arguments pr
   assert.deepEqual((await run("needs", "--dir=x")).calls, ["needs"]);
 });
 
-test("a bug of ours does not look like the operator's mistake", async () => {
+test("an internal bug is not reported as a user error", async () => {
   const bug = (): never => {
     throw new TypeError("a bug");
   };
@@ -89,7 +89,7 @@ test("a bug of ours does not look like the operator's mistake", async () => {
   );
 });
 
-test("there is help for everything, for a group and for a command", async () => {
+test("help is available for the program, for a group and for a command", async () => {
   const { out, code } = await run();
   assert.equal(code, 0);
   assert.match(out, /^Usage:\n {2}q utl \[command\]\n\nAvailable Commands:\n {2}halt {8}Does halt\n/);

@@ -1,4 +1,4 @@
-/** Flags are read and listed as Go's tools do it. */
+/** Tests that flags are parsed and listed as by Go's pflag library. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Flag, FlagError, flagConsumedByNpmError, flagUsages, readFlags } from "./flags.ts";
@@ -12,7 +12,7 @@ const FLAGS: readonly Flag[] = [
   { name: "write-out", short: "w", type: "string", default: "simple", help: "how" },
 ];
 
-test("values stand behind a flag or with it, short ones too, and flags stand anywhere", () => {
+test("long and short flags take inline or separate values, and may appear anywhere", () => {
   const written: [string[], string][] = [
     [["-w", "json", "a"], "json"],
     [["a", "-wjson"], "json"],
@@ -30,7 +30,7 @@ test("values stand behind a flag or with it, short ones too, and flags stand any
   assert.deepEqual(readFlags(FLAGS, ["--", "--force", "-w"]).operands, ["--force", "-w"]);
 });
 
-test("a list that is given twice has the values of both", () => {
+test("a repeated list flag accumulates its values", () => {
   const flags: readonly Flag[] = [{ name: "endpoints", type: "strings", default: "a", help: "where" }];
   const commandList = (...args: string[]): string => readFlags(flags, args).values.text("endpoints");
   assert.equal(commandList("--endpoints=b", "--endpoints", "c,d"), "b,c,d");
@@ -38,14 +38,14 @@ test("a list that is given twice has the values of both", () => {
   assert.equal(commandList(), "a");
 });
 
-test("a bool takes a value only with an equals sign, and then Go's words for one", () => {
+test("a boolean flag takes a value only after an equals sign, and accepts Go's boolean literals", () => {
   assert.equal(readFlags(FLAGS, ["--force", "false"]).values.isTrue("force"), true);
   assert.equal(readFlags(FLAGS, ["--force=false"]).values.isTrue("force"), false);
   assert.equal(readFlags(FLAGS, ["--force=T"]).values.isTrue("force"), true);
   assert.equal(readFlags(FLAGS, []).values.isTrue("force"), false);
 });
 
-test("an invalid value is refused in Go's words", () => {
+test("an invalid value is rejected with Go's error message", () => {
   const formatError: [string[], string][] = [
     [["--nope"], "unknown flag: --nope"],
     [["--nope=1"], "unknown flag: --nope"],
@@ -75,7 +75,7 @@ test("an invalid value is refused in Go's words", () => {
   assert.equal(readFlags(FLAGS, ["--rev=-5", "--timeout=1h30m"]).values.integer("rev"), -5n);
 });
 
-test("the list is sorted by name and shows defaults", () => {
+test("the flag list is sorted by name and shows defaults", () => {
   assert.equal(
     flagUsages(FLAGS),
     [
@@ -92,14 +92,14 @@ test("the list is sorted by name and shows defaults", () => {
 
 const script = { npm_package_name: "quorate", npm_lifecycle_event: "quorate" };
 
-test("a flag that npm kept is named, with what to type", () => {
+test("a flag that npm consumed is reported, with the correct command line", () => {
   assert.equal(
     flagConsumedByNpmError(["members", "base-port"], { ...script, npm_config_base_port: "7000" }),
     'npm consumed --base-port: write -- before the arguments, as in "npm run quorate -- ... --base-port"',
   );
 });
 
-test("npm's own settings, and those of other projects' scripts, are no flags of ours", () => {
+test("npm's own settings, and the scripts of other projects, are not mistaken for consumed flags", () => {
   assert.equal(flagConsumedByNpmError(["key", "members"], { ...script, npm_config_key: "pem" }), null);
   assert.equal(flagConsumedByNpmError(["prefix"], { ...script, npm_config_prefix: "/usr" }), null);
   const other = { npm_package_name: "shop", npm_lifecycle_event: "start", npm_config_members: "5" };

@@ -13,7 +13,7 @@ function printed(format: string): string {
   return text;
 }
 
-test("one result in every format", () => {
+test("a result can be printed in every output format", () => {
   assert.equal(printed("simple"), "cb16a71e, 7\n");
   assert.equal(printed("fields"), '"Hash" : 3407259422\n"Keys" : 7\n');
   assert.equal(printed("json"), '{"hash":3407259422,"totalKey":7}\n');
@@ -30,7 +30,7 @@ test("one result in every format", () => {
   assert.throws(() => printed("xml"), { code: 4, message: "unsupported output format" });
 });
 
-test("sizes are written as Go's tools write them", () => {
+test("sizes are formatted as in etcd's tools", () => {
   const said: [number, string][] = [
     [0, "0 B"],
     [9, "9 B"],

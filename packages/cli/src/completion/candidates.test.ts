@@ -30,13 +30,13 @@ function offered(...words: string[]): string {
   return formatCandidates(candidatesFor(ROOT, GLOBAL, words), false).out;
 }
 
-test("a shell is offered what may follow the words before: commands, flags that are not there yet, and values", () => {
+test("completion suggests commands, flags that are not yet given, and flag values", () => {
   assert.equal(offered(""), "get\nhelp\nlease\n:4\n");
   assert.equal(offered("-w", "json", "lease", ""), "list\n:4\n");
   assert.equal(offered("get", "--prefix", "-"), "--help\n-h\n--order\n:4\n");
   assert.equal(offered("get", "--order="), "UP\nDOWN\n:0\n");
   assert.equal(offered("get", "-w", ""), "json\n:0\n");
-  // Keys, and what follows `--`.
+  // There are no candidates for keys, or for arguments after `--`.
   for (const words of [
     ["get", ""],
     ["get", "--", "-"],
@@ -45,7 +45,7 @@ test("a shell is offered what may follow the words before: commands, flags that 
     assert.equal(offered(...words), ":0\n");
 });
 
-test("our own scripts are offered global flags as well, and flags where nothing else can follow", () => {
+test("Quorate's completion scripts also get global flags, and flags where nothing else can follow", () => {
   const lines = (...words: string[]): string =>
     candidatesFor(ROOT, GLOBAL, words, true).lines.join("\n").replace(/\t.*/gm, "");
   assert.equal(lines("get", "--w"), "--write-out");
@@ -53,7 +53,7 @@ test("our own scripts are offered global flags as well, and flags where nothing 
   assert.equal(lines("get", "--order", ""), "UP\nDOWN");
 });
 
-test("what an offer means stands behind a tab", () => {
+test("a candidate's description follows a tab", () => {
   assert.equal(formatCandidates(candidatesFor(ROOT, GLOBAL, ["g"]), true).out, "get\tGets\n:4\n");
 });
 
@@ -70,7 +70,7 @@ const io: CommandIo = {
   askPassword: async () => "",
 };
 
-/** The offers without what they mean. */
+/** Returns the completion candidates without their descriptions. */
 async function candidatesFrom(answer: () => unknown): Promise<string> {
   printed.length = 0;
   await answer();
@@ -78,13 +78,13 @@ async function candidatesFrom(answer: () => unknown): Promise<string> {
   return lines.map((line) => line.replace(/\t.*/, "")).join(" ");
 }
 
-test("each part of the program tells a shell its flags", async () => {
+test("each subcommand completes its own flags", async () => {
   const cluster = (...words: string[]): (() => void) => {
     return () => offerForCluster(words, () => "", output);
   };
   const cases: readonly (readonly [() => unknown, string])[] = [
     [() => completeServeFlags(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
-    // It has no effect here.
+    // Quorate ignores this flag, so it is not suggested.
     [() => completeServeFlags(["--max-w"], [], output), ""],
     [cluster("st"), "start status stop"],
     [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],

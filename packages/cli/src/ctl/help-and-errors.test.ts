@@ -17,36 +17,36 @@ function failed(cause: unknown): CommandError {
   return new CommandError(EXIT.error, "context deadline exceeded", { cause });
 }
 
-test("a member that cannot be reached is named with what is wrong, in the words of the flags", () => {
+test("the hint for an unreachable member gives the cause, using flag names", () => {
   const text = "https://a:2379: the member's certificate is from an unknown authority; pass it as tls.ca (self-signed)";
   const hint = adviceFor(failed(new UnavailableError(text, { code: "UNAVAILABLE" })));
   assert.match(hint, /^https:\/\/a:2379: .*; name the CA certificate with --cacert \(self-signed\)\n$/);
 });
 
-test("where nothing listens, people are told how to name another place", () => {
+test("if the connection is refused, the hint explains how to set another endpoint", () => {
   const down = new UnavailableError("a: nothing listens there; is the server running? (x)", { code: "UNAVAILABLE" });
   assert.match(adviceFor(failed(down)), /\(x\)\n.*--endpoints HOST:PORT .*\n$/);
 });
 
-test("the flags for a second cluster are named as such", () => {
+test("hints about the destination cluster name the --dest- flags", () => {
   const text = "the member does not accept the certificate in tls.cert; pass it as tls.ca";
   const expected =
     "the member does not accept the certificate in --dest-cert; name the CA certificate with --dest-cacert";
   assert.equal(withFlagNames(text, "dest-"), expected);
 });
 
-test("of several members each reason is told once", () => {
+test("with several failing members, each distinct cause is reported once", () => {
   const down = new UnavailableError("a: down", { code: "UNAVAILABLE" });
   const late = new UnavailableError("b: late", { code: "UNAVAILABLE" });
   assert.equal(adviceFor(failed(new AggregateError([down, late, down]))), "a: down\nb: late\n");
 });
 
-test("a member's refusal is followed by what helps", () => {
+test("a server error is followed by a hint", () => {
   const cause = new RpcError(StatusCode.InvalidArgument, "etcdserver: user name is empty");
   assert.match(adviceFor(failed(new StoreError("", { code: "INVALID_ARGUMENT", cause }))), /--user NAME/);
 });
 
-test("leaving --rev out is advised only where it can be given", () => {
+test("omitting --rev is suggested only for commands that have the flag", () => {
   const cause = new RpcError(StatusCode.OutOfRange, "etcdserver: mvcc: required revision is a future revision");
   const error = failed(new StoreError("", { code: "OUT_OF_RANGE", cause }));
   assert.equal(adviceFor(error), "");
@@ -54,7 +54,7 @@ test("leaving --rev out is advised only where it can be given", () => {
   assert.match(hintFor(error, "quorate ctl get", [rev, ...GLOBAL_FLAGS]), /leave --rev out/);
 });
 
-test("what the error says already is not said again", () => {
+test("a hint does not repeat the error message", () => {
   const missing = Object.assign(new Error("ENOENT: no such file or directory, open 'a'"), { syscall: "open" });
   assert.equal(adviceFor(failed(missing)), "");
   const cause = new StoreError("larger than max (2 vs. 1)", { code: "RESOURCE_EXHAUSTED" });
@@ -62,7 +62,7 @@ test("what the error says already is not said again", () => {
   assert.equal(adviceFor(new CommandError(EXIT.error, text, { cause })), "");
 });
 
-test("a format that a command does not have leads to those that it has", () => {
+test("the hint for an unsupported output format lists the supported ones", () => {
   const print = (format: string) => (): void =>
     new Printer(format, false, () => {}).print({ simple: () => [], json: String });
   const showsHints = (hint: string) => (error: Error) => adviceFor(error) === hint;
@@ -70,7 +70,7 @@ test("a format that a command does not have leads to those that it has", () => {
   assert.throws(print("table"), showsHints("--write-out takes simple, json here\n"));
 });
 
-test("wrong arguments lead to the command's help, and a mistyped flag to the likely one", () => {
+test("invalid arguments point to the command's help, and a mistyped flag gets a suggestion", () => {
   for (const code of [EXIT.badArguments, EXIT.badFeature]) {
     assert.match(adviceFor(new CommandError(code, "too many")), /quorate ctl get --help/);
   }

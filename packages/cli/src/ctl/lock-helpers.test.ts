@@ -6,7 +6,7 @@ import { WaitNotifier } from "./lock-helpers.ts";
 const holder: Ahead = { key: "a/1", createRevision: 2, hasLease: true, value: "", text: "a/1" };
 const data: Ahead = { ...holder, key: "a/b", hasLease: false, text: "a/b" };
 
-test("a holder is told of once, when the wait takes long, and what never goes at once", ({ mock }) => {
+test("a lock holder is reported once after a long wait, and a key without a lease immediately", ({ mock }) => {
   mock.timers.enable({ apis: ["setTimeout"] });
   for (const isQuiet of [false, true]) {
     const told: string[] = [];

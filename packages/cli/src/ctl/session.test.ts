@@ -5,7 +5,7 @@ import { readFlags } from "../command-line/flags.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
 import { reportOutages, withEnvironment } from "./session.ts";
 
-test("a setting that is both a flag and a variable is told in one line of etcdctl's log", () => {
+test("a setting given as both a flag and an environment variable produces one etcdctl log line", () => {
   const lines: string[] = [];
   const { values } = readFlags(GLOBAL_FLAGS, ["--user=a"]);
   const read = (): unknown =>
@@ -15,7 +15,7 @@ test("a setting that is both a flag and a variable is told in one line of etcdct
   assert.match(lines[0]!, /"level":"fatal".*shadowed.*"ETCDCTL_USER"/);
 });
 
-test("a wait for a member is told once, and again after one has served", (t) => {
+test("an outage is reported once, and again only after a member has served in between", (t) => {
   t.mock.timers.enable({ apis: ["setInterval"] });
   const cluster: { problem: string | null } = { problem: "nobody there; pass one as tls.cert and tls.key" };
   const told: string[] = [];

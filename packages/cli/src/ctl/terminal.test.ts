@@ -8,7 +8,7 @@ import { pathToFileURL } from "node:url";
 import { without } from "../../../../tests/harness/programs.ts";
 import { escapeForTerminal } from "./terminal.ts";
 
-test("at a terminal, progress replaces what it has drawn, and no other text can do so", {
+test("in a terminal, progress can overwrite its line, and no other output can", {
   skip: without("script"),
 }, (context) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-terminal-"));
@@ -29,7 +29,7 @@ test("at a terminal, progress replaces what it has drawn, and no other text can 
   assert.equal(stdout, "\r1 / 2\\x0dname");
 });
 
-test("answers that are typed all at once are each for their question", { skip: without("script") }, () => {
+test("lines that arrive together each go to their own prompt", { skip: without("script") }, () => {
   const program = `
     const { askPassword } = await import(${JSON.stringify(join(import.meta.dirname, "terminal.ts"))});
     console.log([await askPassword("1?"), await askPassword("2?"), await askPassword("3?")].join());`;
@@ -46,18 +46,18 @@ test("answers that are typed all at once are each for their question", { skip: w
   assert.match(stdout, /one,two,three/);
 });
 
-test("what a terminal would obey is shown as an escape", () => {
+test("terminal control characters are escaped", () => {
   assert.equal(escapeForTerminal(Buffer.from("\x1b[2Jgone\x07\n")), "\\x1b[2Jgone\\x07\n");
   assert.equal(escapeForTerminal(Buffer.from("100\r999")), "100\\x0d999");
   assert.equal(escapeForTerminal(Buffer.from("\x9b2J")), "\\u009b2J");
   assert.equal(escapeForTerminal(Buffer.from("a\u202etxt.exe")), "a\\u202etxt.exe");
 });
 
-test("text in any script, lines and tabs are shown as they are", () => {
+test("text in any alphabet, newlines and tabs are not escaped", () => {
   for (const text of ["ключ\t鍵\nمفتاح\r\n", "👩‍👧 e\u0301", "می‌خواهم", "\ufffd"])
     assert.equal(escapeForTerminal(Buffer.from(text)), text);
 });
 
-test("bytes that are no text are shown as numbers", () => {
+test("invalid UTF-8 bytes are shown as hexadecimal escapes", () => {
   assert.equal(escapeForTerminal(Buffer.from([0x61, 0xff, 0xc3, 0xa9, 0xc3, 0x0a, 0x80])), "a\\xffé\\xc3\n\\x80");
 });

@@ -6,7 +6,10 @@ import type { StreamHandler } from "@quorate/client/cluster";
 import { changesOf } from "./change-stream.ts";
 import type { HistoryReader } from "./history-reader.ts";
 
-/** Each stream sends the answers of its script, and is then lost. Resolves with the keys, and the revisions at which the streams began. */
+/**
+ * Each stream sends its scripted responses and then fails. Resolves with the keys, and with each stream's start
+ * revision.
+ */
 async function read(...scripts: Init<WatchResponse>[][]): Promise<[string, number[]]> {
   const starts: number[] = [];
   const stream = (_method: unknown, handler: StreamHandler) => ({
@@ -28,23 +31,23 @@ async function read(...scripts: Init<WatchResponse>[][]): Promise<[string, numbe
   return [keys, starts];
 }
 
-/** "a2": the key a at revision 2. */
+/** Builds a watch response. "a2" means a change to the key a at revision 2. */
 function events(...changes: string[]): Init<WatchResponse> {
   return {
     events: changes.map((change) => ({ kv: { key: Buffer.from(change[0]!), modRevision: Number(change[1]) } })),
   };
 }
 
-test("a stream that is lost in the middle of a revision brings each change once", async () => {
+test("each change is delivered exactly once if a stream fails in the middle of a revision", async () => {
   const scripts = [[events("a2", "b3", "c3")], [events("b3")], [events("b3"), events("c3", "d3"), events("e5", "f6")]];
   assert.deepEqual(await read(...scripts), ["abcde", [2, 3, 3]]);
 });
 
-test("only progress up to the last revision is the end", async () => {
+test("a progress notification ends the stream only if it has reached the last revision", async () => {
   assert.deepEqual(await read([{ header: { revision: 4 } }, events("a5"), {}]), ["a", [2]]);
 });
 
-test("a compaction, and streams that never get on, are errors and no end", async () => {
+test("a compaction, or repeated streams without progress, fail instead of ending normally", async () => {
   await assert.rejects(read([events("a2"), { canceled: true, compactRevision: 4 }]), CompactedError);
   await assert.rejects(read(), /the watch of the history fails/);
 });

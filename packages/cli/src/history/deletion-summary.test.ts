@@ -16,7 +16,7 @@ function runsOf(
     .map((run) => `${run.stamp!.user} ${run.firstRevision}-${run.lastRevision} ${run.keyCount}`);
 }
 
-test("a caller's like requests are one run across those of others, until a pause; a larger one stands apart", () => {
+test("a caller's similar requests form one run until a pause, despite other callers; a larger request is separate", () => {
   const runs = runsOf([
     ["a", 0, 1],
     ["b", 1, 1],
@@ -28,7 +28,7 @@ test("a caller's like requests are one run across those of others, until a pause
   assert.deepEqual(runs, ["a 2-6 3", "b 3-3 1", "a 5-5 500", "a 7-7 1"]);
 });
 
-test("the large deletion is still known after more runs than are kept", () => {
+test("a large deletion is still reported after the run limit is exceeded", () => {
   const small = Array.from({ length: 11_000 }, (_, i) => ["b", 100 * i, 1] as const);
   assert.deepEqual(runsOf([["a", 0, 50], ...small], 1), ["a 2-2 50"]);
 });

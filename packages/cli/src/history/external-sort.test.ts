@@ -7,7 +7,7 @@ import { byKeyAndRevision, ExternalSorter, type Row } from "./external-sort.ts";
 
 const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
   key: Buffer.of((i * 37) % 256, 0, 0xff).subarray(0, 1 + (i % 3)),
-  // Some are larger than a block of the file.
+  // Some values are larger than a block of the temporary file.
   value: Buffer.alloc(i % 100 === 0 ? 70_000 : (i * 13) % 900, i),
   modRevision: 2 ** 40 + ((i * 101) % 700),
   createRevision: i,
@@ -28,7 +28,7 @@ function useTemporaryFolder(t: TestContext, below = ""): string {
   return directory;
 }
 
-test("rows come back whole and in order, from memory, from a few runs and from more than are merged at once", (t) => {
+test("rows come back intact and sorted: from memory, from a few runs, and from a multi-pass merge", (t) => {
   const directory = useTemporaryFolder(t);
   for (const memoryBytes of [1e9, 200_000, 2000]) {
     const rows = new ExternalSorter(byKeyAndRevision, memoryBytes);
@@ -40,7 +40,7 @@ test("rows come back whole and in order, from memory, from a few runs and from m
   }
 });
 
-test("a temporary folder that takes no file is named", (t) => {
+test("the error for an unwritable temporary directory names the directory", (t) => {
   useTemporaryFolder(t, "missing");
   assert.throws(
     () => new ExternalSorter(byKeyAndRevision, 1).add(ROWS[0]!, ""),

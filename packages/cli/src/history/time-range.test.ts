@@ -7,7 +7,9 @@ import { boundariesOf, PERIOD_FLAGS, periodOf, positionInPeriod } from "./time-r
 const NOON = Date.parse("2026-12-24T12:00:00Z");
 const boundaries = (...args: string[]) => boundariesOf(readFlags(PERIOD_FLAGS, args).values, NOON + 3_600_000);
 
-/** Seconds after noon, from revision 2 on; null is a write through etcd. One member's clock is behind. */
+/**
+ * The time of each revision from 2 on, in seconds after noon; null is a write through etcd. One member's clock is slow.
+ */
 const STAMPS = [-9, null, -5, null, 3, -1, null, 10.5, null, 20].map((second, i) => {
   return { revision: i + 2, timeMs: second === null ? 0 : NOON + second * 1000, user: "", address: "", request: "put" };
 });
@@ -27,7 +29,7 @@ async function places(...args: string[]): Promise<string> {
   return STAMPS.map((stamp) => signs[positionInPeriod(period, stamp.revision, stamp)]).join("");
 }
 
-test("a revision lies in a period by its own time, or without one by the times around it", async () => {
+test("a revision is in a period by its own time or, if it has none, by its neighbors' times", async () => {
   assert.equal(await places("--since=11:59:57Z"), "...?++++++");
   assert.equal(await places("--since=12:00:01Z", "--until=12:00:10Z"), "....+.++?.");
   assert.equal(await places("--since=12:30Z"), "..........");
@@ -35,7 +37,7 @@ test("a revision lies in a period by its own time, or without one by the times a
   assert.equal(await places("--revision=5"), "...+......");
 });
 
-test("--until includes the whole of what was typed, and one that is not over yet leaves the period open", async () => {
+test("--until includes the whole span that it names, and leaves the period open if that span is not over", async () => {
   assert.equal(await places("--since=2", "--until=2026-12-24Z"), "++++++++++");
   assert.equal(await places("--since=2", "--until=12:00Z"), "++++++++++");
   assert.equal(await places("--since=2", "--until=11:59Z"), "++++.+....");
@@ -46,7 +48,7 @@ test("--until includes the whole of what was typed, and one that is not over yet
     assert.deepEqual(boundaries("--since", "-6h", "--until", until).until, {});
 });
 
-test("a time of day in --until that is yet to come is today's if the period begins after yesterday's", () => {
+test("a later time of day in --until means today if the period starts after that time yesterday", () => {
   const at = (day: number, hour: number): number => new Date(2026, 11, day, hour).getTime();
   const at3pm = (...args: string[]) => boundariesOf(readFlags(PERIOD_FLAGS, args).values, at(24, 15));
   assert.deepEqual(at3pm("--since=9am", "--until=5pm"), { since: { timeMs: at(24, 9) }, until: {} });
@@ -58,7 +60,7 @@ test("a time of day in --until that is yet to come is today's if the period begi
   assert.throws(() => at3pm("--since=9am", "--until=yesterday 5pm"), /ends before it begins/);
 });
 
-test("a number is a Unix time or a date where the store has no such revision", async () => {
+test("a number means a Unix time or a date if the store has no such revision", async () => {
   const seconds = NOON / 1000;
   assert.equal(await places(`--since=${seconds + 1}`, `--until=${seconds + 10}`), "....+.++?.");
   assert.equal(await places(`--since=${NOON + 1000}`, "--until=9"), "....+.++..");
@@ -72,14 +74,14 @@ test("a number is a Unix time or a date where the store has no such revision", a
   assert.deepEqual(await sinceAt(`${seconds}`, 1798265941591001), { timeMs: NOON });
 });
 
-test("the revisions of a restored cluster can be named, and none beyond 2^53", () => {
+test("the large revisions of a restored cluster are accepted, but none beyond 2^53", () => {
   const revision = 1798265941591001;
   assert.deepEqual(boundaries(`--revision=${revision}`), { since: { revision }, until: { revision } });
   assert.deepEqual(boundaries("--since=7", `--until=${revision}`), { since: { revision: 7 }, until: { revision } });
   assert.throws(() => boundaries("--revision=9007199254740993"), /--revision takes/);
 });
 
-test("periods that cannot be meant are refused", async () => {
+test("invalid periods are rejected", async () => {
   assert.throws(() => boundaries(), /say from when on/);
   assert.throws(() => boundaries("--since=0200"), /takes a time/);
   assert.throws(() => boundaries("--since=1m", "--until=1h"), /ends before it begins/);
@@ -92,7 +94,7 @@ test("periods that cannot be meant are refused", async () => {
   );
 });
 
-test("backups are read from the last before the period to the first that has all that is compacted", async () => {
+test("backups are read from the last one before the period to the first one that covers all compacted revisions", async () => {
   const backups = [1, 2, 4, 6, 8, 10].map((revision) => ({ revision, timeMs: 0 }));
   const covering = async (compactRevision: number, ...args: string[]): Promise<number[]> => {
     const period = await periodOf(reader, boundaries(...args), 11);

@@ -9,7 +9,7 @@ import { restoreKeys, type Target } from "./undelete-writer.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-/** Names fall, so that the order of creation is not that of keys. */
+/** Returns rows with descending names, so that creation order differs from key order. */
 function rowsOf(count: number, createRevisionOf = (i: number): number => i + 1): Row[] {
   return Array.from({ length: count }, (_, i) => {
     const [key, value] = [Buffer.from(`k${9999 - i}`), Buffer.from(`old ${i}`)];
@@ -24,14 +24,14 @@ function refusal(kind: ErrorKind): StoreError {
 
 const lost = (): StoreError => new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
 
-/** A store that carries out the transactions of a wave when all of them have come. */
+/** A fake store that applies the transactions of a round once all of them have arrived. */
 class FakeStore implements Target {
   readonly keys = new Map<string, Pick<KeyValue, "value" | "createRevision" | "modRevision">>();
   readonly fates: Record<string, number> = {};
   waveCount = 0;
-  /** The order in which a wave is carried out. */
+  /** Determines the order in which a round's transactions are applied. */
   arrange = (round: (() => void)[]): (() => void)[] => round;
-  /** Carries one transaction out, or throws. */
+  /** Applies one transaction, or throws. */
   serve = (request: TxnRequest): TxnResponse => this.apply(request);
   isStopped = (): boolean => false;
   #revision = 1;
@@ -83,21 +83,21 @@ class FakeStore implements Target {
   }
 }
 
-test("a thousand keys take a dozen waves, and each has a create revision of its own", async () => {
+test("1,000 keys take about a dozen rounds, and each key gets its own create revision", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(1000)];
   await restoreKeys(rows, bench);
   bench.assertInOrder(rows);
   assert.deepEqual([bench.fates, bench.waveCount], [{ "put-back": 1000 }, 11]);
 });
 
-test("the order holds although transactions overtake each other", async () => {
+test("creation order is preserved even if transactions are reordered", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(200)];
   bench.arrange = (round) => (bench.waveCount % 3 === 0 ? round.reverse() : round);
   await restoreKeys(rows, bench);
   bench.assertInOrder(rows);
 });
 
-test("keys that somebody writes meanwhile keep their values, and those that were created with them come back", async () => {
+test("keys written concurrently keep their values, and keys created together with them are still restored", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(300, (i) => 1 + Math.floor(i / 50))];
   bench.arrange = (round) => {
     if (bench.waveCount !== 2) return round;
@@ -109,7 +109,7 @@ test("keys that somebody writes meanwhile keep their values, and those that were
   assert.deepEqual(bench.fates, { "put-back": 297, "written-since": 2, "back-already": 1 });
 });
 
-test("requests and answers that are lost cost neither a key nor the order, and each key is counted once", async () => {
+test("lost requests and responses lose no key and preserve the order, and each key is counted once", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(200)];
   let count = 0;
   bench.serve = (request) => {
@@ -123,7 +123,7 @@ test("requests and answers that are lost cost neither a key nor the order, and e
   assert.deepEqual(bench.fates, { "put-back": 200 });
 });
 
-test("a member's limits and a lease that has ended cost only the keys that they are about", async () => {
+test("size limits and expired leases affect only the keys concerned", async () => {
   for (const operationsMax of [1, 5]) {
     const [bench, rows] = [new FakeStore(), rowsOf(100, () => 1)];
     rows[20] = { ...rows[20]!, lease: 7n };
@@ -139,7 +139,7 @@ test("a member's limits and a lease that has ended cost only the keys that they 
   }
 });
 
-test("a full quota, a cluster that stays silent and a stop end the work with a true count", async () => {
+test("a full quota, an unresponsive cluster or a stop request ends the restore with an accurate count", async () => {
   for (const error of [refusal("NoSpace"), lost(), null]) {
     const [bench, rows] = [new FakeStore(), rowsOf(100)];
     bench.isStopped = () => error === null && bench.keys.size >= 15;

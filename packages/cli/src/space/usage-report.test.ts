@@ -8,7 +8,7 @@ function part(name: string, liveBytes: number, more: Partial<PrefixSpace> = {}):
   return { prefix: Buffer.from(name), isKey: false, liveBytes, ...figures, ...more };
 }
 
-test("the table has the heaviest first, each under its prefix, and sums up what is too light for a row", () => {
+test("the table lists the largest prefixes first, each under its parent, and sums up the small ones", () => {
   const total = part("", 100_000, { historyBytes: 5000, earlierLiveBytes: 103_000 });
   const parts = [
     part("a", 100, { isKey: true, historyBytes: 5000 }),
@@ -27,7 +27,7 @@ test("the table has the heaviest first, each under its prefix, and sums up what 
   ]);
 });
 
-test("a name takes one line, and does nothing to a terminal", () => {
+test("a name takes one line, and its control characters are escaped", () => {
   const names = ["grün/", "two\nlines", "\x1b[2J", "(all keys)"].map((name) => nameText(Buffer.from(name)));
   assert.deepEqual(names, ["grün/", '"two\\nlines"', '"\\x1b[2J"', '"(all keys)"']);
 });

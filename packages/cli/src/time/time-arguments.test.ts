@@ -14,7 +14,7 @@ after(() => {
   else process.env.TZ = zone;
 });
 
-/** The Monday morning after the clocks were put forward. */
+/** The Monday morning after daylight saving time began. */
 const NOW = Date.parse("2026-03-30T09:15:00+02:00");
 
 function inUtc(typed: string, nowMs = NOW): string {
@@ -22,7 +22,7 @@ function inUtc(typed: string, nowMs = NOW): string {
   return [firstMs, lastMs].map((timeMs) => new Date(timeMs).toISOString().slice(5, -1)).join(" ");
 }
 
-test("times, dates and durations mean what they say where they are typed", () => {
+test("times, dates and durations are interpreted in the local time zone", () => {
   const meant = {
     "2026-03-30 09:15:00": ["now", " NOW ", "9:15", "0s", "9:15am", "today 07:15 UTC"],
     "2026-03-30 09:00:00": ["9am", "9 AM", "9 a.m.", "9am today", "monday 9:00", "15 minutes ago", "15 MIN"],
@@ -52,7 +52,7 @@ test("times, dates and durations mean what they say where they are typed", () =>
   }
 });
 
-test("a time lasts as long as its last field", () => {
+test("a time spans one unit of its last field", () => {
   assert.equal(inUtc("2026-02"), "01-31T23:00:00.000 02-28T22:59:59.999");
   assert.equal(inUtc("2026-03-28"), "03-27T23:00:00.000 03-28T22:59:59.999");
   assert.equal(inUtc("2026-03-28 UTC"), "03-28T00:00:00.000 03-28T23:59:59.999");
@@ -64,20 +64,20 @@ test("a time lasts as long as its last field", () => {
   assert.equal(inUtc("1h"), "03-30T06:15:00.000 03-30T06:15:00.000");
 });
 
-test("days and times keep their meaning when the clocks change", () => {
+test("days and times stay correct across daylight saving time changes", () => {
   assert.equal(inUtc("yesterday"), "03-28T23:00:00.000 03-29T21:59:59.999");
   assert.equal(inUtc("yesterday 02:30"), "03-29T01:00:00.000 03-29T00:59:59.999");
   const autumn = Date.parse("2026-10-25T12:00:00Z");
   assert.equal(inUtc("today", autumn), "10-24T22:00:00.000 10-25T22:59:59.999");
   assert.equal(inUtc("02:30", autumn), "10-25T00:30:00.000 10-25T01:30:59.999");
   assert.equal(inUtc("02:30", Date.parse("2026-10-25T01:10:00Z")), "10-25T00:30:00.000 10-25T00:30:59.999");
-  // Chile changes its clocks at midnight.
+  // In Chile, daylight saving time changes at midnight.
   process.env.TZ = "America/Santiago";
   assert.equal(inUtc("2026-09-06", autumn), "09-06T04:00:00.000 09-07T02:59:59.999");
   assert.equal(inUtc("2026-04-04", autumn), "04-04T03:00:00.000 04-05T03:59:59.999");
 });
 
-test("what means no time is refused with examples and the cause, and so is the future", () => {
+test("invalid and future times are rejected, with examples and the cause", () => {
   const causes = {
     "M may mean months or minutes": ["1M", "-3M", "2 M ago", "1M2D"],
     "months and years differ in length": ["1 month", "1mo", "2y", "a month ago", "last year"],
@@ -97,7 +97,7 @@ test("what means no time is refused with examples and the cause, and so is the f
   assert.throws(() => pastTimeOf("until", "today 10:00", NOW), /--until 2026-03-30 10:00:00 is in the future/);
 });
 
-/** Changes of the clock: by an hour, at midnight, by half an hour, and by a whole day. */
+/** Time zone transitions: by one hour, at midnight, by half an hour, and by a whole day. */
 const CHANGES = [
   ["Europe/Berlin", "2025-03-30T01:00Z"],
   ["Europe/Berlin", "2025-10-26T01:00Z"],
@@ -116,7 +116,7 @@ property(
     const distances = fc.oneof(fc.integer({ min: -7_200_000, max: 7_200_000 }), fc.integer({ min: -3e8, max: 3e8 }));
     for (const [timeZone, change] of CHANGES) {
       process.env.TZ = timeZone;
-      // Swedish dates have the form of ISO 8601.
+      // The Swedish locale formats dates as ISO 8601.
       const { format } = new Intl.DateTimeFormat("sv-SE", { timeZone, dateStyle: "short", timeStyle: "medium" });
       const check = fc.property(distances, fc.constantFrom(7, 10, 13, 16, 19), (distanceMs, length) => {
         const timeMs = Date.parse(change) + distanceMs;

@@ -38,7 +38,7 @@ const ANSWERS: TrafficReports = {
 };
 const VIEW: View = { nowMs: 1e12, lastMs: 3_600_000, limit: 1, sort: undefined, columns: Infinity };
 
-test("the members' rows are summed, and the text says who is missing and who knows less than was asked", () => {
+test("the members' rows are summed, and the text names members that are missing or cover a shorter window", () => {
   assert.deepEqual(textOf(ANSWERS, VIEW).split("\n").slice(0, 7), [
     `Calls at m1, m2 since ${timeText(1e12 - 3_600_000)} (60 min)`,
     `m2 has no statistics before ${timeText(1e12 - 60_000)}: they are reset at each start, and kept for two days.`,
@@ -50,7 +50,7 @@ test("the members' rows are summed, and the text says who is missing and who kno
   ]);
 });
 
-test("a column can decide the order, and names are cut for a screen but never for a script", () => {
+test("rows can be sorted by a column, and names are truncated for a terminal but never for a script", () => {
   const view = { ...VIEW, sort: "changes", columns: 90 } as const;
   const row = textOf(ANSWERS, view).split("\n")[5]!;
   assert.match(row, /^a-program-with\S*… /);

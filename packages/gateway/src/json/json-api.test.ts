@@ -19,13 +19,13 @@ const WATCH = "/v3/watch";
 const KEEP_ALIVE = "/v3/lease/keepalive";
 const NO_SERVICES = {} as Services;
 
-/** The API in front of services that keep their calls for the test to answer. */
+/** The JSON API on top of fake services, which record their calls so that the test can respond. */
 class Fixture implements CallOwner {
   readonly world = new ManualPlatform();
-  /** What the hooks are told of. */
+  /** The events that the metrics hooks received. */
   readonly observed: string[] = [];
   readonly calls: ServerCall[] = [];
-  /** The messages that reached a service, decoded or as "end". */
+  /** The decoded messages that reached a service; "end" marks a half-close. */
   readonly messages: unknown[] = [];
   readonly reasons: string[] = [];
   drains = 0;
@@ -78,7 +78,7 @@ class Fixture implements CallOwner {
     return this.calls.at(-1)!;
   }
 
-  /** A request whose body is still open. */
+  /** Starts a request whose body is still open. */
   open(path: string, options: FakeRequest & { readonly method?: string } = {}): FakeExchange {
     const exchange = new FakeExchange(options.method ?? "POST", path, options);
     this.#api.handle(exchange, path.split("?")[0]!);
@@ -114,7 +114,7 @@ function send(call: ServerCall, cancelReason: string): boolean {
   return call.send(bytes, 0, bytes.length);
 }
 
-test("a unary call is answered with one object", () => {
+test("a unary call responds with one JSON object", () => {
   const fixture = new Fixture();
   const exchange = fixture.post(RANGE, '{"key":"Zm9v"} and more');
   respond(fixture.call, 1);
@@ -125,7 +125,7 @@ test("a unary call is answered with one object", () => {
   assert.deepEqual(fixture.observed, ["/etcdserverpb.KV/Range", "received 5", "sent 10", "ended 0"]);
 });
 
-test("an error decides the HTTP status, and a wrong token names what was wanted", () => {
+test("an error determines the HTTP status, and an invalid token sets WWW-Authenticate", () => {
   const fixture = new Fixture();
   const exchange = fixture.post(RANGE, "");
   fixture.call.fail(16, "invalid\r\ntoken");
@@ -134,7 +134,7 @@ test("an error decides the HTTP status, and a wrong token names what was wanted"
   assert.equal(exchange.text, '{"code":16,"message":"invalid\\r\\ntoken"}');
 });
 
-test("requests that reach no method are refused", () => {
+test("requests that match no method are rejected", () => {
   const fixture = new Fixture();
   const refusals = [
     [fixture.open(RANGE, { method: "GET" }), 501, 12],
@@ -164,7 +164,7 @@ test("requests that reach no method are refused", () => {
   assert.deepEqual(fixture.observed, []);
 });
 
-test("JSON may begin with a byte order mark, and has to be in UTF-8", () => {
+test("JSON may start with a byte order mark, and must be UTF-8", () => {
   const fixture = new Fixture();
   fixture.post(RANGE, '\ufeff{"key":"aw=="}');
   assert.deepEqual(fixture.messages, ["k"]);
@@ -176,7 +176,7 @@ test("JSON may begin with a byte order mark, and has to be in UTF-8", () => {
   }
 });
 
-test("binary metadata has to be base64, whoever it is for", () => {
+test("binary metadata must be base64, even if no service reads it", () => {
   const fixture = new Fixture();
   const requested = (name: string, value: string): string => fixture.post(RANGE, "{}", { [name]: value }).text;
   for (const [value, at] of [
@@ -198,7 +198,7 @@ test("binary metadata has to be base64, whoever it is for", () => {
   for (const name of ["grpc-metadata-x", "x-bin", "grpc-metadata-a!-bin"]) assert.equal(requested(name, "!"), "", name);
 });
 
-test("a path may be written in other ways", () => {
+test("non-canonical paths are decoded or redirected", () => {
   const fixture = new Fixture();
   for (const path of ["/v3/kv%2Frange", "/v3/kv/%72ange", "/v3beta/kv/range", "/v3beta/kv%2frange"])
     fixture.post(path, "");
@@ -237,7 +237,7 @@ test("headers become metadata as in etcd's gateway", () => {
   assert.equal(fixture.call.metadata("authorization"), "t");
 });
 
-test("a request that is too large is refused, in protobuf as by gRPC and in JSON before all of it has come", () => {
+test("an oversized request is rejected: by its protobuf size as in gRPC, and by its JSON size before it has fully arrived", () => {
   const fixture = new Fixture(4);
   const large = fixture.post(RANGE, '{"key":"Zm9vZm9v"}');
   assert.equal(large.text, '{"code":8,"message":"grpc: received message larger than max (8 vs. 4)"}');
@@ -249,7 +249,7 @@ test("a request that is too large is refused, in protobuf as by gRPC and in JSON
   assert.deepEqual(fixture.messages, [1n]);
 });
 
-test("a stream answers each message while the request is still open", () => {
+test("a stream responds to each message while the request is still open", () => {
   const fixture = new Fixture();
   const exchange = fixture.open(KEEP_ALIVE).upload('{"ID":"1"}{"ID"').upload(':"2"}');
   assert.deepEqual(fixture.messages, [1n, 2n]);
@@ -266,7 +266,7 @@ test("a stream answers each message while the request is still open", () => {
   assert.ok(exchange.isEnded);
 });
 
-test("a stream that fails before its first message has the error's status", () => {
+test("a stream that fails before its first message gets the error's HTTP status", () => {
   const fixture = new Fixture();
   const exchange = fixture.post(WATCH, "{}");
   fixture.call.fail(3, "no");
@@ -274,7 +274,7 @@ test("a stream that fails before its first message has the error's status", () =
   assert.equal(exchange.text, '{"error":{"code":3,"message":"no"}}\n');
 });
 
-test("what is malformed ends a stream, but behind a first message only the request", () => {
+test("malformed JSON fails a stream, but after the first message it only ends the request", () => {
   const fixture = new Fixture();
   assert.equal(fixture.post(KEEP_ALIVE, "x").status, 400);
   assert.deepEqual(fixture.messages, []);
@@ -283,7 +283,7 @@ test("what is malformed ends a stream, but behind a first message only the reque
   assert.ok(exchange.isOpen);
 });
 
-test("a deadline ends the call, and only calls with one have a timer", () => {
+test("an expired deadline fails the call, and only calls with a deadline have a timer", () => {
   const fixture = new Fixture();
   fixture.post(RANGE, "");
   assert.equal(fixture.world.timerCount, 0);
@@ -301,7 +301,7 @@ test("a deadline ends the call, and only calls with one have a timer", () => {
   assert.equal(fixture.world.timerCount, 0);
 });
 
-test("a client that closes its side ends its watch and its place in the queue for a lock, and still gets other answers", () => {
+test("a half-close cancels a watch or a wait for a lock, but other calls still get their responses", () => {
   const fixture = new Fixture();
   const range = fixture.post(RANGE, "{}");
   range.closeSide();
@@ -317,7 +317,7 @@ test("a client that closes its side ends its watch and its place in the queue fo
   assert.deepEqual([lock.status, lock.text], [499, '{"code":1,"message":"context canceled"}']);
 });
 
-test("a client that goes away cancels its call", () => {
+test("a client disconnect cancels its call", () => {
   const fixture = new Fixture();
   fixture.post(WATCH, "{}").leave();
   assert.deepEqual(fixture.reasons, ["cancelled"]);
@@ -326,7 +326,7 @@ test("a client that goes away cancels its call", () => {
   assert.deepEqual(fixture.observed, ["/etcdserverpb.Watch/Watch", "received 0", "ended 1"]);
 });
 
-test("a client that does not read slows its stream down, and can send no more messages", () => {
+test("a client that does not read applies backpressure to its stream, and its request body is paused", () => {
   const fixture = new Fixture();
   const exchange = fixture.open(WATCH);
   exchange.isReading = false;
@@ -340,7 +340,7 @@ test("a client that does not read slows its stream down, and can send no more me
   assert.equal(exchange.isBodyPaused, false);
 });
 
-test("a service that waits for a short queue is told when the client has read it", () => {
+test("a service that waits on a short queue is notified when the client has read it", () => {
   const fixture = new Fixture();
   const exchange = fixture.open(WATCH);
   exchange.isReading = false;
@@ -355,7 +355,7 @@ test("a service that waits for a short queue is told when the client has read it
   assert.equal(fixture.world.timerCount, 0);
 });
 
-test("a long answer leaves as fast as its client reads and its source has it", () => {
+test("a large response is sent as fast as the client reads and the source produces it", () => {
   const fixture = new Fixture();
   const exchange = fixture.post(RANGE, "");
   const kvs = Array.from({ length: 3000 }, () => ({ key: KEY, value: Buffer.alloc(100, 1) }));
@@ -382,7 +382,7 @@ test("a long answer leaves as fast as its client reads and its source has it", (
   assert.deepEqual(RangeResponse.decode(bytes).kvs.length, (JSON.parse(exchange.text) as { kvs: [] }).kvs.length);
 });
 
-test("a long answer that is cut off or not wanted any more releases its source once", () => {
+test("a large response that is aborted or canceled releases its source exactly once", () => {
   const fixture = new Fixture();
   let releases = 0;
   const source = { read: () => null, released: () => releases++ };

@@ -23,7 +23,7 @@ test("messages may follow each other with and without whitespace", () => {
   assert.deepEqual(split("\ufeff{}", "\ufeff{}"), ["{}", "{}"], "a byte order mark is none of a message");
 });
 
-test("a message is found wherever the pieces of the body end", () => {
+test("messages are found wherever the chunk boundaries fall", () => {
   const body = MESSAGES.join("\n");
   for (let cut = 0; cut <= body.length; cut++) {
     assert.deepEqual(split(body.slice(0, cut), body.slice(cut)), MESSAGES, `cut at ${cut}`);
@@ -31,11 +31,11 @@ test("a message is found wherever the pieces of the body end", () => {
   assert.deepEqual(split(...body), MESSAGES);
 });
 
-test("a message whose end is missing is given back as it is", () => {
+test("an incomplete message is returned unchanged", () => {
   assert.deepEqual(split('{}{"a":', '"}'), ["{}", 'unfinished {"a":"}']);
 });
 
-test("what is no object ends with its piece, so that it can be refused at once", () => {
+test("input that is not a JSON object ends with its chunk, so that it can be rejected immediately", () => {
   assert.deepEqual(split("{}x{}", "{}"), ["{}", "x{}", "{}"]);
   assert.deepEqual(split("}"), ["}"]);
 });

@@ -1,4 +1,4 @@
-/** How a password with each request becomes a token, with services that the test answers. */
+/** Tests how basic auth credentials become a token, using fake services that the test controls. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, type ErrorKind } from "@quorate/api";
@@ -19,7 +19,7 @@ interface ListQuery extends RunningCall {
   fail(kind: ErrorKind): void;
 }
 
-/** Services that remember their calls. */
+/** Fake services that record their calls. */
 class Script implements Services {
   readonly calls: ListQuery[] = [];
 
@@ -81,7 +81,7 @@ function setUp(): {
   return { script, told, ask, logins };
 }
 
-test("one log-in serves all that wait for it, and those that come later", () => {
+test("one login serves all concurrent and later calls with the same credentials", () => {
   const { script, told, ask } = setUp();
   ask();
   ask();
@@ -97,7 +97,7 @@ test("one log-in serves all that wait for it, and those that come later", () => 
   assert.deepEqual(told, ["ok", "ok", "ok"]);
 });
 
-test("a token that has ended is renewed once", () => {
+test("an expired token is renewed once", () => {
   const { script, told, ask } = setUp();
   ask();
   script.last.answer({ token: "t.1" });
@@ -111,7 +111,7 @@ test("a token that has ended is renewed once", () => {
   assert.deepEqual(told, ["ok", ERRORS.InvalidAuthToken.message]);
 });
 
-test("a wrong password is checked each time, and does not get another's token", () => {
+test("a wrong password is checked every time, and never gets a cached token", () => {
   const { script, told, ask } = setUp();
   ask();
   script.last.answer({ token: "t.1" });
@@ -123,7 +123,7 @@ test("a wrong password is checked each time, and does not get another's token", 
   assert.deepEqual(told, [ERRORS.AuthFailed.message, ERRORS.AuthFailed.message]);
 });
 
-test("while authentication is off, calls go without a token", () => {
+test("while authentication is disabled, calls are made without a token", () => {
   const { script, told, ask } = setUp();
   ask();
   script.last.fail("AuthNotEnabled");
@@ -132,7 +132,7 @@ test("while authentication is off, calls go without a token", () => {
   assert.deepEqual(told, ["ok"]);
 });
 
-test("a log-in is given up when the last one that waits has gone", () => {
+test("a login is canceled when its last waiting call is canceled", () => {
   const { script, told, ask } = setUp();
   const [first, second] = [ask(), ask()];
   first.abandon();
@@ -144,7 +144,7 @@ test("a log-in is given up when the last one that waits has gone", () => {
   assert.deepEqual(told, []);
 });
 
-test("a stream is opened with a token that was just found valid", () => {
+test("a stream is opened with a token that was just validated", () => {
   const { script, told, ask, logins } = setUp();
   ask();
   script.last.answer({ token: "t.1" });

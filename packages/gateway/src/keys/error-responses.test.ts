@@ -5,7 +5,7 @@ import { FakeExchange } from "../testing/fake-exchange.ts";
 import { isOutcomeUnknown, problemOf, respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { KeyRequest } from "./key-request.ts";
 
-test("every refusal of a service has a status, and none has etcd's name in its text", () => {
+test("every service error maps to an HTTP status, and no message mentions etcd", () => {
   for (const kind of Object.keys(ERRORS) as ErrorKind[]) {
     const { status, error } = problemOf(ERRORS[kind]);
     assert.ok(status >= 400 && status < 600, kind);
@@ -13,7 +13,7 @@ test("every refusal of a service has a status, and none has etcd's name in its t
   }
 });
 
-test("whoever could not be answered in time may ask again, and hears that a change may have been made", () => {
+test("a timeout is retryable, and for a write it warns that the write may have been applied", () => {
   for (const kind of ["Timeout", "NoLeader", "ContextDeadlineExceeded"] as const) {
     const exchange = new FakeExchange("PUT", "/kv/a");
     respondWithFailure(new KeyRequest(exchange), ERRORS[kind]);
@@ -22,7 +22,7 @@ test("whoever could not be answered in time may ask again, and hears that a chan
   }
 });
 
-test("a change that came at a bad time can be asked for again, and was not made", () => {
+test("a write that was dropped is retryable, and is reported as not applied", () => {
   for (const [kind, text] of [
     ["ProposalDropped", /nothing was changed/],
     ["LeaseNotFound", /the ttl had passed/],
@@ -33,7 +33,7 @@ test("a change that came at a bad time can be asked for again, and was not made"
   }
 });
 
-test("an error is a line of text, or an object for those who ask for JSON", () => {
+test("an error is a line of text, or an object if the client accepts JSON", () => {
   const problem = { status: 400, error: "no", hint: 'say "yes"' };
   const [text, json] = ["*/*", "application/json"].map((accept) => {
     const exchange = new FakeExchange("GET", "/kv/a", { headers: { accept } });
@@ -44,7 +44,7 @@ test("an error is a line of text, or an object for those who ask for JSON", () =
   assert.deepEqual(JSON.parse(json!), { error: "no", hint: 'say "yes"' });
 });
 
-test("an EventSource is told to ask again, because it gives up on every error", () => {
+test("an EventSource is told to reconnect, because it stops on any error status", () => {
   const statusFor = (method: string, kind: ErrorKind): number => {
     const exchange = new FakeExchange(method, "/kv/a?watch", { headers: { accept: "text/event-stream" } });
     respondWithFailure(new KeyRequest(exchange), ERRORS[kind]);
@@ -56,7 +56,7 @@ test("an EventSource is told to ask again, because it gives up on every error", 
   assert.equal(statusFor("PUT", "NoLeader"), 503);
 });
 
-test("only programs are challenged for a password", () => {
+test("browsers get no basic auth challenge, but other clients do", () => {
   const challenged = (headers: Record<string, string>): boolean => {
     const exchange = new FakeExchange("GET", "/kv/a", { headers });
     respondWithFailure(new KeyRequest(exchange), ERRORS.UserEmpty);
@@ -67,7 +67,7 @@ test("only programs are challenged for a password", () => {
   assert.equal(challenged({ "user-agent": "Mozilla/5.0 (X11)" }), false, "without TLS browsers send no Sec-Fetch-Mode");
 });
 
-test("a refusal for lack of a permission names the command that grants it, and takes none away", () => {
+test("a permission error suggests a grant command that removes no existing permission", () => {
   const hintFor = (method: string, target: string): string | undefined =>
     problemOf(ERRORS.PermissionDenied, new KeyRequest(new FakeExchange(method, target))).hint;
   const grant = "root can grant it: quorate ctl role grant-permission ROLE";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type EntityTag, entityTagsOf, revisionsOf } from "./etag-conditions.ts";
 
-test("tags are read as lists, with and without quotes", () => {
+test("ETag lists are parsed with and without quotes", () => {
   const revisions = (text: string): readonly number[] =>
     revisionsOf(entityTagsOf(text, "If-Match") as readonly EntityTag[], true);
   assert.equal(entityTagsOf(" * ", "If-Match"), "*");
@@ -13,7 +13,7 @@ test("tags are read as lists, with and without quotes", () => {
   assert.deepEqual(revisions('"", "0", "x, y", "99999999999999999999", "017"'), [], "no key has these");
 });
 
-test("what is no tag is refused", () => {
+test("malformed ETags are rejected", () => {
   const many = Array.from({ length: 65 }, (_, i) => `"${i}"`).join();
   for (const text of ["", "x", '"17', "*, *", '"1" "2"', many]) {
     assert.throws(() => entityTagsOf(text, "If-Match"), { name: "Error", message: /^If-Match / }, text);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { byteRangeOf, contentTypeOf } from "./get-value.ts";
 
-test("a range is the part of a value that the header means", () => {
+test("the Range header selects the right bytes of a value", () => {
   for (const [header, size, expected] of [
     [undefined, 10, "whole"],
     ["bytes=0-3", 10, [0, 4]],
@@ -25,7 +25,7 @@ test("a range is the part of a value that the header means", () => {
   }
 });
 
-test("a value has the type that its bytes show", () => {
+test("a value's content type is detected from its bytes", () => {
   const text = "text/plain; charset=utf-8";
   const bytes = "application/octet-stream";
   for (const [value, expected] of [

@@ -8,7 +8,7 @@ const part = fc.constantFrom(..."./%?#\\ a~\0\xff".split(""));
 
 const key = fc.oneof(fc.string({ unit: part }), fc.string({ unit: "binary" }));
 
-test("the path of any key but . and .. leads back to it, also through a parser of URLs", () => {
+test("every key except . and .. survives a round trip through its path, also via a URL parser", () => {
   fc.assert(
     fc.property(key, (text) => {
       fc.pre(text !== "." && text !== "..");
@@ -29,7 +29,7 @@ test("a request has a key, parameters and a user", () => {
   assert.equal(new KeyRequest(new FakeExchange("GET", "/kv/a", { peerCommonName: "" })).user, null);
 });
 
-test("services see the token of a request, and none of its other headers", () => {
+test("services see a request's token, but not its other headers", () => {
   const headers = { authorization: "bearer t.1", token: "t.2", "grpcgateway-accept": "x" };
   const request = new KeyRequest(new FakeExchange("GET", "/kv/a", { headers }));
   assert.equal(request.metadata("authorization"), "Bearer t.1");

@@ -7,7 +7,7 @@ const upload = (headers = {}): FakeExchange => new FakeExchange("PUT", "/kv/a", 
 
 const unwanted = (): never => assert.fail("nobody gets this body");
 
-test("a body is put together and then holds no room any more", () => {
+test("a body is assembled from its chunks, and then releases its memory", () => {
   const uploads = new Uploads(10);
   const bodies: string[] = [];
   const exchange = upload();
@@ -18,7 +18,7 @@ test("a body is put together and then holds no room any more", () => {
   assert.deepEqual([bodies, uploads.heldBytes], [["abcd"], 0]);
 });
 
-test("a body that is too large is refused before it is sent, or as soon as that shows", () => {
+test("an oversized body is rejected before it is sent, or as soon as it exceeds the limit", () => {
   const uploads = new Uploads(10);
   const announced = upload({ "content-length": "11" });
   uploads.readBody(announced, unwanted);
@@ -31,7 +31,7 @@ test("a body that is too large is refused before it is sent, or as soon as that 
   assert.deepEqual([growing.status, uploads.heldBytes], [413, 0]);
 });
 
-test("all bodies together have a limit, and the one that has stood still for longest is given up for others", () => {
+test("all uploads share a memory limit, and the longest idle one is evicted first", () => {
   const uploads = new Uploads(10, 20);
   const exchanges = Array.from({ length: 3 }, () => upload());
   const bodies: string[] = [];

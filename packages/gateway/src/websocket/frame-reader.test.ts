@@ -6,7 +6,7 @@ import { CloseCode, FrameReader, frameOf, Opcode } from "./frame-reader.ts";
 
 const MASK = [0x12, 0x34, 0x56, 0x78];
 
-/** A frame as a client sends it. */
+/** Encodes a masked frame, as a client sends it. */
 function frame(opcode: number, payload: Buffer | string, isFinal = true): Buffer {
   const bytes = Buffer.from(payload);
   const whole = frameOf(opcode, isFinal, bytes);
@@ -15,7 +15,7 @@ function frame(opcode: number, payload: Buffer | string, isFinal = true): Buffer
   return Buffer.concat([header, Buffer.from(MASK), bytes.map((byte, i) => byte ^ MASK[i % 4]!)]);
 }
 
-/** Everything that a reader tells about the bytes, which arrive in these chunks. */
+/** Feeds the chunks to a frame reader, and returns the callbacks that it makes. */
 function told(chunks: readonly Buffer[]): string[] {
   const said: string[] = [];
   let message = "";
@@ -37,7 +37,7 @@ function told(chunks: readonly Buffer[]): string[] {
   return said;
 }
 
-test("a message in several frames, with a ping between them, arrives whole", () => {
+test("a message in several frames, with a ping between them, arrives intact", () => {
   const frames = [
     frame(Opcode.Text, "one ", false),
     frame(Opcode.Ping, "are you there"),
@@ -71,7 +71,7 @@ for (const [what, bytes, code] of [
     CloseCode.ProtocolError,
   ],
 ] as const) {
-  test(`a frame ${what} ends the connection`, () => {
+  test(`a frame ${what} closes the connection`, () => {
     assert.deepEqual(told([bytes]), [`closed ${code}`]);
   });
 }

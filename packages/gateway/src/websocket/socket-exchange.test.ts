@@ -23,18 +23,18 @@ class Handshake extends FakeExchange {
   }
 
   override switchTo(): null {
-    // The contract has a socket here, the fake for other tests has none.
+    // The real exchange returns a socket here, but FakeExchange's return type is null.
     return this.#socket as unknown as null;
   }
 }
 
-/** A WebSocket with its client, which sees the frames as they are. */
+/** A WebSocket exchange together with a test client that sees the raw frames. */
 class Fixture {
   readonly world = new ManualPlatform();
   readonly client: Duplex;
   readonly server: Duplex;
   readonly exchange: SocketExchange;
-  /** The request's body, and what else the call is told. */
+  /** The request body received so far, and the other callbacks that the call got. */
   body = "";
   isCancelled = false;
 
@@ -56,7 +56,7 @@ class Fixture {
     });
   }
 
-  /** Sends a frame, whose mask is all zeros. */
+  /** Sends a frame with an all-zero masking key. */
   async say(opcode: number, payload: string | Buffer, isFinal = true): Promise<void> {
     const frame = frameOf(opcode, isFinal, Buffer.from(payload));
     frame[1]! |= 0x80;
@@ -73,14 +73,14 @@ class Fixture {
     }
   }
 
-  /** What has come since the last call. */
+  /** Returns the bytes that the client has received since the last call. */
   async heard(): Promise<Buffer> {
     await this.settle();
     return (this.client.read() as Buffer | null) ?? Buffer.alloc(0);
   }
 }
 
-test("messages are lines of the body, and lines of the answer are messages", async () => {
+test("client messages become lines of the request body, and response lines become messages", async () => {
   const fixture = new Fixture();
   await fixture.say(Opcode.Text, "a");
   await fixture.say(Opcode.Text, "b", false);
@@ -97,20 +97,20 @@ test("messages are lines of the body, and lines of the answer are messages", asy
   assert.deepEqual(await fixture.heard(), Buffer.concat(frames));
 });
 
-test("the body of a call with one request ends after the first message", async () => {
+test("the body of a call with a single request ends after the first message", async () => {
   const fixture = new Fixture({ hasOneRequest: true });
   await fixture.say(Opcode.Text, "a");
   await fixture.say(Opcode.Text, "b");
   assert.equal(fixture.body, "a\nEND");
 });
 
-test("a client that does not read gets no pongs that would have to be kept", async () => {
+test("no pongs are queued for a client that does not read", async () => {
   const fixture = new Fixture();
   for (let i = 0; i < 3000; i++) await fixture.say(Opcode.Ping, "x".repeat(125));
   assert.ok(fixture.server.writableLength < 128 * 1024, `${fixture.server.writableLength} bytes are kept`);
 });
 
-test("a client that closes cancels its call, and gets its code back", async () => {
+test("a close frame cancels the call, and its status code is echoed", async () => {
   const fixture = new Fixture();
   await fixture.say(Opcode.Text, "a");
   await fixture.say(Opcode.Close, Buffer.from([0x0f, 0xa0]));
@@ -118,7 +118,7 @@ test("a client that closes cancels its call, and gets its code back", async () =
   assert.deepEqual(await fixture.heard(), frameOf(Opcode.Close, true, Buffer.from([0x0f, 0xa0])));
 });
 
-test("a connection on which nothing is asked is closed, and one in use is not", async () => {
+test("an unused connection is closed, but one with an active call is not", async () => {
   const [silent, busy] = [new Fixture(), new Fixture()];
   await busy.say(Opcode.Text, "a");
   for (const { world } of [silent, busy]) world.pass(UNUSED_MS);
@@ -127,7 +127,7 @@ test("a connection on which nothing is asked is closed, and one in use is not", 
   assert.equal((await busy.heard()).length, 0);
 });
 
-test("a client that has its answer and does not close is cut off", async () => {
+test("a client that does not close after its response is disconnected", async () => {
   const fixture = new Fixture({ hasOneRequest: true });
   await fixture.say(Opcode.Text, "a");
   fixture.exchange.respond(200, {}, "b");

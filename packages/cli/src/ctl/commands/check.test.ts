@@ -1,4 +1,4 @@
-/** The numbers and words are those of etcdctl. */
+/** The thresholds and messages in these tests are etcdctl's. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { valueIn, verdictOn } from "./check.ts";
@@ -10,7 +10,7 @@ function measured(...tookMs: number[]): Measurements {
   return measurements;
 }
 
-test("a cluster passes that is fast, prompt and steady", () => {
+test("a cluster with enough throughput, low latency and low variance passes", () => {
   assert.deepEqual(verdictOn(measured(10, 20, 30), 1000, 3), {
     passes: true,
     lines: [
@@ -22,7 +22,7 @@ test("a cluster passes that is fast, prompt and steady", () => {
   });
 });
 
-test("each shortcoming fails it, and is named", () => {
+test("each violated threshold fails the check and is reported", () => {
   const measurements = measured(10, 900);
   measurements.addError("etcdserver: no leader");
   measurements.addError("etcdserver: no leader");
@@ -39,7 +39,7 @@ test("each shortcoming fails it, and is named", () => {
   });
 });
 
-test("a member's memory is found among its metrics", () => {
+test("a member's resident memory is read from its metrics", () => {
   assert.equal(valueIn("# TYPE process_resident_memory_bytes gauge\nprocess_resident_memory_bytes 2.5e+07\n"), 25e6);
   assert.throws(() => valueIn("other 1\n"), /could not find: process_resident_memory_bytes/);
 });

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { runToCompletion } from "./child-process.ts";
 
-test("a program that cannot be started is told of in etcdctl's words", async (t) => {
+test("a program that cannot be started is reported with etcdctl's message", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-program-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const plain = join(directory, "plain");

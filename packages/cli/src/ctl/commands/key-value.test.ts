@@ -6,7 +6,7 @@ import type { CtlCommand } from "../command.ts";
 import type { Session } from "../session.ts";
 import { get, put } from "./key-value.ts";
 
-/** What a person is told while the command runs, on a store without keys. */
+/** Runs a command interactively against an empty store, and returns the notices that it prints. */
 async function remarks(
   command: CtlCommand,
   operands: readonly string[],
@@ -28,7 +28,7 @@ async function remarks(
   return said.join("\n");
 }
 
-test("a person is told of keys that there are not, and of a value that was not meant so", async () => {
+test("an interactive user gets notices about missing keys and about an unquoted multi-word value", async () => {
   assert.equal(await remarks(get, ["a"]), 'there is no key "a"; --prefix finds keys that begin with it');
   assert.equal(await remarks(get, ["a"], ["prefix"]), 'no key begins with "a"');
   assert.equal(await remarks(get, ["a", "b"]), "there are no keys in this range");

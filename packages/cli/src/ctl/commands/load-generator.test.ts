@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { CountLimiter, RateLimiter, type RequestLimiter } from "./load-generator.ts";
 
-/** A client that is answered at once. Returns how many requests it has sent. */
+/** Starts a client whose requests complete immediately. Returns a function that counts its requests. */
 function client(limiter: RequestLimiter): () => number {
   let sent = 0;
   void (async () => {
@@ -16,7 +16,7 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 50; i++) await null;
 }
 
-test("requests are paced, however many clients there are", async () => {
+test("the request rate is limited, regardless of the number of clients", async () => {
   const platform = new ManualPlatform();
   const limiter = new RateLimiter(100, 10, { clock: platform, timers: platform });
   const clients = [client(limiter), client(limiter)];
@@ -34,7 +34,7 @@ test("requests are paced, however many clients there are", async () => {
   assert.equal(await limiter.next(), false);
 });
 
-test("requests that no client was free for are made up for only to a limit", async () => {
+test("the backlog of requests that accumulates while all clients are busy is capped", async () => {
   const platform = new ManualPlatform();
   const limiter = new RateLimiter(100, 10, { clock: platform, timers: platform });
   platform.pass(60_000);
@@ -48,7 +48,7 @@ test("requests that no client was free for are made up for only to a limit", asy
   limiter.end();
 });
 
-test("a number of requests is shared by all clients", async () => {
+test("a fixed number of requests is shared among all clients", async () => {
   const limiter = new CountLimiter(5);
   const clients = [client(limiter), client(limiter)];
   await settle();

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Cluster } from "@quorate/client/cluster";
 import { isSameCluster } from "./make-mirror.ts";
 
-/** Knows its id and its leases. */
+/** A fake cluster that has only a cluster ID and leases. */
 class FakeCluster {
   readonly leases: Set<bigint> = new Set();
   readonly clusterId: bigint;
@@ -27,7 +27,7 @@ function same(source: FakeCluster, destination: FakeCluster): Promise<boolean> {
   return isSameCluster(one!, other!, (_side, act) => act());
 }
 
-test("a cluster is known for the same one by a lease, which is gone then, and not by its id alone", async () => {
+test("two connections to one cluster are detected by a temporary lease, not by the cluster ID alone", async () => {
   const cluster = new FakeCluster(7n);
   assert.equal(await same(cluster, cluster), true);
   assert.deepEqual([cluster.granted, cluster.leases.size], [1n, 0]);

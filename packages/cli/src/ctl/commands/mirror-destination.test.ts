@@ -6,11 +6,11 @@ import { AccessError, UnknownOutcomeError } from "@quorate/client";
 import type { Cluster } from "@quorate/client/cluster";
 import { Destination } from "./mirror-destination.ts";
 
-/** A store whose transactions know single keys only. */
+/** A fake store whose transactions support only single keys. */
 class FakeStore {
   readonly keys: Map<string, { value: string; revision: number }> = new Map();
   #revision = 7;
-  /** The next transaction is kept back, and its outcome is unknown. */
+  /** If true, the next transaction is delayed, and fails with an unknown outcome. */
   keepsNext = false;
   kept: TxnRequest | null = null;
   refusesReads = false;
@@ -58,7 +58,7 @@ function made(): { store: FakeStore; destination: Destination } {
   return { store, destination: new Destination(store as unknown as Cluster) };
 }
 
-test("a write whose outcome was unknown has no effect after newer ones of its keys, deletions included", async () => {
+test("a delayed write with an unknown outcome cannot overwrite newer puts or deletions of its keys", async () => {
   for (const [first, newer, lines] of [
     ["mark", [put("a", "new")], "mark=1 a=new"],
     ["mark", [deletion("a")], "mark=1"],
@@ -76,7 +76,7 @@ test("a write whose outcome was unknown has no effect after newer ones of its ke
   }
 });
 
-test("writes go on when others change or delete the keys of the mirror, and at the same time", async () => {
+test("writes succeed concurrently, and when other clients change or delete mirrored keys", async () => {
   const { store, destination } = made();
   await destination.write([put("a", "1")]);
   store.apply({ compare: [], success: [put("a", "theirs")] } as unknown as TxnRequest);
@@ -86,7 +86,7 @@ test("writes go on when others change or delete the keys of the mirror, and at t
   assert.equal(store.lines, "b=2 c=2");
 });
 
-test("a user who may only write can have a mirror", async () => {
+test("mirroring works for a user with write-only permission", async () => {
   const { store, destination } = made();
   store.refusesReads = true;
   for (const value of ["1", "2", "3"]) await destination.write([put("a", value)]);

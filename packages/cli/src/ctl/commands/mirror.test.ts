@@ -30,7 +30,7 @@ function batch(revision: number, changes: readonly Change[], marks: Marks = {}):
   return Object.assign([...changes], { revision, isWhole: false, isResync: false, ...marks });
 }
 
-/** A source at revision 5 with these keys, whose watches tell these changes and end. */
+/** Returns a fake source at revision 5 with these keys. Its watches deliver these batches and then close. */
 function sourceOf(keys: readonly Change[], batches: readonly object[]): Store {
   return {
     watch: () => ({ started: async () => {}, batches: () => batches, close: () => {} }),
@@ -41,7 +41,7 @@ function sourceOf(keys: readonly Change[], batches: readonly object[]): Store {
   } as unknown as Store;
 }
 
-/** Remembers the transactions, each as one line. The first ones fail with `failures`. */
+/** A fake destination that records each transaction as one line. The first transactions fail with `failures`. */
 class Destination {
   readonly lines: string[] = [];
   readonly #failures: Error[];
@@ -73,7 +73,7 @@ async function mirror(
   return made;
 }
 
-test("keys are copied, then followed; changes that the copy shows already are left out", async () => {
+test("keys are copied and then watched; changes that the copy already reflects are skipped", async () => {
   const source = sourceOf(
     [put("a/1", "x"), put("a/a/", "y")],
     [batch(5, [put("a/1", "old")]), batch(6, [deletion("a/1")])],
@@ -83,7 +83,7 @@ test("keys are copied, then followed; changes that the copy shows already are le
   assert.deepEqual([destination.lines, count], [["b/1=x", "b/a/=y", "del b/1"], 3]);
 });
 
-test("changes of one revision stay together, up to the limit for transactions", async () => {
+test("changes of one revision share a transaction, up to the operation limit", async () => {
   const changes = [put("a/1", "1"), put("a/2", "2"), deletion("a/3")];
   for (const [operationsMax, lines] of [
     [2, ["b/1=1 b/2=2", "del b/3"]],
@@ -95,7 +95,7 @@ test("changes of one revision stay together, up to the limit for transactions", 
   }
 });
 
-test("from a revision on, there are only changes, also if the store has yet to reach it", async () => {
+test("with a start revision only changes are mirrored, even if the revision is in the future", async () => {
   for (const [from, lines] of [
     [4, ["b/1=4", "b/1=6"]],
     [6, ["b/1=6"]],
@@ -107,7 +107,7 @@ test("from a revision on, there are only changes, also if the store has yet to r
   }
 });
 
-test("a destination that cannot be reached is tried again, and told of once", async () => {
+test("an unreachable destination is retried, and reported once", async () => {
   const away = (): Error => new UnavailableError("nobody there", { code: "UNAVAILABLE", retryable: true });
   const destination = new Destination(away(), away());
   const told: string[][] = [];
@@ -116,7 +116,7 @@ test("a destination that cannot be reached is tried again, and told of once", as
   assert.deepEqual(told, [["destination", "nobody there"]]);
 });
 
-test("what will not pass ends the mirror: a refusal, and changes that are gone", async () => {
+test("permanent errors stop the mirror: a denied request, and compacted changes", async () => {
   const refusal = new AccessError("permission denied", { code: "PERMISSION_DENIED" });
   await assert.rejects(mirror(sourceOf([put("a/1", "x")], []), new Destination(refusal)), refusal);
   const gone = sourceOf([], [batch(5, [], { isWhole: true })]);

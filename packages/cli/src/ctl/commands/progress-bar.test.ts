@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { ProgressBar, renderProgress } from "./progress-bar.ts";
 
-test("the bar is as wide as the terminal, and its arrow ends with the work", () => {
+test("the bar fills the terminal's width, and its arrow disappears when the work is done", () => {
   assert.equal(renderProgress(0, 3, 0, 40, false), "0 / 3 [____________________] 0.00% ? p/s");
   assert.equal(renderProgress(1, 3, 2.4, 40, false), "1 / 3 [------>____________] 33.33% 2 p/s");
   assert.equal(renderProgress(3, 3, 1, 40, false), "3 / 3 [----------------->] 100.00% 1 p/s");
@@ -11,7 +11,7 @@ test("the bar is as wide as the terminal, and its arrow ends with the work", () 
   assert.equal(renderProgress(3, 3, 1, 12, true), "3 / 3  100.0");
 });
 
-test("in a terminal each picture replaces the one before; elsewhere they follow one another", () => {
+test("in a terminal each frame overwrites the previous one; otherwise frames are appended", () => {
   for (const columns of [40, null]) {
     const platform = new ManualPlatform();
     const written: string[] = [];

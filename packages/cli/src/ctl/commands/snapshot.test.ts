@@ -9,7 +9,7 @@ import { invalidTargetReason, SnapshotChecksum, SnapshotFile } from "./snapshot.
 const directory = mkdtempSync(join(tmpdir(), "snapshot-file-"));
 after(() => rmSync(directory, { recursive: true }));
 
-test("a snapshot gets its name when it is finished, and not at all if it is closed before", () => {
+test("a snapshot gets its final name only when it is finished, and never if it is closed early", () => {
   const path = join(directory, "one.db");
   writeFileSync(path, "the last one");
   writeFileSync(`${path}.part`, "left by a process that was killed, and longer than the snapshot");
@@ -26,7 +26,7 @@ test("a snapshot gets its name when it is finished, and not at all if it is clos
   assert.deepEqual(readdirSync(directory), ["one.db"]);
 });
 
-test("of two snapshots saved to one name at the same time, the later one is kept whole", () => {
+test("of two concurrent saves to one path, the later snapshot is kept intact", () => {
   const path = join(directory, "one.db");
   const first = new SnapshotFile(path);
   first.write(Buffer.from("first"));
@@ -50,12 +50,12 @@ test("of two snapshots saved to one name at the same time, the later one is kept
   assert.deepEqual(readdirSync(directory), ["one.db"]);
 });
 
-test("a snapshot may replace a file, or get a new name", () => {
+test("a snapshot may replace a file or create a new one", () => {
   assert.equal(invalidTargetReason(import.meta.filename), null);
   assert.equal(invalidTargetReason(join(import.meta.dirname, "no-such-file")), null);
 });
 
-test("a snapshot never takes the place of a device", () => {
+test("a snapshot never replaces a device", () => {
   for (const path of ["/dev/null", "/dev/stdout", "/dev/../dev/new"])
     assert.match(invalidTargetReason(path)!, /is not a regular file/);
 });
@@ -69,17 +69,17 @@ function problemOf(snapshot: Uint8Array, pieceBytes: number): string | null {
   return checksum.problem();
 }
 
-test("a whole snapshot has no problem, however it was cut into pieces", () => {
+test("an intact snapshot passes the checksum, however it is split into chunks", () => {
   for (const pieceBytes of [1, 31, 33, 1024, 1040, 2000]) assert.equal(problemOf(SNAPSHOT, pieceBytes), null);
 });
 
-test("a snapshot with another byte in it is refused", () => {
+test("a snapshot with a corrupt byte is rejected", () => {
   const damaged = Buffer.from(SNAPSHOT);
   damaged[700]! ^= 1;
   assert.match(problemOf(damaged, 100)!, /checksum does not match/);
 });
 
-test("a snapshot whose end is missing has no checksum", () => {
+test("a truncated snapshot is reported as having no checksum", () => {
   assert.equal(problemOf(SNAPSHOT.subarray(0, 1000), 100), "sha256 checksum not found [bytes: 1000]");
   assert.equal(problemOf(new Uint8Array(0), 1), "sha256 checksum not found [bytes: 0]");
 });

@@ -5,7 +5,7 @@ import { FlagValues } from "../../command-line/flags.ts";
 import type { Session } from "../session.ts";
 import { comparisonOf, txn } from "./txn.ts";
 
-/** How many compares, success requests and failure requests the command reads from its input. */
+/** Returns how many compares, success requests and failure requests the command parses from `input`. */
 async function countsOf(input: string): Promise<readonly number[]> {
   let counts: readonly number[] = [];
   const connection = {
@@ -25,14 +25,14 @@ async function countsOf(input: string): Promise<readonly number[]> {
   return counts;
 }
 
-test("a transaction in a file may end without blank lines, and begin with a byte order mark", async () => {
+test("a transaction file may lack trailing blank lines, and may start with a byte order mark", async () => {
   const file = 'mod("a") > "0"\n\nput a 1\n\nput a 2\nput b 2\n\n';
   const alike = [file, file.slice(0, -1), file.slice(0, -2), `\ufeff${file}`, file.replaceAll("\n", "\r\n").trimEnd()];
   for (const input of alike) assert.deepEqual(await countsOf(input), [1, 1, 2], JSON.stringify(input));
   assert.deepEqual(await countsOf('mod("a") > "0"\n\nput a 1\n\n'), [1, 1, 0]);
 });
 
-test("a transaction that is cut off before its failure requests is not carried out", async () => {
+test("a transaction that is truncated before its failure requests is not executed", async () => {
   await assert.rejects(
     countsOf('mod("a") > "0"\n\nput a 1\nput b 2'),
     /EOF: an empty line has to end the success requests/,
@@ -42,7 +42,7 @@ test("a transaction that is cut off before its failure requests is not carried o
 
 const key = Buffer.from("k");
 
-test("a comparison names what is compared, with short names too", () => {
+test("a comparison accepts the long and short names of its target", () => {
   assert.deepEqual(comparisonOf('ver("k") = "3"'), { target: 0, version: 3, result: 0, key });
   assert.deepEqual(comparisonOf('create("k") > "0"'), { target: 1, createRevision: 0, result: 1, key });
   assert.deepEqual(comparisonOf('m("k") < "7"'), { target: 2, modRevision: 7, result: 2, key });
@@ -50,11 +50,11 @@ test("a comparison names what is compared, with short names too", () => {
   assert.deepEqual(comparisonOf('lease("k") = "1f"'), { target: 4, lease: 31n, result: 0, key });
 });
 
-test("a revision that no store reaches is the largest that there is", () => {
+test("a revision beyond the safe integer range is clamped", () => {
   assert.equal(comparisonOf('mod("k") < "9223372036854775807"').modRevision, Number.MAX_SAFE_INTEGER);
 });
 
-test("what is no comparison is told as far as it could be read", () => {
+test("the error for a malformed comparison shows the part that could be parsed", () => {
   const refusals: Readonly<Record<string, string>> = {
     nothing: "malformed comparison: nothing",
     'ver("k")= "0"': 'malformed comparison: ver("k")= "0"; got ver("k")  ""',
