@@ -1,4 +1,4 @@
-/** What a program needs that runs members in its own process: their threads, and their flags as fields of an object. */
+/** The exports for programs that embed a member: its worker thread, and its flags as fields of an options object. */
 export { FLAG_BY_FIELD, settingsOfFields, withFieldNames } from "./config/embedded-options.ts";
 export type { Flag } from "./config/flags.ts";
 export { helpOf } from "./config/help.ts";

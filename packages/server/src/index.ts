@@ -1,4 +1,4 @@
-/** The server as others start it: the CLI, and tests that run a member in their own process. */
+/** The entry points for starting the server, used by the CLI and by tests that run a member in their own process. */
 
 export { FLAG_BY_NAME } from "./config/flags.ts";
 export type { PeerHooks, PeerRequest } from "./peers/request-hooks.ts";

@@ -1,16 +1,16 @@
-/** Makes the kind of auth tokens that --auth-token asks for, once, when a member starts. */
+/** Creates the auth token provider that --auth-token selects, once at startup. */
 import { NoTokens, SimpleTokens, type Tokens } from "@quorate/auth";
 import type { Clock, Log, Random } from "@quorate/platform";
 import type { AuthTokenConfig } from "../config/auth-token.ts";
 
 export interface TokensDeps {
   readonly clock: Clock;
-  /** Simple tokens are made of it, so it must not be guessable: the system's secure source, except in tests. */
+  /** The source of simple tokens. It must be unpredictable: the system's cryptographic generator, except in tests. */
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Rejects with JwtKeyError if keys are missing or wrong. */
+/** Creates the configured token provider. Rejects with JwtKeyError if the JWT keys are missing or invalid. */
 export async function tokensOf(
   { authToken }: { readonly authToken: AuthTokenConfig },
   deps: TokensDeps,

@@ -1,20 +1,19 @@
 /**
- * Issues and verifies signed auth tokens: JSON Web Tokens that hold the user, the auth revision of the log-in and
- * the time of expiry. They need no stored state, so they outlive restarts, and any server with the same keys
- * accepts them, etcd's included.
+ * Issues and verifies JSON Web Tokens that contain the user, the auth revision at login, and the expiry time. They need
+ * no stored state, so they survive restarts, and any server with the same keys accepts them, including etcd.
  *
  *   header  {"alg":"RS256","typ":"JWT"}
  *   claims  {"exp":1700000300,"revision":5,"username":"alice"}
  *
- * Only the configured algorithm is accepted, whatever a token's header says.
+ * Only the configured algorithm is accepted, whatever a token's header specifies.
  *
- *   resolve ─▶ verified before? ── yes ─▶ its identity, at once
+ *   resolve ─▶ cached? ── yes ─▶ its identity, immediately
  *                │ no
  *                ▼
- *              queue (bounded; each token once; connections take turns) ─▶ jose, two at a time ─▶ remembered until it expires, or invalid
+ *              queue (bounded, deduplicated, fair across connections) ─▶ jose, two at a time ─▶ cached until expiry, or invalid
  *
- * jose computes in libuv's pool of four threads, which the log uses, too. So that anyone who sends made-up tokens
- * cannot occupy the pool, at most two of its threads verify tokens.
+ * jose runs in libuv's pool of four threads, which the WAL also uses. At most two threads verify tokens, so that a
+ * flood of forged tokens cannot occupy the pool.
  *
  * etcd's counterpart is server/auth/jwt.go.
  */
@@ -34,15 +33,15 @@ interface JwtTokensDeps {
   readonly log: Log;
 }
 
-/** Verified tokens that are remembered, at about 1 KiB each. */
+/** The maximum number of cached verified tokens, at about 1 KiB each. */
 const CACHE_SIZE_MAX = 4096;
-/** Tokens that wait to be verified, and calls that wait for them. */
+/** The limits on tokens queued for verification, and on calls that wait for them. */
 const WAITING_TOKENS_MAX = 1024;
 const WAITING_CALLS_MAX = 16_384;
 const VERIFYING_MAX = 2;
 const TOKEN_LENGTH_MAX = 16_384;
 
-/** A token, and the connection by which it came first. */
+/** A token that awaits verification, and the connection that first presented it. */
 interface Unverified {
   readonly token: string;
   readonly source: unknown;
@@ -52,7 +51,7 @@ type Done = (identity: Resolved) => void;
 
 interface Verified {
   readonly identity: Identity;
-  /** In milliseconds since 1970; Infinity if the token has no time of expiry. */
+  /** The Unix time in milliseconds at which the token expires, or Infinity if it never does. */
   readonly expiresAtMs: number;
 }
 
@@ -63,7 +62,7 @@ export class JwtTokens implements Tokens {
   readonly #ttlMs: number;
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #log: Log;
-  /** Verified tokens, the oldest first. */
+  /** The cache of verified tokens, oldest first. */
   readonly #verified = new Map<string, Verified>();
   /** The calls waiting for each token that is being verified, or is still in the queue. */
   readonly #waiting = new Map<string, Done[]>();
@@ -75,7 +74,7 @@ export class JwtTokens implements Tokens {
   static async open(config: JwtConfig, deps: JwtTokensDeps): Promise<JwtTokens> {
     if (config.unknownOptions.length > 0) deps.log.warn("unknown JWT options", { keys: config.unknownOptions });
     const keys = readJwtKeys(config);
-    // Loaded only here, so that members with other tokens save the memory.
+    // Imported lazily, so that members without JWT save the memory.
     return new JwtTokens(await import("jose"), keys, config, deps);
   }
 
@@ -117,7 +116,9 @@ export class JwtTokens implements Tokens {
       );
   }
 
-  /** Runs once per call, and costs one lookup and one look at the clock. */
+  /**
+   * Returns the identity of a cached, unexpired token. Runs for every call, and costs one lookup and one clock reading.
+   */
   known(token: string): Identity | undefined {
     const verified = this.#verified.get(token);
     if (verified === undefined || this.#clock.wallMs() >= verified.expiresAtMs) return undefined;
@@ -137,7 +138,7 @@ export class JwtTokens implements Tokens {
     const same = this.#waiting.get(token);
     if (same !== undefined) {
       const isFull = this.#waitingCalls >= WAITING_CALLS_MAX;
-      // When all calls together are too many, each token may still have its part of them.
+      // At the overall limit of waiting calls, each token is still allowed its fair share.
       if (isFull && same.length >= WAITING_CALLS_MAX / this.#waiting.size) return done("busy");
       this.#waitingCalls++;
       same.push(done);
@@ -153,8 +154,8 @@ export class JwtTokens implements Tokens {
   applied(): void {}
 
   /**
-   * A signed token cannot be revoked. But its auth revision is now older than the store's,
-   * so it gives no access to keys.
+   * Does nothing, because a JWT cannot be revoked. Its auth revision is now older than the store's, so it no longer
+   * grants access to keys.
    */
   dropUser(): void {}
 
@@ -180,7 +181,7 @@ export class JwtTokens implements Tokens {
     }
   }
 
-  /** Never rejects. */
+  /** Verifies a token, and resolves with null if it is invalid. Never rejects. */
   async #verify(token: string): Promise<Verified | null> {
     try {
       const { payload } = await this.#jose.jwtVerify(token, this.#keys.verifying, {
@@ -211,11 +212,14 @@ export class JwtTokens implements Tokens {
   }
 }
 
-/** The identity that the claims name; null if user or revision is missing or malformed, which must not stop a member. */
+/**
+ * Returns the identity in the claims, or null if the user or revision is missing or malformed, which must not crash the
+ * member.
+ */
 function verifiedOf(claims: { readonly [name: string]: unknown }): Verified | null {
   const { username, revision, exp } = claims;
   if (typeof username !== "string" || typeof revision !== "number" || !(revision >= 0)) return null;
-  // A revision beyond 2^53 is not exact, and could not be written into a log entry.
+  // A revision above 2^53 is not exact, and could not be written to a Raft entry.
   if (!Number.isSafeInteger(Math.floor(revision))) return null;
   return {
     identity: { user: username, revision: Math.floor(revision) },
@@ -224,32 +228,34 @@ function verifiedOf(claims: { readonly [name: string]: unknown }): Verified | nu
 }
 
 interface JwtKeys {
-  /** null if tokens can be verified but not issued. */
+  /** The signing key, or null if tokens can be verified but not issued. */
   readonly signing: KeyObject | null;
   readonly verifying: KeyObject;
 }
 
-/** The configured keys cannot be used. The text is etcd's where etcd has one; it holds nothing of a key. */
+/**
+ * Thrown if the configured JWT keys are unusable. The message is etcd's where etcd has one, and never contains key
+ * material.
+ */
 export class JwtKeyError extends Error {
   readonly kind = "JwtKey";
 }
 
 interface KeyType {
-  /** The name in errors. */
+  /** The key type's name in error messages. */
   readonly name: "RSA" | "ECDSA" | "Ed25519";
-  /** The name in Node. */
+  /** The key type's name in node:crypto. */
   readonly type: "rsa" | "ec" | "ed25519";
-  /** The curve that an ECDSA method demands. */
+  /** The curve that an ECDSA method requires. */
   readonly curve?: string;
 }
 
-/** Shorter RSA keys are no longer safe, and jose refuses them. */
+/** Shorter RSA keys are insecure, and jose rejects them. */
 const RSA_BITS_MIN = 2048;
 
 /**
- * Reads the keys of --auth-token=jwt. They are checked when the member starts, so that a wrong key stops the
- * start instead of failing each log-in. For the HS* methods, the private key's file holds the secret: all of its
- * bytes, a last newline included.
+ * Reads and validates the keys of --auth-token=jwt at startup, so that a wrong key fails the start instead of every
+ * login. For the HS* methods, the secret is the entire private key file, including a trailing newline.
  *
  * Throws {@link JwtKeyError}.
  */
@@ -283,7 +289,7 @@ function readKeyFile(path: string): Buffer {
   }
 }
 
-/** null for methods that use a shared secret. */
+/** Returns the key type that a method requires, or null if it uses a shared secret. */
 function keyTypeOf(method: SignMethod): KeyType | null {
   switch (method) {
     case "RS256":
@@ -322,7 +328,7 @@ function privateKeyOf(pem: string, type: KeyType): KeyObject {
 /** Reads a public key, or the one in a certificate. */
 function publicKeyOf(pem: string, type: KeyType): KeyObject {
   const problem = `key is not a valid ${type.name} public key`;
-  // Node would derive the public key from a private one. A private key in a file for public ones is a mistake, though.
+  // Node would derive the public key from a private one, but a private key in the public key file is a mistake.
   if (pem.includes("PRIVATE KEY-----")) throw new JwtKeyError(problem);
   return checked(
     parsed(() => createPublicKey(pem), pem, problem),

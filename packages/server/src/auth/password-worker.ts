@@ -1,9 +1,9 @@
 /**
- * Hashes passwords in a thread of its own, because a hash would block the event loop, and in libuv's pool the log's
- * syncs would wait behind it. passwords.ts starts it and sends it one request at a time.
+ * The worker thread that runs bcrypt. Hashing would block the event loop, and in libuv's pool it would delay the WAL's
+ * fsyncs. passwords.ts starts the thread and sends it one request at a time.
  *
- * On Linux each thread has its own priority (and 0 stands for the calling thread), so this one gives way to all others.
- * Elsewhere the priority is that of the whole process, and stays as it is.
+ * On Linux each thread has its own priority (PID 0 means the calling thread), so this thread lowers its own. Elsewhere
+ * the priority applies to the whole process, and is left unchanged.
  */
 import { timingSafeEqual } from "node:crypto";
 import { getPriority, platform, setPriority } from "node:os";
@@ -11,7 +11,9 @@ import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
 import type { BcryptHash, PasswordRequest, PasswordResponse } from "./passwords.ts";
 
-/** How much nicer than the others this thread is. With all cores busy it still gets a tenth of one, so log-ins get done. */
+/**
+ * The increase of this thread's nice value. With all cores busy it still gets a tenth of one, so logins make progress.
+ */
 const NICENESS_INCREMENT = 10;
 const NICENESS_MAX = 19;
 
@@ -31,7 +33,7 @@ function lowerPriority(): void {
 function responseTo(request: PasswordRequest): PasswordResponse {
   switch (request.kind) {
     case "hash":
-      // $2a$ is what Go's library calls the same algorithm.
+      // Go's library uses the prefix $2a$ for the same algorithm.
       return { kind: "hashed", hash: hashSync(request.password, genSaltSync(request.cost).replace("$2b$", "$2a$")) };
     case "verify":
       return { kind: "verified", isRight: isRight(request.password, request.hash) };

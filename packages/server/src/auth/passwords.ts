@@ -1,24 +1,22 @@
 /**
- * Hashes and checks passwords with bcrypt, one after the other in a thread of their own (password-worker.ts), so
- * that the event loop goes on and the other cores stay free. The auth service uses it before it proposes
- * anything; applying an entry never does.
+ * Hashes and verifies passwords with bcrypt, one at a time in a worker thread (password-worker.ts), so that the event
+ * loop and the other cores stay free. The auth service calls it before proposing; applying an entry never does.
  *
- *   verify ─▶ remembered? ── yes ─▶ right, at once
+ *   verify ─▶ cached? ── yes ─▶ correct, immediately
  *               │ no
  *               ▼
- *             is the same being checked? ── yes ─▶ share its result
+ *             same check in progress? ── yes ─▶ share its result
  *               │ no
  *               ▼
- *             queue of the user (bounded); users take turns ─▶ thread ─▶ right (remembered) or wrong (never remembered)
+ *             per-user queue (bounded, round-robin) ─▶ thread ─▶ correct (cached) or wrong (never cached)
  *
- * A right password is remembered as a keyed digest of the user, the stored hash and the password. The key
- * is random and never leaves this process, so that memory does not reveal the password. After a change of
- * the password the digest differs.
+ * A correct password is cached as an HMAC of the user, the stored hash and the password. The HMAC key is random and
+ * never leaves this process, so that the cache does not reveal the password. Changing the password changes the digest.
  *
- * The thread takes 20 MB. It is started when it is first needed, and ended when it has been idle for a while, which
- * gives a part of the memory back.
+ * The thread uses 20 MB. It starts on first use and stops after being idle for a while, which frees part of that
+ * memory.
  *
- * Passwords are never written to a log or an error.
+ * Passwords never appear in log output or errors.
  */
 
 import { createHmac, randomBytes } from "node:crypto";
@@ -42,25 +40,25 @@ interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */
   readonly cost: number;
   readonly timers: Pick<Timers, "after">;
-  /** Draws the request that has to leave when a queue is full. */
+  /** Chooses the request to evict when a queue is full. */
   readonly random: Random;
   readonly log: Log;
   /** Replaces the thread in tests and the simulator. */
   readonly startThread?: StartPasswordThread;
 }
 
-/** Jobs that wait, of all users together; at bcrypt's usual cost they take four minutes. */
+/** The limit on queued jobs of all users. At bcrypt's default cost, a full queue takes four minutes. */
 const WAITING_MAX = 4096;
-/** Jobs of one user that wait; they take four seconds if no other user's are in between. */
+/** The limit on queued jobs per user. They take four seconds if no other user has jobs. */
 const WAITING_PER_USER_MAX = 64;
-/** Calls that wait for one job. */
+/** The limit on calls that share the result of one job. */
 const CALLS_PER_JOB_MAX = 16_384;
 const CACHE_SIZE_MAX = 1024;
 const IDLE_MS = 30_000;
-/** The longest that one hash may take. Cost 20 takes one minute; higher costs would keep all others waiting for hours. */
+/** The timeout for one hash. Cost 20 takes one minute, and higher costs would block all other logins for hours. */
 const RUN_MS_MAX = 120_000;
 
-/** The parts of a hash that no password gives. */
+/** The salt and digest of a hash that matches no password. */
 const UNMATCHABLE_HASH = { salt: ".".repeat(22), digest: ".".repeat(31) } as const;
 
 const COST_MIN = 4;
@@ -74,14 +72,17 @@ interface Waiting {
 
 interface Job {
   readonly request: PasswordRequest;
-  /** The user whose password is checked; null for a new hash. */
+  /** The user whose password is verified, or null when hashing a new password. */
   readonly user: string | null;
-  /** Identifies a check, so that its result can be shared and remembered; "" for a new hash. */
+  /** Identifies a verification, so that its result can be shared and cached. "" when hashing a new password. */
   readonly digest: string;
   readonly waiting: Waiting[];
 }
 
-/** Makes {@link Passwords} with the configured cost. As in etcd, a cost out of range means the default, with a warning. */
+/**
+ * Creates {@link Passwords} with the configured cost. As in etcd, a cost out of range selects the default, with a
+ * warning.
+ */
 export function passwordsOf(
   config: { readonly bcryptCostConfigured: number },
   { timers, random, log }: Pick<PasswordsOptions, "timers" | "random" | "log">,
@@ -105,14 +106,14 @@ export class Passwords implements PasswordHasher {
   readonly #log: Log;
   readonly #startThread: StartPasswordThread;
   readonly #key: Buffer = randomBytes(32);
-  /** The users by the digests of their right passwords, the least recently used first. */
+  /** An LRU cache that maps the digests of correct passwords to their users, least recently used first. */
   readonly #cache = new Map<string, string>();
   readonly #queue: FairQueue<Job>;
   #running: Job | null = null;
-  /** Checks that wait or run, by digest. */
+  /** The queued and running verifications, by digest. */
   readonly #checks = new Map<string, Job>();
   #thread: PasswordThread | null = null;
-  /** Limits the time of the running job, or, when there is none, the time that the idle thread is kept. */
+  /** The timeout of the running job or, if there is none, the idle timeout of the thread. */
   #timer: Timer | null = null;
   #isStopped = false;
 
@@ -179,7 +180,7 @@ export class Passwords implements PasswordHasher {
     for (const [digest, each] of this.#cache) if (each === user) this.#cache.delete(digest);
   }
 
-  /** Ends the thread. All waiting calls get `Stopped`. */
+  /** Stops the thread and fails all waiting calls with `Stopped`. */
   stop(): void {
     this.#isStopped = true;
     this.#stopThread();
@@ -199,7 +200,7 @@ export class Passwords implements PasswordHasher {
     this.#runNext();
   }
 
-  /** Makes room by dropping the jobs whose calls have all ended. */
+  /** Frees queue space by dropping the jobs whose calls have all been closed. */
   #dropUnwanted(): void {
     for (const job of this.#queue.removeIf((each) => !isWanted(each))) this.#finish(job, "Timeout");
   }
@@ -289,7 +290,10 @@ function isWanted(job: Job): boolean {
   return job.waiting.some(({ call }) => call.isOpen);
 }
 
-/** The parts of a stored hash; null if it is no bcrypt hash. Like Go's library, this takes `$2b$`, `$2y$` … for `$2a$`. */
+/**
+ * Parses a stored bcrypt hash, or returns null if it is not one. Like Go's library, it treats `$2b$`, `$2y$` … as
+ * `$2a$`.
+ */
 function parseHash(hash: Uint8Array): BcryptHash | null {
   const match = /^\$2[^$]?\$(\d\d)\$([./A-Za-z0-9]{22})([./A-Za-z0-9]{31})/.exec(Buffer.from(hash).toString("latin1"));
   if (match === null) return null;
@@ -305,44 +309,44 @@ export type PasswordResponse =
   | { readonly kind: "hashed"; readonly hash: string }
   | { readonly kind: "verified"; readonly isRight: boolean };
 
-/** The parts of a stored hash whose form has been checked. */
+/** The parts of a well-formed bcrypt hash. */
 export interface BcryptHash {
-  /** 4 to 31. */
+  /** The bcrypt cost, from 4 to 31. */
   readonly cost: number;
-  /** 22 characters. */
+  /** The salt: 22 characters of bcrypt's base64. */
   readonly salt: string;
-  /** 31 characters. */
+  /** The digest: 31 characters of bcrypt's base64. */
   readonly digest: string;
 }
 
 interface PasswordThread {
-  /** Sends a request. Call it only when the last one has been answered. */
+  /** Sends a request. Call it only after the previous request's response has arrived. */
   ask(request: PasswordRequest): void;
-  /** Stops the thread, even in the middle of a request. Its owner is not called any more. */
+  /** Terminates the thread, even during a request. The listener is not called afterwards. */
   end(): void;
 }
 
 export interface PasswordThreadListener {
   answered(answer: PasswordResponse): void;
-  /** The thread has ended by itself; there will be no more answers. */
+  /** Called when the thread has exited unexpectedly. No more responses will arrive. */
   lost(error: Error): void;
 }
 
 export type StartPasswordThread = (owner: PasswordThreadListener) => PasswordThread;
 
 /**
- * Starts the thread in which passwords are hashed (password-worker.ts) and talks to it: one request at a time, each
- * with one answer. Tests and the simulator replace it by their own.
+ * Starts the bcrypt worker thread (password-worker.ts), which handles one request at a time. Tests and the simulator
+ * substitute their own implementation.
  */
 const startPasswordThread: StartPasswordThread = (owner) => {
   // Node 20 has no compile cache.
   const cache = nodeModule.getCompileCacheDir?.();
   const worker = new Worker(workerScript("password-worker", import.meta.url), {
     name: "quorate-passwords",
-    // A thread does not inherit a compile cache that was enabled by a call.
+    // A worker does not inherit a compile cache that was enabled through the API, so pass it in the environment.
     env: cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env },
     resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit() },
-    // A thread would inherit Node's options, and ends at once if --input-type is among them.
+    // Do not inherit Node's options: a worker exits immediately if --input-type is among them.
     execArgv: [],
   });
   let isOver = false;
@@ -356,7 +360,7 @@ const startPasswordThread: StartPasswordThread = (owner) => {
   });
   worker.on("error", lost);
   worker.on("exit", (code) => lost(new Error(`the passwords' thread ended with code ${code}`)));
-  // A process that ends does not wait for a hash.
+  // The thread must not keep the process alive.
   worker.unref();
   return {
     ask: (request) => worker.postMessage(request),

@@ -1,4 +1,7 @@
-/** Makes the report of a whole cluster at one member or observer, which asks the members at their peer ports: for its log, and for clients. */
+/**
+ * Collects a report on the whole cluster by querying the members at their peer ports. A member or observer uses it for
+ * its periodic diagnosis and for clients.
+ */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
 import { fanOut, type MemberView } from "@quorate/member";
@@ -9,16 +12,22 @@ import type { ReportOutcome } from "../peers/peer-client.ts";
 export interface ClusterReportSources {
   readonly member: Pick<MemberView, "id" | "isObserver" | "state" | "upstream">;
   readonly selfReport: () => SelfReport;
-  /** Asks another member for its report. */
+  /** Requests another member's report. */
   readonly askReport: (member: Member, limitMs: number) => Promise<ReportOutcome>;
 }
 
-/** A report is shown to all who ask within this time. */
+/** A cached report is reused for this long. */
 const FRESH_MS = 500;
-/** A member that takes longer counts as silent. With the time above, a failure shows within two seconds. */
+/**
+ * A member that takes longer to respond is reported as unreachable. Together with the cache time, a failure shows
+ * within two seconds.
+ */
 const RESPONSE_TIMEOUT_MS = 900;
 
-/** Makes reports for clients: only when one asks, and at most two a second, however many ask. */
+/**
+ * Returns a function that provides cluster reports for clients. Reports are collected on demand, and at most twice a
+ * second.
+ */
 export function sharedReports(sources: ClusterReportSources, clock: Clock): () => Promise<ClusterReport> {
   let latest: { readonly askedMs: number; readonly report: Promise<ClusterReport> } | null = null;
   return () => {
@@ -30,7 +39,10 @@ export function sharedReports(sources: ClusterReportSources, clock: Clock): () =
   };
 }
 
-/** A member that takes longer than `limitMs` counts as silent. The report has all that is for root. */
+/**
+ * Collects a report from every member. One that takes longer than `limitMs` is reported as unreachable ("silent"). The
+ * result includes the details that only root may see.
+ */
 export async function collectClusterReport(
   sources: ClusterReportSources,
   limitMs: number,

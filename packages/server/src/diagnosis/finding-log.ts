@@ -1,12 +1,13 @@
 /**
- * Lets a member diagnose its cluster now and then, as `quorate cluster status` does, and logs each finding when it appears and when it
- * ends.
+ * Periodically diagnoses the cluster, as `quorate cluster status` does, and logs each finding when it appears and when
+ * it is resolved.
  *
- *   every 30 s: look ── the same findings as logged ──▶ nothing, but a reminder once a day
- *                 └──── others ── 5 s ──▶ look again ── what both looks agree on is logged
+ *   every 30 s: check ── same findings as logged ──▶ nothing, except a daily reminder
+ *                 └──── different ── 5 s ──▶ check again ── changes seen in both checks are logged
  *
- * So an election or a restart leaves no line. A look is one request to each other member. An observer
- * looks only at its own report: it cannot tell members that are down from its own broken network, and hundreds would ask.
+ * The second check keeps an election or a restart out of the log output. A check is one request to each peer. An
+ * observer checks only its own report: it cannot distinguish failed members from its own network problems, and hundreds
+ * of observers would overload the members.
  */
 import { type ClusterReport, diagnose, type Finding, ownObserverFindings, type SelfReport } from "@quorate/health";
 import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
@@ -25,12 +26,12 @@ interface FindingLogDeps {
 export class FindingLog {
   readonly #collect: () => Promise<ClusterReport | SelfReport>;
   readonly #deps: FindingLogDeps;
-  /** Those that were logged and have not ended, as they were last seen. */
+  /** The findings that were logged and are still active, as of the last check. */
   readonly #active = new Map<string, { finding: Finding; loggedMs: number }>();
-  /** The keys in which the last look differed from {@link #active}. */
+  /** The keys of the findings in which the last check differed from {@link #active}, pending confirmation. */
   #unconfirmed: ReadonlySet<string> = new Set();
   #earlier: ClusterReport | null = null;
-  /** Null before the start and after the end. */
+  /** The timer of the next check. Null before {@link start} and after {@link stop}. */
   #timer: Timer | null = null;
 
   constructor(collect: () => Promise<ClusterReport | SelfReport>, deps: FindingLogDeps) {
@@ -38,12 +39,15 @@ export class FindingLog {
     this.#deps = deps;
   }
 
-  /** The findings that were logged and have not ended. */
+  /** The findings that were logged and are still active. */
   get findings(): readonly Finding[] {
     return [...this.#active.values()].map(({ finding }) => finding);
   }
 
-  /** `isNewMember`: it looks once at once, without logging, because the member that it replaces may be removed before the first look. */
+  /**
+   * Starts the periodic checks. A new member (`isNewMember`) also collects one report immediately, without logging,
+   * because the member that it replaces may be removed before the first check.
+   */
   start(isNewMember = false): void {
     if (isNewMember) void this.#collect().catch(throwIfBroken);
     this.#diagnoseAfter(FIRST_MS);
@@ -64,7 +68,7 @@ export class FindingLog {
     try {
       findings = this.#findingsIn(await this.#collect());
     } catch (error) {
-      // Another member's report is taken as it comes. One that makes no sense must not end this member.
+      // Peers' reports are not validated, and a malformed one must not crash this member.
       if (!(error instanceof TypeError)) throw error;
       log.warn("cannot diagnose the cluster", { error });
     }
@@ -107,7 +111,7 @@ export class FindingLog {
   }
 }
 
-/** The figures in a title change from look to look, so a finding is known by what it is about. */
+/** Keys findings by kind, severity and member. The title is unsuitable, because its numbers change between checks. */
 function byKey(findings: readonly Finding[]): ReadonlyMap<string, Finding> {
   const found = new Map<string, Finding>();
   for (const finding of findings) {

@@ -1,4 +1,4 @@
-/** The part of a member's report that only its process knows: certificates, probes of the others, descriptors and memory. */
+/** Builds the process-level part of a member's report: certificates, peer probes, file descriptors and memory. */
 import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
@@ -16,14 +16,14 @@ export interface ProcessSources {
 
 export function processReportOf({ config, tls, clientLimiter, links }: ProcessSources): ProcessReport {
   const descriptors = { used: descriptorsUsed(), limit: descriptorLimit() };
-  // Short visits are let in beyond the places.
+  // Cap the count, because overflow connections can exceed the slots.
   const connections = { used: Math.min(clientLimiter.count, clientLimiter.slots), limit: clientLimiter.slots };
   return {
     certificates: expiriesOf(tls, config.builtInCa?.directory ?? null),
     links,
     ...(config.builtInCa?.autoBootstrap ? { hasJoinSecret: true } : {}),
     ...(config.isPeerUrlGiven ? { peerUrls: config.advertisePeerUrls } : {}),
-    // JSON has no room for NaN and infinity.
+    // JSON cannot represent NaN or Infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
     ...(Number.isFinite(clientLimiter.slots) ? { connections } : {}),
     memory: { used: process.memoryUsage.rss(), ...memoryLimit() },

@@ -1,4 +1,4 @@
-/** Decides which web pages, under which names, may ask this member. */
+/** Access rules for browsers: protection against DNS rebinding, CORS, and etcd's --host-whitelist. */
 
 import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
@@ -10,15 +10,18 @@ export class BrowserHostCheck {
   readonly #given: ReadonlySet<string> | null;
   readonly #hosts: HostsFile;
 
-  /** `given`: names in lower case under which pages may ask, besides those that no name server decides about; null: all. */
+  /**
+   * `given` lists the lowercase host names that browsers may use, in addition to those that do not depend on DNS. Null
+   * allows all names.
+   */
   constructor(given: readonly string[] | null, hosts: HostsFile = new HostsFile()) {
     this.#given = given === null ? null : new Set(given);
     this.#hosts = hosts;
   }
 
-  /** The answer to a page that asks under another name; null if the request may pass. */
+  /** Returns the error response for a browser request with an unknown host name, or null if the request is allowed. */
   rejectionFor(request: HttpRequest): HttpResponse | null {
-    // Over TLS the browser has seen a certificate for the name.
+    // With TLS the browser has verified a certificate for the name, so DNS rebinding is impossible.
     if (this.#given === null || request.isTls || !mayBeRebound(request)) return null;
     const name = request.host.replace(/:\d*$/, "").replace(/\.$/, "").toLowerCase();
     if (this.#given.has(name) || isFixed(name) || this.#hosts.has(name)) return null;
@@ -26,7 +29,7 @@ export class BrowserHostCheck {
   }
 }
 
-/** Whether a browser asks that has seen no certificate for the name. */
+/** True if the request seems to come from a browser that has not verified a certificate for the host name. */
 function mayBeRebound(request: HttpRequest): boolean {
   const takesBrotli = /\bbr\b/.test(request.header("accept-encoding") ?? "");
   if (takesBrotli || request.header("sec-fetch-site") !== undefined) return false;
@@ -34,7 +37,7 @@ function mayBeRebound(request: HttpRequest): boolean {
   return request.header("accept-language") !== undefined && request.header("sec-fetch-mode") === undefined;
 }
 
-/** Whether no name server can make it lead elsewhere: an address, or a name that browsers resolve by themselves. */
+/** True if DNS cannot rebind the name: it is an IP address, or a name that browsers resolve themselves. */
 function isFixed(name: string): boolean {
   return name === "localhost" || name.endsWith(".localhost") || name.startsWith("[") || isIP(name) !== 0;
 }
@@ -48,21 +51,21 @@ function explained(name: string): string {
   );
 }
 
-/**
- * The names that this machine's /etc/hosts gives to addresses. Browsers look there before they ask a name server, so no web page can
- * make such a name lead elsewhere.
- */
+/** The host names in /etc/hosts. Browsers consult that file before DNS, so a web page cannot rebind these names. */
 export class HostsFile {
   readonly #path: string;
   #names: ReadonlySet<string> = new Set();
-  /** When the file was changed that these names are from. */
+  /** The modification time of the file when `#names` was read. */
   #changedMs = Number.NaN;
 
   constructor(path = "/etc/hosts") {
     this.#path = path;
   }
 
-  /** `name` is in lower case. The file may change while the member runs, and may be long where it keeps advertisements out. */
+  /**
+   * True if the file lists the lowercase `name`. The file is reread only when it has changed, because ad-blocking lists
+   * can make it long.
+   */
   has(name: string): boolean {
     try {
       const { mtimeMs } = statSync(this.#path);
@@ -77,47 +80,47 @@ export class HostsFile {
   }
 }
 
-/** Each line has an address and its names, and may end with a comment. */
+/** Parses a hosts file. Each line has an address, its names, and an optional comment. */
 function namesIn(text: string): ReadonlySet<string> {
   const lines = text.toLowerCase().split("\n");
   return new Set(lines.flatMap((line) => line.replace(/#.*/, "").trim().split(/\s+/).slice(1)));
 }
 
 /**
- * Decides whether a request that a web page makes may pass. Browsers say by headers where a request comes from, and no page can
- * change these:
+ * Enforces the cross-origin policy (CORS). Browsers identify a request's source with headers that a page cannot forge:
  *
- *   Sec-Fetch-Site   how the page is related to this server as the browser knows it, so also through a proxy. Sent to https:
- *                    and to this machine, by all browsers since 2023
- *   Origin           the page's scheme, host and port, or "null" if it has none of its own. Sent whenever the page could change
- *                    something or wants to read the answer
+ *   Sec-Fetch-Site   the page's relation to this server as the browser sees it, which also works through a proxy. All
+ *                    browsers since 2023 send it to https: URLs and to localhost
+ *   Origin           the page's scheme, host and port, or "null" for an opaque origin. Sent whenever the page could
+ *                    change something or wants to read the response
  *
- * Programs send neither and always pass. So do pages of this very server, and addresses that a user opens in the browser,
- * because then no page gets to read the answer. The content type says nothing: a form may post what looks like any of them.
+ * Non-browser clients send neither header and are always allowed. So are same-origin pages, and URLs that the user
+ * navigates to, because no page can read that response. The content type proves nothing: a form can post a body that
+ * looks like any type.
  *
- * Without Sec-Fetch-Site, a page is this server's own if its origin has the scheme, host and port that were asked for. A proxy in
- * front may have taken TLS off, so an https: page also counts as own on a port without TLS. A foreign page cannot use that: pages
- * of https: are not let through to plain http:, except on the user's own machine, and there Sec-Fetch-Site is sent.
+ * Without Sec-Fetch-Site, a page is same-origin if its Origin matches the request's scheme, host and port. A proxy may
+ * have terminated TLS, so an https: origin also matches on a plaintext port. A foreign page cannot exploit that:
+ * browsers block https: pages from calling http: URLs, except on localhost, where Sec-Fetch-Site is sent.
  *
- * Pages that reach this machine by DNS rebinding look like own ones here. {@link BrowserHostCheck} keeps them out.
+ * Pages that use DNS rebinding look same-origin here. {@link BrowserHostCheck} rejects them.
  */
 export class Origins {
   readonly #allowsAll: boolean;
   readonly #allowed: ReadonlySet<string>;
 
-  /** `allowed`: origins like "https://example.org", or "*" for all. */
+  /** `allowed` lists origins such as "https://example.org", or "*" for all. */
   constructor(allowed: readonly string[]) {
     this.#allowsAll = allowed.includes("*");
     this.#allowed = new Set(allowed.map(canonical));
   }
 
   /**
-   * The headers to answer with, which let a page of another origin read the answer. Null: the request must be refused. `isKeys`:
-   * it is for a key by its URL, where more headers are used than in etcd's API.
+   * Returns the CORS headers for the response, or null if the request must be rejected. `isKeys` is true for the /kv/
+   * API, which uses more headers than etcd's JSON API.
    */
   admit(request: HttpRequest, isKeys: boolean): HeaderFields | null {
     if (this.#allowsAll) return allowing("*", request, isKeys);
-    // What is answered to one origin must not be taken from a cache for another.
+    // "Vary: Origin" keeps a cache from serving one origin's response to another.
     const vary = this.#allowed.size > 0 ? VARY : NO_HEADERS;
     const origin = request.header("origin");
     if (origin !== undefined && this.#allowed.has(canonical(origin))) {
@@ -134,19 +137,19 @@ function isOwn(origin: string | undefined, request: HttpRequest): boolean {
   return site === undefined || site === "none" || isOpened(request);
 }
 
-/** Whether the browser shows the answer to its user, in a window of its own. */
+/** True for a top-level navigation, whose response is shown to the user and not readable by a page. */
 function isOpened(request: HttpRequest): boolean {
   const { method } = request;
   if (method !== "GET" && method !== "HEAD") return false;
   return request.header("sec-fetch-mode") === "navigate" && request.header("sec-fetch-dest") === "document";
 }
 
-/** Whether `origin` is the one that was asked. */
+/** True if `origin` matches the scheme and host of the request. */
 function isOrigin(origin: string, { host, isTls }: HttpRequest): boolean {
   return origin === canonical(`https://${host}`) || (!isTls && origin === canonical(`http://${host}`));
 }
 
-/** In lower case and without the scheme's own port, as browsers write it. */
+/** Normalizes an origin as browsers do: lowercase, without the scheme's default port. */
 function canonical(origin: string): string {
   return origin.toLowerCase().replace(/^(http:.*):80$|^(https:.*):443$/, "$1$2");
 }
@@ -156,12 +159,12 @@ function allowing(origin: string, request: HttpRequest, isKeys: boolean): Header
   return {
     ...(isKeys ? FOR_KEYS : hasBound(request) ? FOR_BOUNDED_API : FOR_API),
     "access-control-allow-origin": origin,
-    // Chrome asks so if the page comes from the internet, and this server is on a private network.
+    // Chrome requires this header when a public page calls a server on a private network.
     ...(isForPrivateNetwork ? { "access-control-allow-private-network": "true" } : {}),
   };
 }
 
-/** Whether a call of the JSON API says how old its answer may be, or a browser asks whether it may say so. */
+/** True if a JSON API request has a staleness bound header, or a CORS preflight asks to send one. */
 function hasBound(request: HttpRequest): boolean {
   const names = `${request.header("access-control-request-headers") ?? ""} ${request.names().join(" ")}`.toLowerCase();
   return names.includes(MAX_AGE) || names.includes(MIN_REVISION);
@@ -169,7 +172,7 @@ function hasBound(request: HttpRequest): boolean {
 
 const NO_HEADERS: HeaderFields = {};
 const VARY: HeaderFields = { vary: "origin" };
-/** etcd's headers for its JSON API. */
+/** etcd's CORS headers for its JSON API. */
 const FOR_API: HeaderFields = {
   "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE",
   "access-control-allow-headers": "accept, content-type, authorization",
@@ -188,16 +191,16 @@ const FOR_KEYS: HeaderFields = {
 };
 
 interface AccessRules {
-  /** Origins of web pages; "*" or none at all: every origin. */
+  /** The allowed origins. "*" or an empty list allows all. */
   readonly cors: readonly string[];
-  /** Names of hosts; "*" or none at all: every name. */
+  /** The allowed host names. "*" or an empty list allows all. */
   readonly hostWhitelist: readonly string[];
 }
 
 /**
- * Says which requests over HTTP may be answered, by etcd's flags. On plain HTTP, requests for a Host that is not on the list are
- * refused, because a web page could otherwise reach this server by DNS rebinding (CVE-2018-1099). CORS headers are set for
- * allowed origins.
+ * Applies etcd's --host-whitelist and --cors to HTTP requests. On plaintext HTTP, a request whose Host is not on the
+ * list is rejected, because a web page could otherwise reach this server by DNS rebinding (CVE-2018-1099). CORS headers
+ * are set for allowed origins.
  */
 export class Access {
   readonly #rules: AccessRules;
@@ -206,7 +209,7 @@ export class Access {
     this.#rules = rules;
   }
 
-  /** The answer to a request for a host that is not served; null if it is. */
+  /** Returns the error response if the request's Host is not allowed, otherwise null. */
   rejectionFor({ isTls, host }: Pick<HttpRequest, "isTls" | "host">): HttpResponse | null {
     if (isTls || this.#hostIsAllowed(host)) return null;
     return { status: 421, headers: { "content-type": "text/plain; charset=utf-8" }, body: misdirected(host) };

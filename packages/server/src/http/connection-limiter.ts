@@ -1,16 +1,16 @@
 /**
- * Divides the process's file descriptors among the ports, and makes a {@link ConnectionLimiter} for each kind of port. A
- * member must end if its log cannot open the next file or its database cannot start a thread, so those come
- * first and connections get the rest:
+ * Divides the process's file descriptors among the ports, with one {@link ConnectionLimiter} for each kind of port. A
+ * member must exit if it cannot open the next WAL file or start a database thread, so those come first and connections
+ * get the rest:
  *
- *   limit of open files ─┬─ 82  the log, the database, threads, and connections to the other members
- *                        ├─ 48  members that connect to us; a 32nd of the limit where that is more
- *                        ├─ 20  metrics, and health while everything is taken
- *                        └─ the rest: clients, and the lines of observers
+ *   open file limit ─┬─ 82  the WAL, the database, threads, and outbound peer connections
+ *                    ├─ 48  inbound peer connections; 1/32 of the limit if that is more
+ *                    ├─ 20  metrics, and health checks while all client slots are taken
+ *                    └─ the rest: clients, and observers' replication streams
  *
- * Up to a limit of 1,567 open files that keeps 150 back from clients, as etcd does. Below 200 the last three rows share
- * what is left in the proportions that they have at 200. etcd refuses to start with a limit of 150 or less; Quorate
- * does below 102, where too few connections would be left for a cluster.
+ * Up to a limit of 1,567 open files, this reserves 150 from clients, as etcd does. Below 200, the last three rows share
+ * the remainder in the proportions that they have at 200. etcd does not start with a limit of 150 or less. Quorate does
+ * not start below 102, which would leave too few connections for a cluster.
  */
 
 import type { Clock, Log, LogFields } from "@quorate/platform";
@@ -19,36 +19,41 @@ import { extraDatabaseFiles } from "../system/process-stats.ts";
 
 type Endpoint = "client" | "peer" | "metrics";
 
-/** All ports of one kind share a door, whatever their address. */
+/** One limiter for each kind of port. All ports of a kind share it, whatever their address. */
 export type ConnectionLimiters = Readonly<Record<Endpoint, ConnectionLimiter>>;
 
 /**
- * For files, threads and our own connections. An idle member has 40 open; snapshots, reads of the database and password
- * checks add some ten each while they run.
+ * The file descriptors reserved for files, threads and outbound connections. An idle member has 40 open. Snapshots,
+ * database reads and password checks add about ten each while they run.
  */
 const INTERNAL = 82;
-/** The least for connections from other members. An etcd member opens up to eight to each of the others. */
+/** The minimum number of slots for inbound peer connections. An etcd member opens up to eight to each peer. */
 const PEER_SLOTS_MIN = 48;
 /**
- * The patience of the peer port's door. Members are near each other, send their requests at once and then keep their
- * places. The sooner other connections make room, the sooner a starting member gets through a crowd of them.
+ * The grace period on the peer port. It is short because members are close to each other, send their requests
+ * immediately and then hold their slots. The sooner other connections can be evicted, the sooner a starting member gets
+ * through a flood of them.
  */
 const PEER_GRACE_MS = 500;
-/** The most for connections from other members, and more than any cluster needs. */
+/** The maximum number of slots for inbound peer connections, more than any cluster needs. */
 const PEER_SLOTS_MAX = 1024;
 const METRICS = 12;
-/** Short-lived connections over HTTP/1.1 beside the clients that stay. The other ports speak only HTTP/1.1. */
+/**
+ * Extra slots on the client port for short-lived HTTP/1.1 connections. The other ports need none, because they serve
+ * only HTTP/1.1.
+ */
 const OVERFLOW_SLOTS = 8;
-/** What is kept back from clients. etcd does not start with a limit of this or less. */
+/** The file descriptors that clients cannot use. etcd does not start with a limit of this or less. */
 const RESERVED = INTERNAL + PEER_SLOTS_MIN + METRICS + OVERFLOW_SLOTS;
-/** From this limit on, members, metrics and health checks have all their places. */
+/** At or above this open file limit, peers, metrics and health checks have their full number of slots. */
 const LIMIT_FOR_ALL_SLOTS = 200;
-/** The lowest limit a member starts with. It leaves 8 places for members and 9 for clients. */
+/** The lowest open file limit with which a member starts. It leaves 8 slots for peers and 9 for clients. */
 const LIMIT_MIN = INTERNAL + 20;
 
 /**
- * `descriptorLimit` is the process's limit of open files, which may be infinite. `maxClients` limits client
- * connections, because they cost memory as well.
+ * Creates the limiters. `descriptorLimit` is the process's open file limit, which may be infinite. `maxClients` also
+ * caps client connections, because they cost memory too.
+ *
  * @throws Error if the limit is too low for a member.
  */
 export function createLimiters(
@@ -81,7 +86,10 @@ export function createLimiters(
   return { client: limiterOf("client"), peer: limiterOf("peer"), metrics: limiterOf("metrics") };
 }
 
-/** How many connections each door lets in; `visitors` are those on the client port beside the ones that stay. */
+/**
+ * Returns the number of connection slots for each kind of port. `overflowSlots` are the client port's extra slots for
+ * short-lived connections.
+ */
 export function slotsWithin(
   descriptorLimit: number,
   maxClients: number,
@@ -100,86 +108,89 @@ export function slotsWithin(
 }
 
 interface ConnectionLimiterOptions {
-  /** The kind of port: "client", "peer" or "metrics". A field of the log lines and a label of the metrics. */
+  /** The kind of port: "client", "peer" or "metrics". Used as a log field and a metric label. */
   readonly endpoint: string;
-  /** How many connections may stay. */
+  /** The maximum number of long-lived connections. */
   readonly slots: number;
-  /** How many more are let in for a short time. */
+  /** The number of additional short-lived connections. */
   readonly overflowSlots: number;
   readonly clock: Clock;
   readonly log: Log;
-  /** Fields for the log lines about too many connections: what limits them, and what to do. */
+  /** Fields for the "too many connections" warnings: the limit that applies, and what to do about it. */
   readonly advice: LogFields;
-  /** A connection may arrive, or ask, for this long before a new one can replace it. Default: {@link GRACE_MS}. */
+  /**
+   * How long a connection may spend connecting or on a request before it can be evicted for a new one. Default:
+   * {@link GRACE_MS}.
+   */
   readonly graceMs?: number;
 }
 
-/** What the door needs of a socket. */
+/** The subset of a socket's interface that the limiter uses. */
 export interface Connection {
   readonly bytesRead?: number;
   write?(text: string): unknown;
   destroy(): unknown;
 }
 
-/** Enough for a handshake and a request across the world, or by a busy client. */
+/** The default grace period: enough for a handshake and a request from another continent, or from a busy client. */
 const GRACE_MS = 2000;
-/** A client that has asked over HTTP/2, and asks for nothing now, keeps its place for this long when others want it. */
+/** An HTTP/2 connection that has made calls can be evicted after being idle for this long. */
 const IDLE_GRACE_MS = 60_000;
-/** How many places are looked at for one that nobody uses. The next client has the next ones looked at. */
+/** The number of slots that one search for an unused connection scans. The next search continues from there. */
 const SCAN_LIMIT = 100;
-/** The least time between two log lines of a kind; clients that are turned away come back every second. */
+/** The minimum interval between two warnings of the same kind. Rejected clients retry every second. */
 const LOG_INTERVAL_MS = 10_000;
 
 /**
- * Limits the connections to the ports of one kind (clients', members', metrics), so that a flood of them cannot exhaust
- * the member's file descriptors. Each connection is in one of these states:
+ * Limits the connections to one kind of port (client, peer or metrics), so that a flood cannot exhaust the member's
+ * file descriptors. Each connection is in one of these states:
  *
- *             ┌──▶ waiting for us: until we are ready, or begin its TLS handshake
+ *             ┌──▶ waiting for the server: until it is ready, or starts the TLS handshake
  *             ▼
- *   accepted: arriving ──HTTP/2──▶ seated: it has one of the places and keeps it, or is turned away if all are taken
+ *   accepted: connecting ──HTTP/2──▶ slot holder: keeps one of the slots; rejected if all are taken
  *                │
- *                ├──another member's request──▶ seated ──────────────────the answer──┐
- *                └──a request over HTTP/1.1───▶ asking ──────────────────the answer──┴──▶ idle ──▶ the next request
- *                                                 └──an answer without end──▶ seated ──┘
+ *                ├──a peer's request─────▶ slot holder ──────────────────response──┐
+ *                └──an HTTP/1.1 request──▶ requesting ───────────────────response──┴──▶ idle ──▶ the next request
+ *                                             └──streaming response──▶ slot holder ─┘
  *
- * A connection gives its place back, and is asking again, when its client has closed its side during such an answer: it may
- * have gone, and only a probe a minute later would show that.
+ * If the client half-closes during a streaming response, the connection gives up its slot and returns to "requesting".
+ * The client may be gone, and only a probe a minute later would show that.
  *
- * When all room is taken, a new connection replaces the one that has been idle for longest, or else the one that
- * has been arriving or asking for longest, if that has had its time (`graceMs`). One that is waiting for us
- * is never closed for a new one.
+ * At the limit, a new connection evicts the one that has been idle longest, or else the one that has been connecting or
+ * requesting longest, if its grace period (`graceMs`) is over. A connection that is waiting for the server is never
+ * evicted for a new one.
  *
- * There are a few more connections than places (`visitors`), so that short requests get in when all places are taken.
- * gRPC clients want to stay. They show before their TLS handshake that they speak only HTTP/2, and then get a place or
- * are turned away. A connection over HTTP/2 gives its place to a client that wants it if it has not asked for anything in its time,
- * or for a minute; one with a call under way, such as a watch, never does. Others may agree on HTTP/2 during the handshake, as curl does to ask for /health: if there is no
- * place, they are served all the same, until their time is over and a new connection needs the room.
+ * A few connections beyond the slots are allowed (`overflowSlots`), so that short requests succeed when all slots are
+ * taken. gRPC clients are long-lived. Their TLS ClientHello offers only HTTP/2, so they get a slot or are rejected
+ * before the handshake. An HTTP/2 connection loses its slot to a new client if it has made no call within its grace
+ * period, or has been idle for a minute. One with an active call, such as a watch, never does. Other clients may
+ * negotiate HTTP/2 in the handshake, as curl does for /health. Without a free slot they are still served, until their
+ * grace period is over and a new connection evicts them.
  *
- * So health checks and metrics are answered while clients fill the port, members reach each other while
- * strangers fill the peer port, and neither connections that say nothing nor those that never finish a
- * request keep others out for long.
+ * As a result, health checks and metrics work while clients fill the client port, members reach each other while others
+ * flood the peer port, and neither silent connections nor unfinished requests block others for long.
  *
- * Node's server cannot leave connections in the system's queue: it accepts all, and closing the listening socket would
- * reset those in the queue and might lose the port. A connection without room is therefore accepted and closed at once.
- * gRPC clients try again after 1 s and then at growing intervals, or go to another member at once.
+ * Node's server cannot leave connections in the kernel's accept queue: it accepts all of them, and closing the
+ * listening socket would reset those queued and might lose the port. A connection over the limit is therefore accepted
+ * and closed immediately. gRPC clients retry after 1 s with backoff, or switch to another member.
  */
 export class ConnectionLimiter {
   readonly endpoint: string;
   readonly slots: number;
-  /** Connections closed for want of room. */
+  /** The number of connections that were rejected or evicted because of the limit. */
   rejectedCount = 0;
   readonly #options: ConnectionLimiterOptions;
   readonly #graceMs: number;
-  // Each connection is in one of these five, in the order in which they came there. The times
-  // say when, on the monotonic clock.
+  // Each connection is in exactly one of these five collections, in order of insertion. The values are the monotonic
+  // times of insertion.
   readonly #connecting = new Map<Connection, number>();
   readonly #waiting = new Set<Connection>();
   readonly #requesting = new Map<Connection, number>();
   readonly #idle = new Set<Connection>();
   readonly #slotHolders = new Set<Connection>();
-  /** How those over HTTP/2 are used; the one that was looked at last is at the end. */
+  /** The activity of each HTTP/2 connection. The most recently scanned one is last. */
   readonly #uses = new Map<Connection, ConnectionUse>();
-  /** Requests without an answer, by connection. There may be several: HTTP/1.1 allows the next before the answer. */
+  /** The number of pending requests per connection. HTTP/1.1 pipelining allows more than one. */
   readonly #requests = new Map<Connection, number>();
   readonly #rejections = new ThrottledWarning("too many connections; turning new ones away", "turned-away");
   readonly #closures = new ThrottledWarning("too many connections; closing some to make room", "closed");
@@ -197,7 +208,10 @@ export class ConnectionLimiter {
     );
   }
 
-  /** A new connection. False if there is no room: close it. Otherwise call {@link release} when it has closed. */
+  /**
+   * Admits a new connection. If this returns false, the caller must close the connection. Otherwise it must call
+   * {@link release} when the connection has closed.
+   */
   admit(connection: Connection): boolean {
     if (this.count >= this.slots + this.#options.overflowSlots) {
       const candidate = this.#evictionCandidate();
@@ -212,21 +226,24 @@ export class ConnectionLimiter {
     return true;
   }
 
-  /** The connection waits for us. Until {@link waitingForClient} is called, it is not closed for a new one. */
+  /**
+   * Marks a connection as waiting for the server. It is not evicted for a new one until {@link waitingForClient} is
+   * called.
+   */
   waitingForServer(connection: Connection): void {
     if (this.#connecting.delete(connection)) this.#waiting.add(connection);
   }
 
-  /** The connection waits for its client, whose time begins anew. */
+  /** Marks a connection as waiting for its client, and restarts its grace period. */
   waitingForClient(connection: Connection): void {
     if (!this.#waiting.delete(connection) && !this.#connecting.delete(connection)) return;
     this.#connecting.set(connection, this.#options.clock.monotonicMs());
   }
 
   /**
-   * The connection speaks HTTP/2, or will after its TLS handshake: it gets a place for as long as it likes.
-   * False if all places are taken: turn it away. With `mayOverflow` it may then be served without a place, until a
-   * new connection needs the room.
+   * Gives a long-lived slot to a connection that uses HTTP/2, or will after its TLS handshake. Returns false if all
+   * slots are taken, and the caller must reject the connection. With `mayOverflow` it is served without a slot instead,
+   * until a new connection evicts it.
    */
   takeSlot(connection: Connection, mayOverflow = false): boolean {
     if (this.#slotHolders.has(connection)) return true;
@@ -239,12 +256,12 @@ export class ConnectionLimiter {
     return true;
   }
 
-  /** The connection is served over HTTP/2. */
+  /** Registers the activity of an HTTP/2 connection, so that it can be evicted when it is unused. */
   trackUse(connection: Connection, use: ConnectionUse): void {
     if (this.#slotHolders.has(connection)) this.#uses.set(connection, use);
   }
 
-  /** A request has arrived over HTTP/1.1. With `isMember`, another member's, it may take as long as it likes. */
+  /** Records the start of an HTTP/1.1 request. A peer's request (`isMember`) takes a slot, so it has no time limit. */
   requestStarted(connection: Connection, isMember = false): void {
     const requests = this.#requests.get(connection) ?? 0;
     if (requests === 0) {
@@ -256,8 +273,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * The answer under way may last for ever, as that to a watch does: the connection keeps its place meanwhile, if there is one for
-   * it, like a client over HTTP/2.
+   * Records that the current response is an unbounded stream, such as a watch. If a slot is available, the connection
+   * holds it meanwhile, like an HTTP/2 client.
    */
   responseStreaming(connection: Connection): void {
     if (this.#requesting.has(connection) && this.#hasSlot() && this.#requesting.delete(connection)) {
@@ -265,12 +282,15 @@ export class ConnectionLimiter {
     }
   }
 
-  /** The client has closed its side and may have gone, so it keeps no place that others want. */
+  /**
+   * Records that the client has half-closed the connection. The client may be gone, so the connection gives up its
+   * slot.
+   */
   halfClosed(connection: Connection): void {
     if (this.#slotHolders.delete(connection)) this.#requesting.set(connection, this.#options.clock.monotonicMs());
   }
 
-  /** One of the connection's requests has been answered. */
+  /** Records that the response to one of the connection's requests is complete. */
   requestFinished(connection: Connection): void {
     const requests = this.#requests.get(connection);
     if (requests === undefined) return;
@@ -282,7 +302,7 @@ export class ConnectionLimiter {
     this.#idle.add(connection);
   }
 
-  /** The connection has closed. Has no effect if it was not let in. */
+  /** Forgets a closed connection. Has no effect if it was not admitted. */
   release(connection: Connection): void {
     this.#requests.delete(connection);
     this.#connecting.delete(connection);
@@ -293,7 +313,7 @@ export class ConnectionLimiter {
     this.#uses.delete(connection);
   }
 
-  /** Closes a connection because the member itself needs its file descriptor. False if there is none to close. */
+  /** Closes one connection because the member needs its file descriptor. Returns false if there is none to close. */
   evictOne(): boolean {
     const connection = this.#leastImportant();
     if (connection === undefined) return false;
@@ -302,8 +322,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * The connection that clients miss least. Among those with a place it is the newest,
-   * since work depends on the oldest.
+   * Returns the connection whose loss hurts clients least. Among slot holders that is the newest, because ongoing work
+   * depends on the oldest.
    */
   #leastImportant(): Connection | undefined {
     for (const group of [this.#idle, this.#connecting.keys(), this.#waiting, this.#requesting.keys()]) {
@@ -315,7 +335,7 @@ export class ConnectionLimiter {
     return newest;
   }
 
-  /** Whether there is a place for a client that wants to stay, if need be that of one that does not use it. */
+  /** True if a slot is free, or can be freed by evicting an unused connection, which this method then does. */
   #hasSlot(): boolean {
     if (this.#slotHolders.size < this.slots) return true;
     const unused = this.#unused();
@@ -324,7 +344,7 @@ export class ConnectionLimiter {
     return true;
   }
 
-  /** A connection over HTTP/2 whose client asks for nothing; undefined if none is found. */
+  /** Returns an HTTP/2 connection that has been idle beyond its grace period, or undefined if none is found. */
   #unused(): Connection | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     let left = Math.min(SCAN_LIMIT, this.#uses.size);
@@ -338,7 +358,7 @@ export class ConnectionLimiter {
     return undefined;
   }
 
-  /** The connection that a new one may replace, if there is any. */
+  /** Returns the connection that a new one may evict, if there is any. */
   #evictionCandidate(): Connection | undefined {
     const [longestIdle] = this.#idle;
     if (longestIdle !== undefined) return longestIdle;
@@ -359,8 +379,9 @@ export class ConnectionLimiter {
   }
 
   /**
-   * A peer port that closes an idle connection without a byte counts as a proxy whose member is down (bootstrap/peer-probes.ts).
-   * An empty line is neither an HTTP response nor a TLS record, so other callers see only that the connection has closed.
+   * Writes an empty line before closing a silent connection on the peer port. Otherwise a peer probe would take the
+   * port for a proxy whose member is down (bootstrap/peer-probes.ts). An empty line is neither an HTTP response nor a
+   * TLS record, so other callers only see the connection close.
    */
   #signalAlive(connection: Connection): void {
     if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");
@@ -384,11 +405,11 @@ export class ConnectionLimiter {
   }
 }
 
-/** A kind of event that is logged once in a while, with the number of times that it has happened. */
+/** A rate-limited warning that counts the events between two log lines. */
 class ThrottledWarning {
   readonly message: string;
   readonly field: string;
-  /** Since the last line. */
+  /** The number of events since the last log line. */
   count = 0;
   loggedMs: number = Number.NEGATIVE_INFINITY;
 

@@ -1,6 +1,6 @@
 /**
- * Answers requests below /debug/ on the client port, as etcd does: the process's variables always, profiles with
- * --enable-pprof. For profiles that only a Go process has the answer is a sentence, which `go tool pprof` shows.
+ * Serves /debug/ on the client port, as etcd does: /debug/vars always, and profiles with --enable-pprof. A request for
+ * a Go-only profile returns an explanation, which `go tool pprof` displays.
  */
 
 import type { MemberView, Platform } from "@quorate/member";
@@ -13,18 +13,18 @@ import { descriptorLimit, memoryUse } from "../system/process-stats.ts";
 import type { HttpResponse } from "./responses.ts";
 
 export interface DebugSources {
-  /** How the process was started. */
+  /** The process's command line. */
   readonly cmdline: readonly string[];
-  /** The process's variables by name; values are any JSON. */
+  /** Returns the expvar variables by name. The values can be any JSON. */
   variables(): Readonly<Record<string, unknown>>;
-  /** null if profiles are turned off. */
+  /** The profiler, or null if profiling is disabled. */
   readonly profiles: ProfileSource | null;
 }
 
 type ProfileSource = Pick<Profiles, "cpu" | "heap">;
 
 const SECONDS_DEFAULT = 30;
-/** The longest profile. Each second of it slows all requests a little and takes memory. */
+/** The maximum duration of a CPU profile. Profiling slows all requests slightly, and its memory use grows with time. */
 const SECONDS_MAX = 300;
 
 const INDEX = `/debug/pprof/
@@ -36,7 +36,7 @@ cmdline              how the process was started
 go tool pprof http://HOST:PORT/debug/pprof/profile?seconds=30
 `;
 
-/** The profiles of a Go process that there are none of here, and why. */
+/** The Go profiles that do not exist in Quorate, each with an explanation. */
 const GO_ONLY_PROFILES: Readonly<Record<string, string>> = {
   allocs: "what is garbage by now is not remembered; see heap",
   block: "nothing blocks here: one thread serves all; see profile",
@@ -60,7 +60,10 @@ export class DebugRoutes {
     return path === "/debug/vars" || (this.#sources.profiles !== null && path.startsWith(PPROF));
   }
 
-  /** Answers a request for a path that {@link knows} accepts: once, at once or when a profile is done. */
+  /**
+   * Handles a request for a path that {@link knows} accepts. Calls `respond` once, either immediately or when the
+   * profile is done.
+   */
   handle(path: string, query: URLSearchParams, respond: (response: HttpResponse) => void): void {
     const { profiles } = this.#sources;
     if (path === "/debug/vars") {
@@ -70,7 +73,7 @@ export class DebugRoutes {
     }
   }
 
-  /** A JSON object with a line for each variable, as Go's expvar writes it. */
+  /** Returns a JSON object with one line per variable, like Go's expvar. */
   #variables(): string {
     const { cmdline } = this.#sources;
     const lines = Object.entries({ cmdline, ...this.#sources.variables() }).map(
@@ -117,7 +120,7 @@ export class DebugRoutes {
   }
 }
 
-/** An answer in plain text. With x-go-pprof, pprof shows the text of an error to its user. */
+/** Returns a plain-text response. The x-go-pprof header makes pprof display an error's text. */
 function plainText(status: number, body: string): HttpResponse {
   return {
     status,
@@ -133,9 +136,7 @@ function plainText(status: number, body: string): HttpResponse {
 const ROLES: Readonly<Record<Role, string>> = ["StateFollower", "StateCandidate", "StateLeader", "StatePreCandidate"];
 const PROGRESS: Readonly<Record<ProgressState, string>> = ["StateProbe", "StateReplicate", "StateSnapshot"];
 
-/**
- * What GET /debug/… shows of a member: those of etcd's variables that exist here, under etcd's names, and profiles.
- */
+/** Creates the /debug/ routes of a member: profiles, and those of etcd's expvar variables that exist in Quorate. */
 export function debugRoutesOf(
   member: Pick<MemberView, "consensus">,
   config: Pick<Config, "servesProfiles">,
@@ -153,7 +154,7 @@ export function debugRoutesOf(
   });
 }
 
-/** The fields of Go's runtime.MemStats that V8 has figures for, in bytes. */
+/** Returns the fields of Go's runtime.MemStats that V8 can report, in bytes. */
 function memory(): Readonly<Record<string, number>> {
   const { alloc, sys, heapSys, heapIdle, heapInuse } = memoryUse();
   return { Alloc: alloc, Sys: sys, HeapAlloc: alloc, HeapSys: heapSys, HeapIdle: heapIdle, HeapInuse: heapInuse };

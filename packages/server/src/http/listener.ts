@@ -1,14 +1,14 @@
 /**
- * Listens on an address and hands each connection to the server for the protocol that it speaks, which its first bytes
- * tell. As with etcd, one address may serve all protocols:
+ * Listens on one address, detects each connection's protocol from its first bytes, and passes the connection to the
+ * matching server. As in etcd, one address can serve all protocols:
  *
- *   first byte 0x16 ............ TLS handshake, then the same decision on what it carries
+ *   first byte 0x16 ............ TLS handshake, then the same detection on the decrypted bytes
  *   "PRI * HTTP/2.0\r\n" ....... the gRPC server
  *   anything else .............. HTTP/1.1
  *
- * A connection that has begun to show its protocol and does not go on is closed, and so is one that does not finish its TLS
- * handshake. One that has nothing to say yet may stay: load balancers open some before they need them. The door (connection-limiter.ts) limits how
- * many connections there may be, and closes the silent ones first.
+ * A connection that stalls in its first bytes or in its TLS handshake is closed. One that has sent nothing may stay
+ * open, because load balancers open connections in advance. The connection limiter (connection-limiter.ts) caps the
+ * number of connections, and evicts silent ones first.
  */
 import { once } from "node:events";
 import { rmSync } from "node:fs";
@@ -23,14 +23,14 @@ import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 import { type PeerHandlers, PeerHttpServer } from "./peer-http-server.ts";
 
-/** What the listener says about an HTTP/1.1 connection. */
+/** The options that the listener passes along with an HTTP/1.1 connection. */
 type Http1Options = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "hooks">>;
 
-/** Take over connections; `received` holds their first bytes. */
+/** The handlers that take over client connections. `received` holds the bytes that were already read. */
 export interface ClientHandlers {
-  /** Gets HTTP/2 connections, and says how each is used. If absent, HTTP/2 is refused. */
+  /** Takes over an HTTP/2 connection and returns a view of its activity. If absent, HTTP/2 is rejected. */
   grpc?(socket: Socket, received: Buffer): ConnectionUse;
-  /** Gets HTTP/1.1 connections. */
+  /** Takes over an HTTP/1.1 connection. */
   http(socket: Socket, received: Buffer, terms: Http1Options): void;
 }
 
@@ -38,38 +38,44 @@ export type ListenerHandlers = ClientHandlers | PeerHandlers;
 
 interface ListenerOptions {
   /**
-   * How long a connection may take to show its protocol, and an HTTP/1.1 request to send its
-   * head. Default {@link DECIDE_MS}.
+   * The timeout for protocol detection, and for receiving the headers of an HTTP/1.1 request. Default:
+   * {@link DECIDE_MS}.
    */
   readonly decideMs?: number;
   /** Counts and limits the connections; several listeners may share one. Default: no limit. */
   readonly limiter?: ConnectionLimiter;
-  /** Other processes may listen on the same port; config/listen-urls.ts says where. Default false. */
+  /**
+   * If true, other processes may listen on the same port (SO_REUSEPORT); config/listen-urls.ts lists the platforms.
+   * Default: false.
+   */
   readonly reusePort?: boolean;
-  /** The process's other addresses. If one of them is an IPv6 address with the same port, 0.0.0.0 covers IPv4 only. */
+  /** The process's other listen URLs. If one is an IPv6 address with the same port, 0.0.0.0 binds IPv4 only. */
   readonly otherUrls?: readonly ServiceUrl[];
 }
 
-/** gRPC clients give a connection this long to become usable, so one that takes longer has been given up anyway. */
+/**
+ * The default protocol detection timeout. It equals the connect timeout of gRPC clients, which would have given up by
+ * then anyway.
+ */
 export const DECIDE_MS = 20_000;
 const PREFACE_START = Buffer.from("PRI * HTTP/2.0\r\n");
 const TLS_HANDSHAKE_RECORD = 0x16;
 
 export class Listener {
-  /** They all name one address. */
+  /** The URLs that this listener serves, all with the same address. */
   readonly urls: readonly ServiceUrl[];
   /** Connections that were accepted before {@link open}. */
   #waiting: Socket[] = [];
-  /** null until {@link open}. */
+  /** The connection handlers, or null until {@link open}. */
   #handlers: ListenerHandlers | null = null;
   readonly #server: Server;
-  /** Null unless other members are served here. */
+  /** The HTTP server for peer requests. Null unless this is a peer port. */
   #peerServer: PeerHttpServer | null = null;
   readonly #sockets = new Set<Socket>();
   readonly #limiter: ConnectionLimiter | null;
   readonly #tls: TlsAcceptor | null;
   readonly #allowsPlain: boolean;
-  /** Plain text is served to those who have called this address, though the listener has all; null: no such exception. */
+  /** The one local address on which a wildcard TLS listener also serves plaintext, or null if there is none. */
   readonly #plainHost: string | null;
   readonly #log: Log;
   readonly #decideMs: number;
@@ -77,8 +83,8 @@ export class Listener {
   readonly #reusePort: boolean;
 
   /**
-   * `urls` all name one address; TLS is offered if one of them asks for it, plain text likewise. Only if the first stands for all
-   * addresses, a plain one may name one of them.
+   * All `urls` have the same address. TLS is offered if any of them has a TLS scheme, and plaintext likewise. As an
+   * exception, if the first URL is a wildcard address, a plaintext URL may name one specific local address.
    */
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
     const { decideMs = DECIDE_MS, limiter = null, otherUrls = [], reusePort = false } = options;
@@ -109,7 +115,7 @@ export class Listener {
     this.#server.on("error", (error) => this.#log.error("listener failed", { url: url.text, error }));
   }
 
-  /** The port that it listens on; 0 for a Unix socket. */
+  /** The bound port, or 0 for a Unix socket. */
   get port(): number {
     const address = this.#server.address();
     return address === null || typeof address === "string" ? 0 : address.port;
@@ -120,8 +126,8 @@ export class Listener {
   }
 
   /**
-   * Binds all IPv4 and IPv6 addresses of the machine, which is what Go does even for 0.0.0.0. Binds only the IPv4 ones
-   * if the kernel has no IPv6, or if 0.0.0.0 was asked for and another process has the port for IPv6.
+   * Binds all IPv4 and IPv6 addresses, as Go does even for 0.0.0.0. Falls back to IPv4 only if the kernel has no IPv6,
+   * or if 0.0.0.0 was requested and another process holds the IPv6 port.
    */
   async #bindToAll({ host, port }: ServiceUrl): Promise<void> {
     try {
@@ -137,7 +143,7 @@ export class Listener {
     await once(this.#server, "listening");
   }
 
-  /** Serves the connections that are waiting, and all that come from now on. */
+  /** Starts serving the waiting connections and all future ones. */
   open(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
     if ("raw" in handlers) {
@@ -153,7 +159,7 @@ export class Listener {
     }
   }
 
-  /** Stops accepting. Connections that are open stay until they end or {@link destroyAll}. */
+  /** Stops accepting connections. Open ones remain until they close or {@link destroyAll} is called. */
   stop(): void {
     this.#server.close();
     this.#peerServer?.stop();
@@ -188,7 +194,10 @@ export class Listener {
     this.#decide(socket, socket, this.#tls, this.#allowsPlain || isAtPlainHost);
   }
 
-  /** Waits until enough bytes show the protocol, and hands the socket on. `socket` is `connection` or the TLS on it. */
+  /**
+   * Waits for enough bytes to detect the protocol, then passes the socket to its handler. `socket` is either
+   * `connection` or the TLS socket on top of it.
+   */
   #decide(connection: Socket, socket: Socket, tls: TlsAcceptor | null, mayBePlain: boolean): void {
     let received: Buffer = Buffer.alloc(0);
     const handlers = this.#handlers!;
@@ -196,7 +205,7 @@ export class Listener {
     const onSilence = (): void => {
       socket.destroy();
     };
-    // Other members speak at once, and who comes for TLS begins with a handshake.
+    // Only plaintext clients may stay silent. Peers send a request immediately, and TLS clients start with a handshake.
     const mayStaySilent = tls === null && "http" in handlers;
     if (!mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);
     const onData = (chunk: Buffer): void => {
@@ -209,7 +218,7 @@ export class Listener {
       socket.off("data", onData);
       socket.setTimeout(0, onSilence);
       if (protocol === "tls") {
-        // Turn it away now: a handshake would cost us a signature, and delay the client's next attempt.
+        // Reject before the handshake, which would cost a signature and delay the client's next attempt.
         if (tls === null || (wantsSlot && this.#limiter?.takeSlot(connection) === false)) {
           socket.destroy();
           return;
@@ -226,8 +235,8 @@ export class Listener {
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {
-        // gRPC clients got their places before the TLS handshake. What else speaks HTTP/2
-        // over TLS is a browser, or curl.
+        // gRPC clients took their slots before the TLS handshake. Any other HTTP/2 client over TLS is a browser or
+        // curl.
         const mayOverflow = socket !== connection;
         if (this.#limiter?.takeSlot(connection, mayOverflow) !== false) {
           const use = grpc(socket, received);
@@ -254,20 +263,24 @@ export class Listener {
   }
 }
 
-/** The protocol that a connection's first bytes begin; "none" if it is an unknown one, null if they are too few to tell. */
+/**
+ * Detects the protocol from a connection's first bytes. Returns "none" for an unknown protocol, and null if more bytes
+ * are needed.
+ */
 function protocolOf(received: Buffer): "tls" | "http2" | "http1" | "none" | null {
   if (received.length === 0) return null;
   if (received[0] === TLS_HANDSHAKE_RECORD) return "tls";
   const compared = Math.min(received.length, PREFACE_START.length);
   if (received.compare(PREFACE_START, 0, compared, 0, compared) !== 0) {
-    // A client that began HTTP/2 wrongly cannot read an HTTP/1.1 answer, so the first line must name that version.
+    // A client with a malformed HTTP/2 preface cannot read an HTTP/1.1 response, so require the first line to name
+    // HTTP/1.x.
     const lineEnd = received.indexOf("\n");
     return lineEnd < 2 || received.lastIndexOf(" HTTP/1.", lineEnd) >= 0 ? "http1" : "none";
   }
   return compared === PREFACE_START.length ? "http2" : null;
 }
 
-/** Whether the protocol is the one agreed on in the TLS handshake. If none was agreed on, any known protocol will do. */
+/** True if the detected protocol matches the one negotiated by ALPN. Without ALPN, any known protocol is accepted. */
 function isNegotiated(
   socket: Socket & Partial<Pick<TLSSocket, "alpnProtocol">>,
   protocol: "http2" | "http1" | "none",
@@ -277,7 +290,7 @@ function isNegotiated(
   return alpnProtocol === (protocol === "http2" ? "h2" : "http/1.1");
 }
 
-/** The error codes of a kernel that was built or started without IPv6, or has it turned off. */
+/** The error codes of a kernel on which IPv6 is missing or disabled. */
 const NO_IPV6: readonly string[] = ["EAFNOSUPPORT", "EADDRNOTAVAIL", "EINVAL"];
 
 function isAnyAddress(host: string): boolean {
@@ -285,8 +298,8 @@ function isAnyAddress(host: string): boolean {
 }
 
 /**
- * Removes a Unix socket's file if no process serves it. A killed process leaves its file behind, and every later start
- * would fail to bind the address.
+ * Removes a stale Unix socket file. A killed process leaves its file behind, and every later start would fail to bind
+ * the address.
  */
 function removeDeadSocket(path: string): Promise<void> {
   return new Promise((resolve) => {
@@ -302,7 +315,7 @@ function removeDeadSocket(path: string): Promise<void> {
   });
 }
 
-/** Clients vanish all the time; "close" follows the error, and cleans up. */
+/** Ignores socket errors. Clients vanish all the time, and the "close" event that follows does the cleanup. */
 function ignoreReset(): void {}
 
 const BIND_CAUSES: Readonly<Record<string, string>> = {
@@ -311,11 +324,7 @@ const BIND_CAUSES: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: "cannot assign requested address",
 };
 
-/**
- * The error for an address that cannot be listened on.
- *
- * Its text is in Go's words, because tools that start an etcd look for them.
- */
+/** Thrown when an address cannot be bound. The message uses Go's wording, because tools that start etcd match it. */
 export class ListenError extends Error {
   readonly kind = "Listen";
   readonly url: ServiceUrl;
@@ -346,8 +355,8 @@ function goAway(code: number, reason: string): Buffer {
 }
 
 /**
- * The bytes sent to an HTTP/2 client before its connection is closed because there are too many: a GOAWAY frame with
- * the reason, and no SETTINGS before it. After SETTINGS, gRPC clients would take the connection for established and
- * come back within a millisecond instead of a second.
+ * The bytes sent to an HTTP/2 client that is rejected at the connection limit: a GOAWAY frame with the reason, and no
+ * SETTINGS before it. After SETTINGS, gRPC clients would consider the connection established and reconnect within a
+ * millisecond instead of a second.
  */
 const TOO_MANY_CONNECTIONS: Buffer = goAway(ENHANCE_YOUR_CALM, REASON);

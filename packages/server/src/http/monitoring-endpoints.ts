@@ -1,9 +1,9 @@
 /**
- * Answers the client port's HTTP requests that are not gRPC: /version, /health, /livez, /readyz, /metrics
- * and /debug/, with etcd's bodies, statuses and order of checks. An answer goes out as a value: sockets are the
- * listener's business, and what the endpoints need to know of the member comes through {@link MemberStatus}.
+ * Serves the monitoring endpoints /version, /health, /livez, /readyz, /metrics and /debug/, with etcd's bodies, status
+ * codes and order of checks. Responses are plain values; the listener owns the sockets. The member's state is read
+ * through {@link Condition}.
  *
- * Rules about who may ask come first: see {@link Access}.
+ * The access rules of {@link Access} are checked first.
  */
 import { type MemberStatus, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
@@ -13,7 +13,7 @@ import { Compression, type HttpResponse, json, text } from "./responses.ts";
 
 type Respond = (response: HttpResponse) => void;
 type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout";
-/** Resolves with why a pod has to pause its StatefulSet's rollout, or with null. */
+/** Resolves with the reason why this pod must pause its StatefulSet's rollout, or with null. */
 type RolloutCheck = () => Promise<string | null>;
 
 const LIVEZ_CHECKS: readonly CheckName[] = ["serializable_read"];
@@ -46,9 +46,9 @@ export class Endpoints {
   }
 
   /**
-   * Calls `respond` exactly once, at once or after a read. `metricsOnly`: the request came to one of
-   * --listen-metrics-urls, where there are no access rules and fewer paths. A HEAD is answered like a GET, and the
-   * caller leaves the body out.
+   * Handles a request and calls `respond` exactly once, immediately or after a read. `metricsOnly` is true on
+   * --listen-metrics-urls, which have no access rules and fewer paths. HEAD is handled like GET, and the caller omits
+   * the body.
    */
   handle(request: HttpRequest, metricsOnly: boolean, respond: Respond): void {
     const encodings = request.method === "HEAD" ? "" : (request.header("accept-encoding") ?? "");
@@ -76,7 +76,7 @@ export class Endpoints {
     const query = new URLSearchParams(question < 0 ? "" : request.target.slice(question + 1));
     const debug = !metricsOnly && this.#debug?.knows(path) === true ? this.#debug : null;
     if (debug === null && !isKnown(path, metricsOnly)) {
-      // Whoever joins a base URL and a path gets two slashes.
+      // Clients that concatenate a base URL and a path often send two slashes, so redirect them.
       const location = request.target.replace(/^\/+/, "/");
       const isElsewhere = path.startsWith("//") && isKnown(path.replace(/^\/+/, "/"), metricsOnly);
       respond(isElsewhere ? { status: 307, headers: { location }, body: "" } : text(404, "404 page not found\n"));
@@ -96,7 +96,7 @@ export class Endpoints {
     else this.#checks("readyz", this.#readyzChecks, path.slice("/readyz".length), query, respond);
   }
 
-  /** Checks for alarms, then for a leader, then whether a key can be read; the first failure is the answer. */
+  /** Checks for alarms, then for a leader, then whether a key can be read, and responds with the first failure. */
   #health(query: URLSearchParams, respond: Respond): void {
     const finish = (reason: string): void => {
       this.#condition.checked("health", "", reason === "");

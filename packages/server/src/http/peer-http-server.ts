@@ -1,5 +1,6 @@
 /**
- * Serves the requests of other members by Node's HTTP/1.1 server, which suits few connections with long bodies and long answers.
+ * Serves peer requests with Node's HTTP/1.1 server, which suits a few connections with long request and response
+ * bodies.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -7,36 +8,39 @@ import type { ConnectionLimiter } from "./connection-limiter.ts";
 
 export interface PeerHandlers {
   /**
-   * Gets HTTP/1.1 requests as node:http gives them. The handler limits the time that they may take, except for a request's head,
-   * and answers requests for unknown paths.
+   * Handles an HTTP/1.1 request from node:http. The handler must enforce its own timeouts, except for the request
+   * headers, and must respond to unknown paths.
    */
   raw(request: IncomingMessage, response: ServerResponse): void;
-  /** Whether the head says that another member asks. Its connection is then not closed for a new one. */
+  /** True if the request headers identify another member. Its connection is then never evicted for a new one. */
   isMember?(request: IncomingMessage): boolean;
   /**
-   * The door at which a request that never ends takes its place instead; null: the port's own. Observers' lines count as clients, so
-   * that no number of them leaves a member without a place.
+   * Returns the limiter that a long-lived request counts against instead of the port's own, or null. Observers'
+   * replication streams count as clients, so that they can never use up the members' slots.
    */
   otherLimiter?(request: IncomingMessage): ConnectionLimiter | null;
 }
 
 export class PeerHttpServer {
   handlers: PeerHandlers;
-  /** Made for the first connection, because a lone member never has one. */
+  /** Created at the first connection, because a single-member cluster never has one. */
   #http: Server | null = null;
   readonly #limiter: ConnectionLimiter | null;
   readonly #headMs: number;
-  /** The TCP connection below each socket that was given to the server. */
+  /** Maps each socket passed to the HTTP server to its underlying TCP connection. */
   readonly #connections = new WeakMap<Socket, Socket>();
 
-  /** `headMs`: how long a request's head may take. */
+  /** `headMs` is the timeout for receiving a request's headers. */
   constructor(handlers: PeerHandlers, limiter: ConnectionLimiter | null, headMs: number) {
     this.handlers = handlers;
     this.#limiter = limiter;
     this.#headMs = headMs;
   }
 
-  /** `socket` is `connection` or the TLS on it, and `received` was already read from it. */
+  /**
+   * Takes over a connection. `socket` is either `connection` or the TLS socket on top of it, and `received` was already
+   * read from it.
+   */
   accept(connection: Socket, socket: Socket, received: Buffer): void {
     socket.pause();
     socket.unshift(received);
@@ -51,21 +55,24 @@ export class PeerHttpServer {
   }
 
   #createServer(): Server {
-    // An ES import of node:http evaluates every export it has, WebSocket and fetch among them: 14 MB of memory for nothing.
+    // An ES import of node:http evaluates all of its exports, including WebSocket and fetch, which wastes 14 MB of
+    // memory.
     const { createServer } = process.getBuiltinModule("node:http");
     const server = createServer(
       {
         headersTimeout: this.#headMs,
-        // A snapshot may take any time; its receiver closes the connection if it stalls.
+        // No request timeout, because a snapshot can take arbitrarily long. Its receiver closes the connection if it
+        // stalls.
         requestTimeout: 0,
         connectionsCheckingInterval: this.#headMs / 2,
-        // A message could cross the closing of an idle connection. The door closes those whose room is needed.
+        // No idle timeout, because closing could race with a new message. The limiter evicts idle connections when
+        // needed.
         keepAliveTimeout: 0,
         maxHeaderSize: 64 * 1024,
       },
       (request, response) => this.#serve(request, response),
     );
-    // This server does not listen: it gets its connections from us. Without this event it would never check its time limits.
+    // This server never listens; connections are handed to it. Without this event it would not check its timeouts.
     server.emit("listening");
     return server;
   }
@@ -80,7 +87,7 @@ export class PeerHttpServer {
   }
 
   #serveAt(limiter: ConnectionLimiter, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
-    // The place is for this one request.
+    // The slot is for this request only, so do not reuse the connection.
     response.setHeader("connection", "close");
     if (connection.destroyed) return;
     if (!limiter.admit(connection) || !limiter.takeSlot(connection)) {

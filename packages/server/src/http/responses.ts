@@ -1,4 +1,4 @@
-/** Answers to HTTP requests as plain values, apart from the sockets that carry them, and their compression. */
+/** HTTP responses as plain values, independent of sockets, and their gzip compression. */
 import { gzip } from "node:zlib";
 
 export interface HttpResponse {
@@ -22,20 +22,23 @@ export function json(status: number, body: string): HttpResponse {
 
 type Respond = (response: HttpResponse) => void;
 
-/** The least worth compressing: a shorter body fits into one packet anyway. */
+/** The smallest body worth compressing. A shorter one fits into one packet anyway. */
 const BODY_BYTES_MIN = 1400;
-/** zlib's fastest. It shrinks the metrics to a fifteenth; the next per cent would take as long again. */
+/** zlib's fastest level. It shrinks the metrics to a fifteenth; one more percent would take twice as long. */
 const LEVEL = 1;
 
 /**
- * Compresses answers for clients that accept gzip. Another thread does the work, one answer at a time. Requests for the
- * same text meanwhile share the result; others are answered uncompressed, which every client accepts. So no client can
- * cause much work by asking often.
+ * Compresses responses for clients that accept gzip, one at a time in the thread pool. Concurrent requests for the same
+ * body share the result, and others are sent uncompressed, which every client accepts. Frequent requests therefore
+ * cannot cause much CPU load.
  */
 export class Compression {
   #inProgress: { readonly body: string; readonly waiting: ((compressed: Buffer | null) => void)[] } | null = null;
 
-  /** Passes the answer on, now or later. `acceptEncoding`: the request's header, "" if there is none. */
+  /**
+   * Passes the response to `respond`, immediately or after compression. `acceptEncoding` is the request's header, or ""
+   * if there is none.
+   */
   respond(acceptEncoding: string, response: HttpResponse, respond: Respond): void {
     const { body, headers } = response;
     if (typeof body !== "string" || body.length < BODY_BYTES_MIN) return respond(response);
@@ -63,7 +66,7 @@ export class Compression {
   }
 }
 
-/** Whether an accept-encoding header names gzip, or "*" and not gzip, with a weight other than 0. */
+/** True if an Accept-Encoding header gives gzip, or "*" when gzip is not listed, a weight above 0. */
 export function acceptsGzip(acceptEncoding: string): boolean {
   const weights = new Map<string, number>();
   for (const part of acceptEncoding.toLowerCase().split(",")) {

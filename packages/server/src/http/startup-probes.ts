@@ -1,9 +1,12 @@
-/** What --listen-metrics-urls answer while a machine waits to become a member, or converts or mends its database: it lives, so nobody has to kill it, and is not ready. */
+/**
+ * Responds to probes on --listen-metrics-urls while the host waits to join a cluster, or converts or repairs its
+ * database: live, so that it is not killed, but not ready.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 export function answerProbe(request: IncomingMessage, response: ServerResponse): void {
   const isLive = /^\/livez([/?]|$)/.test(request.url ?? "");
-  // The member answers the next request, if it is there by then.
+  // Close the connection, so that the member handles the next probe if it is running by then.
   response.writeHead(isLive ? 200 : 503, { "content-type": "text/plain; charset=utf-8", connection: "close" });
   response.end(
     isLive ? "ok\n" : "this machine waits to become a member, or converts or mends its database; its log says more\n",

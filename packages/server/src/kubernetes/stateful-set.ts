@@ -1,6 +1,6 @@
 /**
- * Asks Kubernetes how many replicas a pod's StatefulSet should have, and whether it is being deleted. The pod's service account needs `get`
- * on `statefulsets/scale`, on the StatefulSet and on its own namespace.
+ * Queries the Kubernetes API for the desired replica count of a pod's StatefulSet, and for whether it is being deleted.
+ * The pod's service account needs `get` on `statefulsets/scale`, on the StatefulSet and on its own namespace.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -10,7 +10,10 @@ import { readSmallBody } from "../peers/dialer.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const RESPONSE_TIMEOUT_MS = 3000;
-/** etcd's default limit on a request, and so on an object of Kubernetes, is 1.5 MiB. JSON is longer than what is stored. */
+/**
+ * The response size limit. etcd's default request limit caps a Kubernetes object at 1.5 MiB, and its JSON is larger
+ * than the stored form.
+ */
 const OBJECT_BYTES = 4 * 1024 * 1024;
 const DENIALS = [401, 403, 404];
 
@@ -30,12 +33,15 @@ export class StatefulSet implements StatefulSetView {
     this.#deps = deps;
   }
 
-  /** The last request found no StatefulSet, or no service account that may read it. `helm uninstall` deletes both. */
+  /**
+   * True if the last request found no StatefulSet, or no service account with permission to read it. `helm uninstall`
+   * deletes both.
+   */
   get isDenied(): boolean {
     return this.#isDenied;
   }
 
-  /** Null if Kubernetes does not tell; the log says why. */
+  /** Resolves with the desired replica count. If the request fails, it logs the reason and resolves with null. */
   async replicas(): Promise<number | null> {
     try {
       const replicas = replicasIn(await this.#scale());
@@ -55,8 +61,9 @@ export class StatefulSet implements StatefulSetView {
   }
 
   /**
-   * Whether the StatefulSet or its namespace is being deleted; false if Kubernetes does not tell. A deletion in the foreground, and that of
-   * a namespace (KEP-5080), wait for the pods first, so the StatefulSet keeps its replicas although no pod can return.
+   * Resolves with true if the StatefulSet or its namespace is being deleted, and with false if not or if unknown.
+   * Foreground deletion and namespace deletion (KEP-5080) wait for the pods first, so the StatefulSet keeps its replica
+   * count although no pod can return.
    */
   async isBeingDeleted(): Promise<boolean> {
     const answers = await Promise.all([
@@ -91,7 +98,7 @@ export class StatefulSet implements StatefulSetView {
   #get(pathIn: (namespace: string) => string, onStatus?: (status: number) => void): Promise<string> {
     const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port = "443" } = process.env;
     if (!host) throw new Error("KUBERNETES_SERVICE_HOST is not set, as it is in a pod");
-    // Kubernetes replaces the token every hour.
+    // Reread the files for each request, because Kubernetes rotates the token every hour.
     const read = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, "utf8").trim();
     const path = pathIn(read("namespace"));
     const headers = { authorization: `Bearer ${read("token")}`, accept: "application/json" };
@@ -119,7 +126,7 @@ function replicasIn(text: string): number {
     readonly kind?: unknown;
     readonly spec?: { readonly replicas?: number };
   };
-  // Kubernetes leaves a 0 out.
+  // Kubernetes omits the field if it is 0.
   const replicas = spec?.replicas ?? 0;
   if (kind !== "Scale" || !Number.isSafeInteger(replicas) || replicas < 0) throw new Error("the answer is no Scale");
   return replicas;

@@ -1,8 +1,8 @@
-/** The metrics of a member with --backup-to. */
+/** The backup metrics of a member with --backup-to. */
 import type { BackupsReport } from "@quorate/health";
 import type { MetricsRegistry } from "./exposition.ts";
 
-/** What the metrics read of a member's backups. */
+/** The backup state that the metrics read. */
 export interface BackupsView {
   readonly failureCount: number;
   report(): BackupsReport;

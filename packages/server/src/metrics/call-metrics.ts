@@ -1,6 +1,6 @@
 /**
- * Counts clients' calls by method: how many begin, how they end, how long they take, and their messages and bytes. Calls that take too
- * long are logged. The record of traffic hears of all calls from here, so that both share one reading of the clock.
+ * Per-method gRPC metrics: calls started and handled, latency, messages and bytes. Slow calls are logged. These hooks
+ * also feed the per-client traffic accounting, so that both share one clock reading.
  */
 import { METHODS, StatusCode } from "@quorate/api";
 import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";
@@ -10,9 +10,9 @@ import { remoteOf } from "../system/sockets.ts";
 import type { MetricsRegistry } from "./exposition.ts";
 
 interface CallMetricsOptions {
-  /** Whether to measure how long the calls of each method take (--metrics=extensive). */
+  /** If true, latency is measured for each method (--metrics=extensive). */
   readonly isExtensive: boolean;
-  /** Calls that take longer are logged. */
+  /** Calls that take longer than this are logged as warnings. */
   readonly slowRequestMs: number;
   readonly traffic: Traffic;
   readonly clock: Clock;
@@ -24,7 +24,7 @@ const CODE_NAMES = Object.entries(StatusCode)
   .sort((a, b) => a[1] - b[1])
   .map(([name]) => (name === "Ok" ? "OK" : name));
 
-/** The counters of one method; `handled` by status code. */
+/** The counters of one method. `handled` is indexed by status code. */
 interface MethodCounters {
   readonly started: Counter;
   readonly received: Counter;
@@ -35,18 +35,18 @@ interface MethodCounters {
   readonly isUnary: boolean;
 }
 
-/** Hooks that count the calls they are told of in the registry's series. */
+/** Returns RPC hooks that record each call in the registry's series. */
 export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcHooks {
   const { slowRequestMs, traffic, clock, log } = options;
   const requests = new RequestTimes(registry);
   const streamFailures = new StreamFailures(registry);
   const byPath = new Map<string, MethodCounters>();
   for (const { path, kind } of METHODS) {
-    // Like etcd, we have no series for these two services, and do not count their calls.
+    // As in etcd, the Lock and Election services have no metrics.
     if (path.startsWith("/v3lockpb.") || path.startsWith("/v3electionpb.")) continue;
     byPath.set(path, countersOf(registry, requests, path, kind, options.isExtensive));
   }
-  // Calls come in runs of one method.
+  // Cache the last lookup, because consecutive calls usually have the same method.
   let lastPath = "";
   let lastCounters: MethodCounters | undefined;
   const countersAt = (path: string): MethodCounters | undefined => {
@@ -85,7 +85,7 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
     },
     messageSent(path, bytes, call) {
       const counters = countersAt(path);
-      // The answer of a unary call is booked when the call ends.
+      // A unary call's response is accounted for when the call ends.
       if (counters?.isUnary !== true) traffic.sent(call, bytes);
       counters?.sent.add();
       sentBytes.add(bytes);
@@ -93,7 +93,10 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
   };
 }
 
-/** Not part of `callEnded`, because that would then allocate for this closure at each call, logged or not. */
+/**
+ * Logs a call's statistics. It is a separate function because `callEnded` would otherwise allocate the closure's
+ * context on every call, logged or not.
+ */
 function logStats(
   level: "debug" | "warn",
   log: Log,
@@ -105,7 +108,10 @@ function logStats(
   log[level]("request stats", () => statsOf(call, code, tookMs, clock));
 }
 
-/** The fields that etcd logs, without the call's content: keys and secrets stay out of the log. */
+/**
+ * Returns the fields that etcd logs, without the request's content, so that keys and secrets stay out of the log
+ * output.
+ */
 function statsOf(call: ObservedCall, code: number, tookMs: number, clock: Clock): Record<string, unknown> {
   return {
     "start time": new Date(clock.wallMs() - tookMs).toISOString(),
@@ -163,7 +169,7 @@ function countersOf(
   };
 }
 
-/** The times of one type of requests. */
+/** The latency histograms of one request type. */
 interface RequestSeries {
   readonly type: string;
   readonly success: Histogram;
@@ -172,21 +178,21 @@ interface RequestSeries {
 
 const RANGE = "Range";
 const READ_ONLY_TXN = "ReadonlyTxn";
-/** The types whose name differs from the method's. */
+/** The request types whose label differs from the method's name. */
 const TYPE_OF_METHOD: Readonly<Record<string, string>> = {
   "/etcdserverpb.KV/Compact": "Compaction",
 };
 const TYPED = /^\/etcdserverpb\.(KV\/(Range|Put|DeleteRange|Txn)|Lease\/(LeaseGrant|LeaseRevoke)|Maintenance\/Alarm)$/;
 const AUTH = "/etcdserverpb.Auth/";
 
-/** The request was refused before it was proposed or read. */
+/** The status codes of requests that were rejected before being proposed or read. */
 const REJECTION_CODES: ReadonlySet<number> = new Set([
   StatusCode.InvalidArgument,
   StatusCode.ResourceExhausted,
   StatusCode.Unauthenticated,
   StatusCode.Unimplemented,
 ]);
-/** It is not known whether the request was applied. */
+/** The status codes that leave it unknown whether the request was applied. */
 const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.Unknown,
@@ -197,17 +203,16 @@ const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.DataLoss,
 ]);
 
-/** A read of a revision that has been compacted, or is in the future. */
+/** True for the status of a read at a compacted or future revision. */
 function isRevisionOutOfRange(code: number): boolean {
   return code === StatusCode.OutOfRange;
 }
 
 /**
- * Measures how long calls take, from beginning to end, for the methods that etcd measures:
- * those that are proposed, and reads.
+ * Measures end-to-end request latency for the methods that etcd measures: proposals and reads.
  *
- * As in etcd, a write is a success if it was applied, even if applying it gave an error, and a read if it was answered.
- * Requests refused before they were proposed or read are not counted.
+ * As in etcd, a write counts as a success if it was applied, even if applying it returned an error, and a read if it
+ * returned a result. Requests that were rejected before being proposed or read are not counted.
  */
 export class RequestTimes {
   readonly #series: RequestSeries[] = [];
@@ -226,13 +231,13 @@ export class RequestTimes {
     );
   }
 
-  /** The series of a method; null if etcd does not measure it. */
+  /** Creates the series of a method, or returns null if etcd does not measure it. */
   of(path: string): RequestSeries | null {
     const type = typeOf(path);
     return type === null ? null : this.#make(type);
   }
 
-  /** Counts a call that has ended; runs once per call. `isRead`: see ServerCall. */
+  /** Records a finished call. Runs once per call. For `isRead`, see ServerCall. */
   ended(series: RequestSeries, isRead: boolean, code: number, seconds: number): void {
     const { success, failure } = isRead ? this.#readOnlyTxns : series;
     if (code === StatusCode.Ok) success.observe(seconds);
@@ -261,15 +266,15 @@ const APIS: Readonly<Record<string, string>> = {
   "/etcdserverpb.Lease/LeaseKeepAlive": "lease-keepalive",
 };
 const TYPE_OF_FAILURE: Readonly<Record<number, string>> = {
-  /** The client has sent a malformed message. */
+  /** The client sent a malformed message. */
   [StatusCode.Internal]: "receive",
-  /** An answer was larger than a message may be, or the client did not read its answers. */
+  /** A response exceeded the message size limit, or the client did not read its responses. */
   [StatusCode.ResourceExhausted]: "send",
 };
 
 /**
- * Counts streams of watches and keep-alives that ended because a message could not be read or sent. A client that
- * disconnects, or whose deadline passes, is no failure. As in etcd, a series appears with its first failure.
+ * Counts watch and keep-alive streams that failed because a message could not be received or sent. A client disconnect
+ * or an expired deadline is not a failure. As in etcd, a series appears at its first failure.
  */
 class StreamFailures {
   readonly #registry: MetricsRegistry;
@@ -279,7 +284,7 @@ class StreamFailures {
     this.#registry = registry;
   }
 
-  /** A stream of any method has ended with this status. */
+  /** Records that a stream of any method has closed with this status code. */
   ended(path: string, code: number): void {
     const api = APIS[path];
     const type = TYPE_OF_FAILURE[code];

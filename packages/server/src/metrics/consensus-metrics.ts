@@ -1,6 +1,5 @@
 /**
- * Metrics about a member's part in the cluster: the leader, proposals, reads, applying,
- * members, alarms and the version.
+ * Metrics about consensus: leadership, proposals, reads, applying entries, membership, alarms and the cluster version.
  */
 import { AlarmType } from "@quorate/api";
 import type { MemberView } from "@quorate/member";
@@ -172,7 +171,7 @@ function watchMembers(registry: MetricsRegistry, member: ServedMember): void {
   );
 }
 
-/** This member's own alarms always have series, those of other members only while they are raised. */
+/** This member's alarms always have a series. Other members' alarms have one only while they are active. */
 function watchAlarms(registry: MetricsRegistry, member: ServedMember): void {
   const types = Object.entries(AlarmType).filter(([, type]) => type !== AlarmType.NONE);
   registry.sampledFamily("gauge", "etcd_debugging_server_alarms", ALARMS_HELP, () => {
@@ -187,7 +186,7 @@ function watchAlarms(registry: MetricsRegistry, member: ServedMember): void {
   });
 }
 
-/** Every cluster version seen since the start keeps its series; the present one has the value 1. */
+/** Every cluster version seen since startup keeps its series. The current version has the value 1. */
 function watchClusterVersion(registry: MetricsRegistry, member: ServedMember): void {
   const seen = new Set<string>();
   registry.sampledFamily(

@@ -1,10 +1,13 @@
-/** What the diagnosis looks at and etcd has no series for, so that alerts can watch it over time (packaging/monitoring). */
+/**
+ * Exposes the inputs of the cluster diagnosis that etcd has no metrics for, so that alerts can track them
+ * (packaging/monitoring).
+ */
 import type { Finding, SelfReport } from "@quorate/health";
 import type { MetricsRegistry } from "./exposition.ts";
 
 export interface DiagnosisSources {
   readonly selfReport: () => SelfReport;
-  /** Those that the member has logged, and that have not ended. */
+  /** Returns the findings that the member has logged and that are still active. */
   readonly findings: () => readonly Finding[];
 }
 
@@ -45,7 +48,7 @@ const GAUGES: readonly (readonly [name: string, help: string, read: (report: Sel
 ];
 
 export function watchDiagnosis(registry: MetricsRegistry, { selfReport, findings }: DiagnosisSources): void {
-  // A scrape reads all families without a pause, and they share one report.
+  // A scrape reads all metric families synchronously, so they can share one report.
   let report: SelfReport | null = null;
   const reportNow = (): SelfReport => {
     if (report === null) {

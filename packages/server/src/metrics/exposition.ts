@@ -1,19 +1,19 @@
 /**
- * Counters, gauges and histograms, and their text for Prometheus (exposition format 0.0.4).
+ * A registry of counters, gauges and histograms that renders the Prometheus text format (version 0.0.4).
  *
- * To count is to change a number in an object: the code that counts asks for its series once and keeps it, so there is
- * no lookup of labels. Text is made only for a scrape. Values that other code keeps anyway (queue lengths, indexes,
- * sizes) are read at the scrape, through {@link MetricsRegistry.sampled}.
+ * Callers obtain a series once and keep it, so an update needs no label lookup. Text is generated only for a scrape.
+ * Values that other code tracks anyway (queue lengths, indexes, sizes) are read at scrape time, through
+ * {@link MetricsRegistry.sampled}.
  */
 import { Counter, Gauge, Histogram } from "@quorate/member";
 
 type Labels = Readonly<Record<string, string>>;
 type Series = Counter | Gauge | Histogram | (() => number) | (() => Histogram);
-/** Returns all series of a family with their present values. */
+/** Returns all series of a metric family with their current values. */
 type ReadFamily = () => readonly (readonly [Labels, number | Histogram])[];
 type Kind = "counter" | "gauge" | "histogram" | "summary";
 
-/** Quantiles of the last values, each with its share (0 to 1), and the sum and count of all values. */
+/** A Prometheus summary: quantiles (0 to 1) of recent values, and the sum and count of all values. */
 export interface Summary {
   readonly quantiles: readonly (readonly [share: number, value: number])[];
   readonly sum: number;
@@ -21,7 +21,10 @@ export interface Summary {
 }
 
 interface OneSeries {
-  /** As text from the first scrape on. There are hundreds of series, and a start should not wait for their texts. */
+  /**
+   * The labels, replaced by their text at the first scrape. There are hundreds of series, and formatting them would
+   * slow down startup.
+   */
   labels: Labels | string;
   readonly series: Series;
 }
@@ -31,7 +34,7 @@ interface Family {
   readonly help: string;
   readonly kind: Kind;
   readonly series: OneSeries[];
-  /** Makes the text of series that are read at the scrape; null if there are none. */
+  /** Renders the series that are read at scrape time. Null if the family has none. */
   readonly read: (() => string) | null;
 }
 
@@ -47,17 +50,17 @@ export class MetricsRegistry {
   histogram(name: string, help: string, bounds: readonly number[], labels: Labels = {}): Histogram {
     return this.#add(name, help, "histogram", labels, new Histogram(bounds));
   }
-  /** Adds a value that other code keeps, and that is read at each scrape. */
+  /** Registers a counter or gauge whose value is read at each scrape. */
   sampled(kind: "counter" | "gauge", name: string, help: string, read: () => number, labels: Labels = {}): void {
     this.#add(name, help, kind, labels, read);
   }
 
-  /** Adds a histogram that other code keeps. */
+  /** Registers a histogram that other code owns and updates. */
   kept(name: string, help: string, histogram: Histogram | (() => Histogram), labels: Labels = {}): void {
     this.#add(name, help, "histogram", labels, histogram);
   }
 
-  /** Like {@link sampled}, for a family whose series come and go. Call it once for each name. */
+  /** Like {@link sampled}, for a family whose set of series changes. Call it once per name. */
   sampledFamily(kind: "counter" | "gauge" | "histogram", name: string, help: string, read: ReadFamily): void {
     const text = (): string => {
       let lines = "";
@@ -67,12 +70,12 @@ export class MetricsRegistry {
     this.#families.set(name, { name, help, kind, series: [], read: text });
   }
 
-  /** Adds a summary that is read at each scrape. Call it once for each name. */
+  /** Registers a summary that is read at each scrape. Call it once per name. */
   summary(name: string, help: string, read: () => Summary): void {
     this.#families.set(name, { name, help, kind: "summary", series: [], read: () => summaryText(name, read()) });
   }
 
-  /** The text of /metrics: all families that have a series, by name. */
+  /** Returns the body of /metrics: all families that have a series, sorted by name. */
   render(): string {
     let text = "";
     for (const family of [...this.#families.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
@@ -122,7 +125,7 @@ function summaryText(name: string, { quantiles, sum, count }: Summary): string {
   return `${lines.join("")}${name}_sum ${sum}\n${name}_count ${count}\n`;
 }
 
-/** A number as Go writes it. Bounds of buckets are labels, so tools compare them as text. */
+/** Formats a number as Go does. Bucket bounds are labels, so tools compare them as strings. */
 function numberText(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
   const size = Math.abs(value);
@@ -134,7 +137,7 @@ function braced(labels: string): string {
   return labels === "" ? "" : `{${labels}}`;
 }
 
-/** The labels in the order of their names, which is customary. */
+/** Formats the labels sorted by name, as is conventional. */
 function labelsText(labels: Labels): string {
   return Object.keys(labels)
     .sort()

@@ -1,4 +1,4 @@
-/** Metrics about observers: at a member how many it has, and at an observer how it keeps up. */
+/** Metrics about observers: on a member, how many are connected; on an observer, its replication lag. */
 import type { MemberView } from "@quorate/member";
 import { NO_NODE } from "@quorate/raft";
 import type { MetricsRegistry } from "./exposition.ts";

@@ -1,12 +1,11 @@
 /**
- * Metrics about the traffic between members, under etcd's names and labels. The parts of peers/ count here, and
- * keep the series that they need:
+ * Metrics about peer traffic, with etcd's names and labels. The components in peers/ obtain their series here:
  *
- *   of(member) ...................................... what we send it, whether it is connected, its round trips
- *   receivedBytes, receiveFailures, snapshotsFrom ... what comes from a sender, be it a member or not
+ *   of(member) ...................................... bytes sent to a member, its connection state, round-trip times
+ *   receivedBytes, receiveFailures, snapshotsFrom ... traffic from any sender, member or not
  *
- * A sender can claim any id, so a family has at most SERIES_MAX series by sender or receiver. The
- * rest is counted under "other".
+ * A sender can claim any ID, so a family has at most SERIES_MAX series per sender or receiver label. Further ones are
+ * counted under "other".
  */
 
 import type { Counter, Gauge } from "@quorate/member";
@@ -16,7 +15,7 @@ import { plainAddress } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
 import type { MetricsRegistry } from "./exposition.ts";
 
-/** Snapshots to, or from, one member. */
+/** The series for snapshots sent to, or received from, one member. */
 export interface SnapshotSeries {
   readonly successes: Counter;
   readonly failures: Counter;
@@ -24,20 +23,20 @@ export interface SnapshotSeries {
   readonly seconds: Histogram;
 }
 
-/** The series of a member that we talk to. */
+/** The series of one peer. */
 export interface PeerSeries {
-  /** 1 while the member can be reached, else 0. */
+  /** 1 while the peer is reachable, otherwise 0. */
   readonly active: Gauge;
-  /** How often the member was active and then could not be reached. */
+  /** The number of times that the peer went from active to unreachable. */
   readonly disconnections: Counter;
-  /** Bytes of frames, messages and snapshots that were written to a connection, without HTTP's own bytes. */
+  /** The bytes of frames, messages and snapshots written to the peer, excluding HTTP overhead. */
   readonly sentBytes: Counter;
   readonly sendFailures: Counter;
   readonly roundTripSeconds: Histogram;
   readonly snapshots: SnapshotSeries;
 }
 
-/** Stands for the sender of a snapshot that was refused before its message, which names the sender, was read. */
+/** The sender label of a snapshot that was rejected before its Raft message, which names the sender, was read. */
 export const UNKNOWN_SNAPSHOT_SENDER = "UNKNOWN_SNAPSHOT_SENDER";
 
 const SERIES_MAX = 256;
@@ -49,9 +48,9 @@ export class PeerMetrics {
   readonly #receivedBytes: ByLabel<Counter>;
   readonly #receiveFailures: ByLabel<Counter>;
   readonly #receivedSnapshots: ByLabel<SnapshotSeries>;
-  /** How long a snapshot takes from the first byte received until a database has been made of it. */
+  /** The time from a snapshot's first received byte until a database has been built from it. */
   readonly databaseReceivedSeconds: Histogram;
-  /** The last part of that: making the database and syncing it. */
+  /** The final phase of receiving a snapshot: building and fsyncing the database. */
   readonly databaseMadeSeconds: Histogram;
 
   constructor(registry: MetricsRegistry, localId: NodeId) {
@@ -86,23 +85,23 @@ export class PeerMetrics {
     return this.#peers.of(idText(id));
   }
 
-  /** Bytes received from this member, or from a sender that claims its id. */
+  /** Returns the counter of bytes received from this member, or from a sender that claims its ID. */
   receivedBytes(from: NodeId): Counter {
     return this.#receivedBytes.of(idText(from));
   }
 
-  /** Messages that could not be decoded, by the sender's address, because its id is not known. */
+  /** Returns the counter of undecodable messages. It is labeled by the sender's address, because the ID is unknown. */
   receiveFailures(address: string | undefined): Counter {
     return this.#receiveFailures.of(address === undefined ? OTHER : plainAddress(address));
   }
 
-  /** Snapshots received from a sender. `from`: its id as text, or UNKNOWN_SNAPSHOT_SENDER. */
+  /** Returns the series for snapshots from a sender. `from` is its ID as text, or UNKNOWN_SNAPSHOT_SENDER. */
   snapshotsFrom(from: string): SnapshotSeries {
     return this.#receivedSnapshots.of(from);
   }
 }
 
-/** The series of a family by the value of one label. Each is made when it is first asked for. */
+/** The series of a family, keyed by the value of one label and created on first use. */
 class ByLabel<T> {
   readonly #make: (label: string) => T;
   readonly #made = new Map<string, T>();

@@ -37,7 +37,7 @@ export function watchProcess(registry: MetricsRegistry, clock: Clock): void {
     "gauge",
     "process_virtual_memory_max_bytes",
     "Maximum amount of virtual memory available in bytes.",
-    // Other Prometheus clients, too, say 2^64 if there is no limit.
+    // Like other Prometheus clients, report 2^64 if there is no limit.
     () => Math.min(2 ** 64, virtualMemoryLimitBytes()),
   );
   registry.sampled(
@@ -58,7 +58,7 @@ export function watchProcess(registry: MetricsRegistry, clock: Clock): void {
   registry.sampled("gauge", "os_fd_limit", "The file descriptor limit.", descriptorLimit);
 }
 
-/** The connections of each kind of port: how many there are, their limit, and those turned away. */
+/** Registers the connection metrics of each kind of port: open connections, their limit, and rejected connections. */
 export function watchConnectionLimiters(registry: MetricsRegistry, limiters: readonly ConnectionLimiter[]): void {
   for (const limiter of limiters) {
     const labels = { endpoint: limiter.endpoint };
@@ -130,8 +130,8 @@ const MEMORY: readonly MemoryRow[] = [
 ];
 
 /**
- * Metrics about Node's runtime, under the names of the corresponding ones of Go's. Those that V8 cannot tell (about
- * single objects, spans, stacks) are left out.
+ * Registers metrics about Node's runtime under the names of their Go equivalents. Those that V8 cannot report (object
+ * counts, spans, stacks) are omitted.
  */
 export function watchRuntime(registry: MetricsRegistry): void {
   for (const [name, help, part] of MEMORY) registry.sampled("gauge", name, help, () => memoryUse()[part]);
@@ -144,8 +144,8 @@ export function watchRuntime(registry: MetricsRegistry): void {
       "code simultaneously. Sourced from /sched/gomaxprocs:threads.",
     availableParallelism,
   );
-  // Node's active resources are what comes closest: sockets, timers and requests to the system,
-  // for which goroutines would wait.
+  // The closest equivalent of goroutines is Node's active resources: the sockets, timers and system requests that
+  // goroutines would wait for.
   registry.sampled(
     "gauge",
     "go_goroutines",
@@ -154,14 +154,13 @@ export function watchRuntime(registry: MetricsRegistry): void {
   );
 }
 
-/** The quantiles are of this many last pauses, as in Go. */
+/** The number of recent GC pauses that the quantiles cover, as in Go. */
 const PAUSES_MAX = 256;
 const QUANTILES = [0, 0.25, 0.5, 0.75, 1];
 
 /**
- * Measures garbage collections, from the first scrape on. The observer takes a megabyte, which a member
- * that nobody scrapes can save. Each collection costs less than a tenth of a millisecond here, and a
- * busy member has a dozen a second.
+ * Registers the garbage collection metrics. Measuring starts at the first scrape, because the PerformanceObserver takes
+ * a megabyte of memory. It adds less than 0.1 ms per collection, and a busy member has a dozen collections a second.
  */
 export function watchCollections(registry: MetricsRegistry): void {
   let collections: Collections | null = null;
@@ -180,9 +179,9 @@ export function watchCollections(registry: MetricsRegistry): void {
 }
 
 class Collections {
-  /** When the last collection ended, in seconds since 1970; 0 before the first. */
+  /** The Unix time in seconds at which the last collection ended, or 0 before the first. */
   lastSeconds = 0;
-  /** How long the last collections took, in seconds; the oldest is overwritten. */
+  /** A ring buffer of the most recent pause durations, in seconds. */
   readonly #pauses: number[] = [];
   #count = 0;
   #sum = 0;

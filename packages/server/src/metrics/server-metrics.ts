@@ -1,10 +1,10 @@
 /**
  * The metrics of a member, with etcd's names, types, labels and buckets, so that etcd's dashboards and alerts work.
- * Every series is really measured, except for those that are always zero in etcd's servers, too ({@link ALWAYS_ZERO}): an
- * alert on any other that stays zero would never fire.
+ * Every series is really measured, except those that are always zero in etcd too ({@link ALWAYS_ZERO}): an alert on a
+ * series stuck at zero would never fire.
  *
- *   calls ─▶ call-metrics      counted in the series of their method as they begin and end
- *   member ─▶ MemberCounters, and what the rooms keep themselves ─▶ consensus-metrics, store-metrics, read at the scrape
+ *   calls ─▶ call-metrics      counted per method when they start and end
+ *   member ─▶ MemberCounters and each package's own counts ─▶ consensus-metrics, store-metrics, read at scrape time
  *   process ─▶ process-metrics
  */
 import { type Counter, type Gauge, type MemberView, Traffic } from "@quorate/member";
@@ -24,7 +24,7 @@ import { PeerMetrics } from "./peer-metrics.ts";
 import { RUNTIME, watchCollections, watchConnectionLimiters, watchProcess, watchRuntime } from "./process-metrics.ts";
 import { watchDatabase, watchStore } from "./store-metrics.ts";
 
-/** The parts of the server, beside its member, that have metrics. */
+/** The server components, other than the member, that have metrics. */
 export interface ServerMetricsDeps {
   readonly rpc: RpcServer;
   readonly limiters: readonly ConnectionLimiter[];
@@ -35,7 +35,7 @@ const HEAVY_HITTERS_HELP = "Clients that ask too much of this member, five at mo
 
 export class ServerMetrics {
   readonly hooks: RpcHooks;
-  /** What the hooks have seen, by client. Give it to the member. */
+  /** The per-client traffic accounting that the hooks feed. Pass it to the member. */
   readonly traffic: Traffic;
   readonly #registry = new MetricsRegistry();
   readonly #health = new HealthMetrics(this.#registry);
@@ -56,7 +56,7 @@ export class ServerMetrics {
     };
   }
 
-  /** Adds the metrics that are read from the member, its server and the process. Call it once. */
+  /** Registers the metrics that are read from the member, its server and the process. Call it once. */
   watch(member: MemberView, { rpc, limiters, features }: ServerMetricsDeps): void {
     const registry = this.#registry;
     watchConsensus(registry, member);
@@ -76,22 +76,22 @@ export class ServerMetrics {
     this.#watchScrapes();
   }
 
-  /** Adds the metrics of the diagnosis. Call it once. */
+  /** Registers the diagnosis metrics. Call it once. */
   watchDiagnosis(sources: DiagnosisSources): void {
     watchDiagnosis(this.#registry, sources);
   }
 
-  /** Call it once, for a member with --backup-to. */
+  /** Registers the backup metrics. Call it once, for a member with --backup-to. */
   watchBackups(backups: BackupsView): void {
     watchBackups(this.#registry, backups);
   }
 
-  /** A health check has finished. */
+  /** Records the result of a health check. */
   checked(kind: HealthCheckKind, name: string, isOk: boolean): void {
     this.#health.checked(kind, name, isOk);
   }
 
-  /** The counter of calls of one type from clients of one version. */
+  /** Returns the request counter for one call type and client API version. */
   clientRequests(type: "unary" | "stream", clientApiVersion: string): Counter {
     const name = `${type} ${clientApiVersion}`;
     const known = this.#clientRequests.get(name);
@@ -105,7 +105,7 @@ export class ServerMetrics {
     return counter;
   }
 
-  /** Makes the metrics about the traffic between members. Call it once. */
+  /** Creates the peer traffic metrics. Call it once. */
   peers(localId: NodeId): PeerMetrics {
     return new PeerMetrics(this.#registry, localId);
   }
@@ -152,8 +152,8 @@ export class ServerMetrics {
   }
 
   /**
-   * The text of a scrape is made without a pause, so when this is read one scrape is being
-   * served, and none can have failed.
+   * Registers the promhttp metrics. A scrape is rendered synchronously, so exactly one is in flight when they are read,
+   * and none can have failed.
    */
   #watchScrapes(): void {
     const registry = this.#registry;
@@ -178,7 +178,7 @@ export class ServerMetrics {
 type HealthCheckKind = "health" | "livez" | "readyz";
 
 interface CheckSeries {
-  /** 1 if the last one succeeded. */
+  /** 1 if the most recent check succeeded. */
   readonly last: Gauge;
   readonly ok: Counter;
   readonly failed: Counter;
@@ -189,7 +189,7 @@ class HealthMetrics {
   readonly #registry: MetricsRegistry;
   readonly #successes: Counter;
   readonly #failures: Counter;
-  /** The series of each check of /livez and /readyz, made when it first runs. */
+  /** The series of each /livez and /readyz check, created when the check first runs. */
   readonly #checks = new Map<string, CheckSeries>();
 
   constructor(registry: MetricsRegistry) {
@@ -198,7 +198,7 @@ class HealthMetrics {
     this.#failures = registry.counter("etcd_server_health_failures", "The total number of failed health checks");
   }
 
-  /** A check has finished. `name` is that of a check within /livez or /readyz, and "" for /health. */
+  /** Records the result of a check. `name` identifies a check within /livez or /readyz, and is "" for /health. */
   checked(kind: HealthCheckKind, name: string, isOk: boolean): void {
     if (kind === "health") {
       (isOk ? this.#successes : this.#failures).add();
@@ -241,8 +241,8 @@ const ALWAYS_ZERO = [
 ] as const;
 
 /**
- * Series that are always zero, in etcd's servers as well as here: those of etcd's gRPC proxy, which is a process of its
- * own, and of the keys of API v2. They exist so that dashboards and alerts that use them find them.
+ * Registers the series that are always zero, in etcd's server too: those of etcd's gRPC proxy, which is a separate
+ * process, and of the v2 store. They exist for the dashboards and alerts that query them.
  */
 function registerAlwaysZero(registry: MetricsRegistry): void {
   for (const [kind, name, help] of ALWAYS_ZERO) registry.sampled(kind, name, help, () => 0);

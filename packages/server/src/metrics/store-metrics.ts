@@ -1,6 +1,4 @@
-/**
- * Metrics about keys, their history, watchers and leases, and about the disk: the log, the database, and snapshots.
- */
+/** Metrics about keys, their history, watchers and leases, and about the disk: the WAL, the database and snapshots. */
 import { Histogram, type MemberView, OPERATION_BOUNDS } from "@quorate/member";
 import type { MetricsRegistry } from "./exposition.ts";
 
@@ -28,7 +26,7 @@ export function watchStore(registry: MetricsRegistry, member: ServedMember): voi
   registry.kept("etcd_debugging_lease_ttl_total", "Bucketed histogram of lease TTLs.", member.counters.leaseTtlSeconds);
 }
 
-/** Each function asks the member for its store anew, because a snapshot replaces the store. */
+/** Each reader looks up the member's store again, because installing a snapshot replaces the store. */
 function storeRows(member: ServedMember): Row[] {
   const { compaction } = member.counters;
   return [
@@ -225,7 +223,7 @@ function rangeSeries({
   success.add(getSeconds.histogram);
   success.add(rangeSeconds.histogram);
   const failure = new Histogram(OPERATION_BOUNDS);
-  // A range is refused by its revision alone, which takes no time.
+  // A range request fails only on its revision check, so record a duration of 0.
   failure.observeMany(0, rangesRefused);
   const series: [{ success: string }, Histogram][] = [
     [{ success: "false" }, failure],
@@ -240,7 +238,7 @@ type ServedMember = Pick<
   "counters" | "walWriter" | "options" | "spaceQuota" | "state" | "upstream" | "volumes"
 >;
 
-/** Metrics about the disk: the log, the database, and snapshots. */
+/** Registers the disk metrics: the WAL, the database and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
   const { counters } = member;
   watchWal(registry, member);
@@ -273,7 +271,7 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Total size of the underlying database logically in use in bytes.",
     () => member.state.backend.sizeInUseBytes(),
   );
-  // An observer has no quota, and alerts would hold its database against the default one.
+  // An observer has no quota, and alerts would compare its database size with the default one.
   if (member.upstream === null) {
     registry.sampled(
       "gauge",
@@ -319,7 +317,7 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
   );
 }
 
-/** Writing and syncing the log are one step here, so both of etcd's histograms show how long that step takes. */
+/** Writing and fsyncing the WAL are a single operation in Quorate, so both of etcd's histograms show its latency. */
 function watchWal(registry: MetricsRegistry, member: ServedMember): void {
   const { logWriteSeconds } = member.counters;
   registry.kept(
@@ -346,7 +344,7 @@ function watchSnapshots(registry: MetricsRegistry, { counters }: ServedMember): 
     "The latency distribution of backend snapshots.",
     counters.snapshotSeconds,
   );
-  // etcd writes a .snap file for each snapshot; here that is a mark in the log.
+  // etcd writes a .snap file for each snapshot. Quorate's equivalent is a snapshot marker in the WAL.
   registry.kept(
     "etcd_snap_fsync_duration_seconds",
     "The latency distributions of fsync called by snap.",

@@ -1,9 +1,8 @@
 /**
- * Makes the profiles of --enable-pprof: where this process spends its time, and what takes its memory, as files for
- * `go tool pprof`. V8 measures both. It is reached through node:inspector, which opens no port and is loaded only here.
+ * Creates the CPU and heap profiles of --enable-pprof, in the format of `go tool pprof`. V8 collects both, through a
+ * node:inspector session, which opens no port and is loaded only here.
  *
- * The profiles cover the main thread alone, and only memory on JavaScript's heap: neither
- * buffers nor the database's pages.
+ * The profiles cover only the main thread and the JavaScript heap, not buffers or the database's pages.
  */
 import type { HeapProfiler, Profiler, Runtime, Session } from "node:inspector";
 import { gzipSync } from "node:zlib";
@@ -13,7 +12,7 @@ import { Writer } from "@quorate/protobuf";
 export class Profiles {
   readonly #timers: Timers;
   readonly #clock: Clock;
-  /** Samples allocations from the start on, so that a profile includes memory that was allocated long ago. */
+  /** Samples allocations from startup, so that a heap profile includes memory that was allocated long ago. */
   readonly #heap: Session;
   #isTiming = false;
 
@@ -25,8 +24,8 @@ export class Profiles {
   }
 
   /**
-   * Calls `done` with a pprof file after `seconds`. False if a profile is being made
-   * already; `done` is not called then.
+   * Records a CPU profile for `seconds` and passes the pprof file to `done`. Returns false, without calling `done`, if
+   * a CPU profile is already running.
    */
   cpu(seconds: number, done: (file: Uint8Array) => void): boolean {
     if (this.#isTiming) return false;
@@ -47,7 +46,7 @@ export class Profiles {
     return true;
   }
 
-  /** Collects garbage, and calls `done` with a pprof file at once. */
+  /** Collects garbage and synchronously passes a heap profile in pprof format to `done`. */
   heap(done: (file: Uint8Array) => void): void {
     const wallMs = this.#clock.wallMs();
     this.#heap.post("HeapProfiler.getSamplingProfile", (error, result) => {
@@ -73,14 +72,13 @@ const CPU_TIME: Measure = { type: "cpu", unit: "nanoseconds" };
 const SPACE_IN_USE: Measure = { type: "inuse_space", unit: "bytes" };
 
 /**
- * Converts V8's profiles, which are trees of calls, to pprof's form, where each sample has its own stack.
- *
- * `wallMs`: when the profile began, in milliseconds since 1970.
+ * Converts a V8 CPU profile, which is a call tree, to pprof's form, where each sample has its own stack. `wallMs` is
+ * the Unix time at which the profile started.
  */
 export function cpuProfile(profile: Profiler.Profile, wallMs: number): Profile {
   const { nodes, samples = [], timeDeltas = [] } = profile;
   const microseconds = new Map<number, number>();
-  // A sample holds until the next one.
+  // Attribute the time until the next sample to this sample.
   samples.forEach((id, i) => {
     microseconds.set(id, (microseconds.get(id) ?? 0) + Math.max(0, timeDeltas[i + 1] ?? 0));
   });
@@ -124,7 +122,7 @@ export function heapProfile(profile: HeapProfiler.SamplingHeapProfile, wallMs: n
   };
 }
 
-/** A frame of the stack; null for V8's root node, which is no function. */
+/** Converts a V8 call frame. Returns null for V8's root node, which is not a function. */
 function frameOf({ functionName, url, lineNumber }: Runtime.CallFrame, caller: Frame | null): Frame | null {
   if (functionName === "(root)") return null;
   const file = url.replace(/^file:\/\//, "");
@@ -141,9 +139,9 @@ interface Measure {
 export interface Frame {
   readonly name: string;
   readonly file: string;
-  /** The line where the function begins, from 1 on; 0 if it has none. */
+  /** The 1-based line where the function starts, or 0 if unknown. */
   readonly line: number;
-  /** null for the outermost function. */
+  /** The calling frame, or null for the outermost function. */
   readonly caller: Frame | null;
 }
 
@@ -156,15 +154,15 @@ interface Sample {
 export interface Profile {
   readonly measures: readonly Measure[];
   readonly samples: readonly Sample[];
-  /** How much one sample stands for, in the unit of `periodMeasure`. */
+  /** The sampling period, in the unit of `periodMeasure`. */
   readonly period: number;
   readonly periodMeasure: Measure;
   readonly wallMs: number;
-  /** 0 if the profile shows a moment and not a period. */
+  /** The profile's duration, or 0 for a point-in-time profile. */
   readonly durationMs: number;
 }
 
-/** The tags of the fields in these messages: the field's number << 3, plus 2 if a length follows. */
+/** The protobuf tags of pprof's messages: the field number << 3, plus 2 for a length-delimited field. */
 const PROFILE = {
   measure: 0x0a,
   sample: 0x12,
@@ -183,9 +181,8 @@ const LINE = { function: 0x08, number: 0x10 } as const;
 const FUNCTION = { id: 0x08, name: 0x10, systemName: 0x18, file: 0x20, firstLine: 0x28 } as const;
 
 /**
- * Writes profiles in pprof's format: a gzipped protobuf message `Profile`, with a table of all texts, and
- * samples that list the locations on the stack, the innermost first. Functions are included with their names,
- * so that pprof needs no symbols.
+ * Encodes a profile in pprof's format: a gzipped protobuf `Profile` message with a string table, and samples that list
+ * their stack locations, innermost first. Function names are included, so pprof needs no symbols.
  */
 export function pprofFile(profile: Profile): Uint8Array {
   return gzipSync(new ProfileWriter().write(profile));
@@ -194,7 +191,7 @@ export function pprofFile(profile: Profile): Uint8Array {
 class ProfileWriter {
   readonly #out = new Writer(64 * 1024);
   readonly #texts = new Map<string, number>([["", 0]]);
-  /** The ids of locations by name, file and line. Each location has its own function, with the same id. */
+  /** The location IDs by function name, file and line. Each location has its own function record, with the same ID. */
   readonly #locations = new Map<string, number>();
 
   write(profile: Profile): Uint8Array {
@@ -221,7 +218,7 @@ class ProfileWriter {
     out.finish(start);
   }
 
-  /** The id of a frame's location. Location and function are written when they are first needed. */
+  /** Returns the ID of a frame's location, writing the location and its function on first use. */
   #locationOf({ name, file, line }: Frame): number {
     const key = `${name}\0${file}\0${line}`;
     const known = this.#locations.get(key);

@@ -1,6 +1,6 @@
 /**
- * Chooses the endpoint for each connection through the gateway, by the rules of SRV records (RFC 2782): the lowest priority that has an
- * active endpoint, and within it by weight, or round-robin where no endpoint has one.
+ * Chooses the endpoint for each gateway connection by the rules of SRV records (RFC 2782): the lowest priority that has
+ * an active endpoint, and within that priority by weight, or round-robin if no endpoint has a weight.
  */
 import type { Random } from "@quorate/platform";
 
@@ -8,22 +8,22 @@ export interface GatewayEndpoint {
   /** A name or an IP address, without brackets. */
   readonly host: string;
   readonly port: number;
-  /** The lowest is preferred. Default: 0. */
+  /** The SRV priority. Lower values are preferred. Default: 0. */
   readonly priority?: number;
-  /** Its share among the endpoints of its priority. Default: 0. */
+  /** The SRV weight: the endpoint's share among those with the same priority. Default: 0. */
   readonly weight?: number;
 }
 
-/** Beside endpoints with a weight, those without get one of so many connections. */
+/** If some endpoints have a weight, those without one receive one in this many connections. */
 const UNWEIGHTED_ODDS = 100;
 
-/** "host:2379" or "[::1]:2379" */
+/** Formats an endpoint as "host:2379" or "[::1]:2379". */
 export function addressText({ host, port }: GatewayEndpoint): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 export class Balancer {
-  /** The endpoints that have failed a connection, and have accepted none since. */
+  /** The endpoints whose most recent connection attempt failed. */
   readonly inactive: Set<GatewayEndpoint> = new Set();
   readonly #endpoints: readonly GatewayEndpoint[];
   readonly #random: Random;
@@ -35,8 +35,8 @@ export class Balancer {
   }
 
   /**
-   * The next endpoint for a connection that has `tried` these in vain; null if none is left. Inactive endpoints come last, so that a
-   * cluster which is back does not stay unreachable until the next probe.
+   * Returns the next endpoint that is not in `tried`, or null if none is left. Inactive endpoints are tried last, so
+   * that a recovered cluster is reachable before the next probe.
    */
   pick(tried: ReadonlySet<GatewayEndpoint>): GatewayEndpoint | null {
     const untried = this.#endpoints.filter((endpoint) => !tried.has(endpoint));

@@ -1,4 +1,7 @@
-/** Finds the gateway's endpoints in DNS, and checks before the start that they lead somewhere else than to the gateway. */
+/**
+ * Discovers the TCP gateway's endpoints through DNS SRV records, and checks at startup that none of them is the gateway
+ * itself.
+ */
 import { once } from "node:events";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { type Log, plainAddress, type Timers } from "@quorate/platform";
@@ -12,11 +15,11 @@ export class GatewayError extends Error {
 
 export interface Discovery {
   readonly domain: string;
-  /** The suffix of the services' names; may be empty. */
+  /** The suffix of the SRV service names. May be empty. */
   readonly serviceName: string;
-  /** Accepts records of endpoints without TLS, and checks no certificate. */
+  /** If true, endpoints without TLS are accepted and no certificate is verified. */
   readonly isInsecure: boolean;
-  /** Checks the endpoints' certificates; null: they are left to the clients. */
+  /** Used to verify the endpoints' certificates. Null leaves verification to the clients. */
   readonly tls: Pick<ClientTls, "connect"> | null;
   readonly names: NameService;
   readonly timers: Timers;
@@ -24,12 +27,12 @@ export interface Discovery {
 }
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
-/** Further records of a service are ignored. */
+/** The maximum number of SRV records per service. Further ones are ignored. */
 const RECORDS_MAX = 100;
 
 /**
- * The acceptable endpoints of `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN`, which may be none. Rejects with GatewayError
- * if neither name has records.
+ * Resolves with the acceptable endpoints, possibly none, from `_etcd-client-ssl._tcp.DOMAIN` and
+ * `_etcd-client._tcp.DOMAIN`. Rejects with GatewayError if neither name has records.
  */
 export async function discoverEndpoints(discovery: Discovery): Promise<GatewayEndpoint[]> {
   const { domain, serviceName, isInsecure, names, log } = discovery;
@@ -61,7 +64,10 @@ export async function discoverEndpoints(discovery: Discovery): Promise<GatewayEn
   return all.filter((_, i) => rejections[i] === null);
 }
 
-/** Null if the endpoint has a trusted certificate for the domain or for its own name. */
+/**
+ * Resolves with null if the endpoint has a trusted certificate for the domain or for its own name, otherwise with the
+ * problem.
+ */
 async function certificateProblemOf(
   endpoint: GatewayEndpoint,
   { domain, tls, timers }: Discovery,
@@ -73,7 +79,7 @@ async function certificateProblemOf(
     const timer = timers.after(HANDSHAKE_TIMEOUT_MS, () => socket.destroy(new Error("the TLS handshake timed out")));
     try {
       await once(socket, "secureConnect");
-      // A refused certificate destroys the socket within that event.
+      // A rejected certificate destroys the socket during the "secureConnect" event.
       if (!socket.destroyed) return null;
       problem = socket.errored!.message;
     } catch (error) {
@@ -87,14 +93,17 @@ async function certificateProblemOf(
 }
 
 export interface Listening {
-  /** An IP address; undefined for all. */
+  /** The IP address that the gateway listens on, or undefined for all addresses. */
   readonly host: string | undefined;
   readonly port: number;
   /** The IP addresses of this machine's interfaces. */
   readonly ownAddresses: readonly string[];
 }
 
-/** Rejects with GatewayError if an endpoint has no address, or is the gateway, which would then connect to itself without end. */
+/**
+ * Rejects with GatewayError if an endpoint does not resolve, or resolves to the gateway, which would then connect to
+ * itself in a loop.
+ */
 export async function checkEndpoints(
   endpoints: readonly GatewayEndpoint[],
   listening: Listening,
@@ -113,7 +122,7 @@ export async function checkEndpoints(
 }
 
 function leadsTo(address: string, { host = "::", ownAddresses }: Listening): boolean {
-  // The kernel dials the loopback address in place of the unspecified one.
+  // The kernel treats a connection to the unspecified address as one to loopback.
   const dialled = { "0.0.0.0": "127.0.0.1", "::": "::1" }[address] ?? address;
   const isEverywhere = host === "::" || (host === "0.0.0.0" && !dialled.includes(":"));
   return isEverywhere ? dialled.startsWith("127.") || ownAddresses.includes(dialled) : dialled === host;

@@ -1,6 +1,7 @@
 /**
- * `quorate gateway start` as a process: etcd's gateway, a TCP proxy that gives the clients of a machine one address for the cluster. It
- * has no state, so a signal simply ends it. The package `gateway` is something else: a member's HTTP API.
+ * Implements `quorate gateway start`: etcd's gateway, a TCP proxy that gives a host's clients a single address for the
+ * cluster. It is stateless, so a signal simply terminates it. It is unrelated to the package `gateway`, which is a
+ * member's HTTP API.
  */
 import { networkInterfaces } from "node:os";
 import { ZapLog } from "../log/zap-log.ts";
@@ -14,30 +15,33 @@ import { checkEndpoints, discoverEndpoints, GatewayError } from "./endpoints.ts"
 import { TcpProxy } from "./tcp-proxy.ts";
 
 export interface GatewayOptions {
-  /** A name or an IP address; "" for all addresses. */
+  /** The host name or IP address to listen on, or "" for all addresses. */
   readonly listenHost: string;
   readonly listenPort: number;
-  /** Used if discovery is off, or finds no acceptable endpoint. */
+  /** The endpoints to use if discovery is disabled or finds no acceptable endpoint. */
   readonly endpoints: readonly GatewayEndpoint[];
   readonly retryDelayMs: number;
-  /** The domain with the SRV records; "" for no discovery. */
+  /** The domain of the SRV records, or "" to disable discovery. */
   readonly discoveryDomain: string;
   readonly discoveryName: string;
   readonly isDiscoveryInsecure: boolean;
-  /** Checks the certificates of discovered endpoints; "" for none. */
+  /** The CA file for verifying discovered endpoints, or "" to skip verification. */
   readonly trustedCaFile: string;
 }
 
 /** The default of a member's --max-client-connections. */
 const CONNECTIONS_MAX = 32_768;
-/** Open files for Node itself, for DNS and for probes. */
+/** The file descriptors reserved for Node itself, DNS and probes. */
 const DESCRIPTORS_RESERVED = 64;
 
-/** Resolves when the gateway accepts connections, which it does until the process ends. Rejects with an error that has a `kind`. */
+/**
+ * Starts the gateway, which runs until the process exits. Resolves when it accepts connections. Rejects with an error
+ * that has a `kind`.
+ */
 export async function startGateway(options: GatewayOptions): Promise<void> {
   const clock = new MachineClock();
   const timers = new MachineTimers();
-  // A log that nobody reads any more must not end the gateway.
+  // A closed stderr pipe must not crash the gateway.
   process.stderr.on("error", () => {});
   const write = (line: string): void => void process.stderr.write(line);
   const log = new ZapLog({ level: "info", format: "json", clock, write }).for("gateway");
@@ -61,7 +65,7 @@ export async function startGateway(options: GatewayOptions): Promise<void> {
   const ownAddresses = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
   await checkEndpoints(endpoints, { host, port, ownAddresses }, machineNames);
 
-  // Each client takes two sockets.
+  // Each client connection needs two sockets.
   const connectionsMax = Math.max(1, Math.min(CONNECTIONS_MAX, (descriptorLimit() - DESCRIPTORS_RESERVED) / 2)) | 0;
   const proxy = new TcpProxy({ endpoints, retryDelayMs, connectionsMax, timers, random: new MachineRandom(), log });
   const bound = await proxy.listen(host, port).catch((cause: Error) => {

@@ -1,10 +1,10 @@
 /**
- * Forwards each connection that it accepts to one endpoint, byte for byte, so TLS passes through. It stops reading from one side while
- * the other does not take what was read, so a connection holds only its two sockets' buffers.
+ * Forwards each accepted connection to one endpoint, byte for byte, so TLS passes through. It applies backpressure, so
+ * a connection holds no more than its two sockets' buffers.
  *
- *   accepted ──▶ dialling ──▶ forwarding ──▶ one side has ended ──▶ closed: the other has ended too, or stays silent
+ *   accepted ──▶ dialing ──▶ forwarding ──▶ half-closed ──▶ closed: the other side has closed too, or stays idle
  *                 │    ▲
- *                 └────┘ failed: the endpoint becomes inactive, and the next is tried
+ *                 └────┘ failed: the endpoint becomes inactive, and the next one is tried
  */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
@@ -16,16 +16,19 @@ export interface TcpProxyOptions {
   readonly endpoints: readonly GatewayEndpoint[];
   /** How often inactive endpoints are probed. */
   readonly retryDelayMs: number;
-  /** Further clients are disconnected at once. */
+  /** The connection limit. Further clients are disconnected immediately. */
   readonly connectionsMax: number;
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** A host that drops packets would otherwise hold a client for the two minutes that the kernel tries. */
+/**
+ * The connect timeout. Without it, a host that drops packets would stall a client for the kernel's two minutes of
+ * retries.
+ */
 export const DIAL_TIMEOUT_MS = 3000;
-/** A connection of which one side has ended is closed when the other has sent nothing for so long. */
+/** A half-closed connection is closed when the other side has sent nothing for this long. */
 export const HALF_CLOSED_IDLE_MS = 30_000;
 
 export class TcpProxy {
@@ -46,7 +49,10 @@ export class TcpProxy {
     this.#server.on("drop", () => log.warn("rejected a client: too many connections", { limit: connectionsMax }));
   }
 
-  /** `host`: undefined for all addresses. Resolves with the bound address; rejects with the system's error. */
+  /**
+   * Listens on `host`, or on all addresses if it is undefined. Resolves with the bound address, or rejects with the
+   * system error.
+   */
   async listen(host: string | undefined, port: number): Promise<GatewayEndpoint> {
     await once(this.#server.listen({ port, ...(host === undefined ? {} : { host }) }), "listening");
     this.#server.on("error", (error) => this.#options.log.warn("failed to accept a connection", { error }));
@@ -94,7 +100,7 @@ export class TcpProxy {
       const bytesBefore = to.bytesRead;
       const timer = this.#options.timers.after(HALF_CLOSED_IDLE_MS, () => {
         to.off("close", cancel);
-        // A socket that is paused waits for a slow reader on the other side.
+        // A paused socket is not idle: it is waiting for a slow reader on the other side.
         if (to.bytesRead > bytesBefore || (to.isPaused() && !from.destroyed)) closeWhenSilent();
         else to.destroy();
       });
@@ -104,12 +110,12 @@ export class TcpProxy {
     from.pipe(to);
     to.once("finish", closeWhenSilent);
     from.once("close", () => {
-      // After an orderly end in both directions `to` closes by itself, when it has sent what it still holds.
+      // After a clean shutdown in both directions, `to` closes on its own once it has flushed its buffer.
       if (!from.readableEnded || !from.writableFinished) to.destroy();
     });
   }
 
-  /** Resolves with the connection, or with why there is none. An endpoint that accepts is active. */
+  /** Resolves with the connected socket or with the error. A successful connection marks the endpoint as active. */
   async #dial(endpoint: GatewayEndpoint): Promise<Socket | Error> {
     const socket = connect({ host: endpoint.host, port: endpoint.port, allowHalfOpen: true, noDelay: true });
     this.#adopt(socket);
@@ -119,7 +125,7 @@ export class TcpProxy {
     try {
       await once(socket, "connect");
     } catch (error) {
-      // Node reports a name with several addresses as an AggregateError without a message.
+      // If a name has several addresses, Node reports an AggregateError without a message.
       return error instanceof AggregateError ? error.errors[0] : (error as Error);
     } finally {
       timer.cancel();
@@ -132,7 +138,7 @@ export class TcpProxy {
   #adopt(socket: Socket): void {
     keepAlive(socket);
     this.#sockets.add(socket);
-    // "close" follows each error, and is handled instead.
+    // Ignore errors and handle the "close" event, which follows each one.
     socket.on("error", () => {}).once("close", () => this.#sockets.delete(socket));
   }
 

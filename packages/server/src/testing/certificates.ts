@@ -1,6 +1,6 @@
 /**
- * Makes certificates like those of operators with openssl, in a directory for each test. Tests that need them say so in their option
- * `skip`, by `without("openssl")` of tests/harness/programs.ts.
+ * Generates test certificates with openssl, as an operator would, in a directory per test. Tests that use it set their
+ * `skip` option to `without("openssl")` from tests/harness/programs.ts.
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,19 +13,19 @@ import { MachineClock } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
 
 export interface CertificateOptions {
-  /** Default 1. */
+  /** The serial number. Default: 1. */
   readonly serial?: number;
-  /** Alternative names in openssl's form: "IP:127.0.0.1,DNS:a.test". Default: none. */
+  /** The subject alternative names in openssl's syntax: "IP:127.0.0.1,DNS:a.test". Default: none. */
   readonly names?: string;
   /** The common name. Default: the certificate's name. */
   readonly commonName?: string;
-  /** Name of the certificate that signs this one. Default: "ca". */
+  /** The name of the CA certificate that signs this one. Default: "ca". */
   readonly ca?: string;
-  /** "serverAuth", "clientAuth" or both. Default: any use. */
+  /** The extended key usage: "serverAuth", "clientAuth" or both. Default: unrestricted. */
   readonly usage?: string;
-  /** Default: false. */
+  /** If true, the certificate has already expired. Default: false. */
   readonly isExpired?: boolean;
-  /** The certificate is an intermediate authority. */
+  /** If true, the certificate is an intermediate CA. */
   readonly isCa?: boolean;
 }
 
@@ -81,7 +81,7 @@ export class CertificateMaker {
     writeFileSync(join(this.directory, "index"), lines.join(""));
     const section = "database=index\ndefault_md=sha256\ndefault_crl_days=2\n";
     writeFileSync(join(this.directory, "crl.conf"), `[ca]\ndefault_ca=d\n[d]\n${section}`);
-    // Renamed into place, so that a reader never sees half of a file.
+    // Generate the list under a temporary name first, because a server may be reading crl.pem.
     const by = ["-keyfile", "ca.key", "-cert", "ca.crt"];
     this.#openssl("ca", "-gencrl", "-config", "crl.conf", ...by, "-out", "crl.new");
     this.#openssl("crl", "-in", "crl.new", "-outform", "DER", "-out", "crl.der");
@@ -98,13 +98,13 @@ export class CertificateMaker {
   }
 }
 
-/** The TLS configuration of a port with these flags. */
+/** Returns the TLS configuration that these flags give a port. */
 export function tlsConfigFrom(port: "client" | "peer", ...flags: readonly string[]): TlsConfig {
   const config = configOf(parseArguments(flags), false);
   return port === "client" ? config.tls : config.peerTls;
 }
 
-/** The credentials of a port without certificates. */
+/** Returns the credentials of a port without TLS. */
 export function noCredentials(): Credentials {
   return new Credentials(tlsConfigFrom("peer"), new MachineClock(), silentLog);
 }

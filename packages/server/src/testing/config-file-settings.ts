@@ -1,4 +1,4 @@
-/** The settings in a configuration file with this content. */
+/** Returns the settings from a configuration file with this content. */
 import { settingsOf } from "../config/config-file.ts";
 import type { Settings } from "../config/settings.ts";
 import { parseYaml } from "../config/yaml.ts";

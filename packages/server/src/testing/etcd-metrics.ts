@@ -1,9 +1,9 @@
 /**
- * The series that etcd 3.7.1 exposes at /metrics, and those of them that have no meaning here. The list comes from running
- * etcd, alone and in a cluster of three, with extensive metrics and requests of all kinds, and from its source for series
- * that appear only after failures.
+ * The series that etcd 3.7.1 exposes at /metrics, and those that do not apply to Quorate. The list comes from running
+ * etcd, alone and in a cluster of three, with extensive metrics and all kinds of requests, and from its source for
+ * series that appear only after failures. Each line has the form:
  *
- *     name type {labels} upper bounds of the buckets, or shares of a summary
+ *     name type {labels} upper bounds of the buckets, or quantiles of a summary
  */
 export const ETCD_METRICS = `
 etcd_cluster_version gauge {cluster_version}
@@ -143,7 +143,7 @@ promhttp_metric_handler_requests_in_flight gauge
 promhttp_metric_handler_requests_total counter {code}
 `;
 
-/** Series that Quorate leaves out, by the reason. */
+/** The etcd series that Quorate omits, grouped by the reason. */
 export const WITHOUT_MEANING: Readonly<Record<string, readonly string[]>> = {
   "the database has no pages, so a commit has no such parts": [
     "etcd_debugging_disk_backend_commit_rebalance_duration_seconds",

@@ -1,6 +1,7 @@
 /**
- * A server with one bucket in memory, for what a real one does not do on demand. It checks no signatures. It is as strict about checksums
- * as the strictest real ones: it requires Content-MD5 like a bucket with Object Lock, and rejects the SDK's newer checksums.
+ * A fake S3 server with one in-memory bucket, for injecting faults. It verifies no signatures. It is as strict about
+ * checksums as the strictest real servers: it requires Content-MD5, like a bucket with Object Lock, and rejects the
+ * SDK's newer checksums.
  */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -12,17 +13,17 @@ import type { TestContext } from "node:test";
 import "./no-aws.ts";
 
 export interface S3Call {
-  /** The name in S3's API, such as "UploadPart". */
+  /** The operation's name in the S3 API, such as "UploadPart". */
   readonly operation: string;
   readonly key: string;
   readonly url: URL;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** 1 for the first call of this operation. */
+  /** The 1-based number of this call among the calls of the same operation. */
   readonly count: number;
-  /** Does what a healthy server does. `body`: that of the request, if the caller has read it already. */
+  /** Handles the call like a healthy server. Pass `body` if the request body has already been read. */
   serve(body?: Buffer): Promise<void>;
-  /** Answers with this body, after the request's has arrived. */
+  /** Sends this response after the request body has arrived. */
   answer(status: number, body: string | Buffer, headers?: Record<string, string>): Promise<void>;
   refuse(status: number, code: string, message?: string): Promise<void>;
 }
@@ -37,14 +38,14 @@ export async function listen(t: TestContext, listener: RequestListener, tls?: Se
 
 export class FakeS3 {
   readonly objects: Map<string, Buffer> = new Map();
-  /** The parts of each unfinished upload, by its id. */
+  /** The parts of each unfinished multipart upload, by upload ID. */
   readonly uploads: Map<string, Buffer[]> = new Map();
   readonly calls: S3Call[] = [];
-  /** What happens instead of `call.serve()`, by operation. */
+  /** The injected faults by operation. Each runs instead of `call.serve()`. */
   readonly faults: Record<string, (call: S3Call) => unknown> = {};
   endpoint = "";
 
-  /** The bucket is called "vault". */
+  /** Starts a server whose bucket is named "vault". */
   static async start(t: TestContext, tls?: ServerOptions): Promise<FakeS3> {
     const s3 = new FakeS3();
     const port = await listen(t, (request, response) => void s3.#handle(request, response), tls);
@@ -56,7 +57,7 @@ export class FakeS3 {
     return this.calls.map(({ operation }) => operation);
   }
 
-  /** The access key id that has signed each call. */
+  /** The access key ID that signed each call. */
   get signers(): string[] {
     return this.calls.map(({ request }) => /Credential=([^/]*)/.exec(request.headers.authorization ?? "")?.[1] ?? "");
   }
@@ -84,7 +85,7 @@ export class FakeS3 {
     try {
       await (this.faults[operation] ?? (() => call.serve()))(call);
     } catch (error) {
-      // Clients give requests up.
+      // Ignore the error if the client has aborted the request.
       if (!request.destroyed) throw error;
     }
   }

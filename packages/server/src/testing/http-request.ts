@@ -1,11 +1,11 @@
-/** A request over HTTP as those who answer it see it, for tests without sockets. */
+/** Builds `HttpRequest` objects, so that tests can call handlers without sockets. */
 import type { HttpRequest } from "@quorate/rpc";
 
 export type RequestOverrides = Partial<Pick<HttpRequest, "method" | "target" | "host" | "isTls">> & {
   readonly headers?: Readonly<Record<string, string>>;
 };
 
-/** A GET over plain HTTP/1.1, except for what `asked` says. */
+/** Returns a plaintext HTTP/1.1 GET request with the given overrides. */
 export function requestOf({ headers = {}, ...asked }: RequestOverrides): HttpRequest {
   return {
     method: "GET",

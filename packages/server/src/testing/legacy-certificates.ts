@@ -1,4 +1,7 @@
-/** Turns the files of a built-in CA into those that releases up to f942494b wrote, for tests that start no process of such a release. */
+/**
+ * Rewrites the files of a built-in CA into the form that releases up to f942494b wrote, so that tests need not run such
+ * a release.
+ */
 import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type Element, element, elementAt, elementsOf, objectId, Tag } from "@quorate/certificates/der";
@@ -8,7 +11,7 @@ import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 const DAY_MS = 86_400_000;
 const AUTHORITY_KEY_ID = objectId("2.5.29.35");
 
-/** Rewrites the CA certificate and the member's certificate in the directory of `ca`, which has the CA key. */
+/** Rewrites the CA certificate and the member's certificate in the directory of `ca`, which must have the CA key. */
 export function rewriteAsLegacy(ca: BuiltInCa): void {
   for (const name of ["authority.pem", "member.pem"]) {
     const path = `${ca.directory}/${name}`;
@@ -16,7 +19,10 @@ export function rewriteAsLegacy(ca: BuiltInCa): void {
   }
 }
 
-/** The same text, in which each certificate starts a day before its issue, has a random serial number, and no authority key identifier. */
+/**
+ * Returns the PEM text with each certificate re-signed in the legacy form: valid from a day before its issue, with a
+ * random serial number, and without an authority key identifier.
+ */
 export function asLegacy(text: string, { keyPem }: BuiltInCa): string {
   return text.replace(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----\n/g, (pem) => {
     const certificate = new X509Certificate(pem);

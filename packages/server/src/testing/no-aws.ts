@@ -1,7 +1,7 @@
 /**
- * Imported for its effect: keeps a test, and every process that it starts, away from the developer's AWS account, from ~/.aws and from
- * the instance metadata service. The endpoint of all services is no URL, so a request fails before it is sent unless the test names a
- * server of its own.
+ * Imported for its side effect: isolates a test, and every process that it starts, from the developer's AWS account,
+ * ~/.aws and the instance metadata service. The default endpoint is an invalid URL, so a request fails before it is
+ * sent unless the test names its own server.
  */
 import { devNull } from "node:os";
 

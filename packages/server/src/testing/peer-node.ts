@@ -1,6 +1,6 @@
 /**
- * A member as other members see it, for tests of the transport between them: a PeerTransport on a port of 127.0.0.1, whose owner
- * records every call. Sockets and time are real.
+ * A fake member for peer transport tests: a real PeerTransport on a port of 127.0.0.1, with callbacks that record every
+ * call. It uses real sockets and real time.
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -31,10 +31,13 @@ export interface PeerNodeOptions {
   readonly serverVersion?: string;
   readonly tls?: Credentials;
   readonly requests?: Partial<PeerRequests>;
-  /** Both default to 5 s, as in etcd. */
+  /** The read and write timeouts default to 5 s, as in etcd. */
   readonly readTimeoutMs?: number;
   readonly writeTimeoutMs?: number;
-  /** How much faster the transport's clock runs than real time, so that tests need not wait for its limits. Default 1. */
+  /**
+   * The factor by which the transport's clock runs faster than real time, so that tests need not wait for its timeouts.
+   * Default: 1.
+   */
   readonly speed?: number;
 }
 
@@ -57,16 +60,16 @@ export class PeerNode {
   readonly lines: LogLine[] = [];
   readonly removed: Set<NodeId> = new Set();
   removals = 0;
-  /** The error that `step` throws; null: none. */
+  /** The error that `step` throws, or null to accept messages. */
   refusal: Error | null = null;
-  /** The error that answers a received snapshot; null: none. */
+  /** The error with which a received snapshot is rejected, or null to accept it. */
   snapshotProblem: Error | null = null;
-  /** Called when a snapshot has arrived, before it is answered. */
+  /** Called when a snapshot has arrived, before the response is sent. */
   onSnapshot: () => void = () => {};
   snapshot: (message: Message, form?: SnapshotForm) => OutgoingSnapshot = () => {
     throw new Error("no snapshot was expected");
   };
-  /** Holds the metrics of its peers. */
+  /** The registry of this node's peer metrics. */
   readonly metrics: MetricsRegistry = new MetricsRegistry();
   readonly #listener: Listener;
   #wake: () => void = () => {};
@@ -149,7 +152,10 @@ export class PeerNode {
     return this.lines.filter((each) => each.message === message);
   }
 
-  /** Resolves when the condition holds, which is checked after every call of the owner and every log line. Rejects after a minute. */
+  /**
+   * Resolves when the condition holds. It is checked after every transport callback and log line. Rejects after one
+   * minute.
+   */
   async until(what: string, condition: () => boolean): Promise<void> {
     let isLate = false;
     const timer = setTimeout(() => {

@@ -1,4 +1,7 @@
-/** Single HTTP requests to a peer port, for tests. No agent changes the request or the answer. */
+/**
+ * Sends single HTTP requests to a peer port in tests, without an HTTP agent that could alter the request or the
+ * response.
+ */
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from "node:http";
 
 export interface PortResponse {
@@ -14,7 +17,10 @@ export interface PortRequest {
   readonly body?: Uint8Array | string;
 }
 
-/** Rejects if the connection ends without an answer. An answer whose body is cut off counts, because etcd sends such ones. */
+/**
+ * Sends a request and resolves with the response. Rejects if the connection closes without one. A truncated body is
+ * accepted, because etcd sends such responses.
+ */
 export function requestPeerPort(
   port: number,
   { method = "GET", path, headers = {}, body }: PortRequest,
@@ -39,7 +45,7 @@ export function requestPeerPort(
   });
 }
 
-/** The headers that members put into requests to each other. */
+/** Returns the headers that members send with every peer request. */
 export function peerHeaders(clusterId: bigint, extra: OutgoingHttpHeaders = {}): OutgoingHttpHeaders {
   return {
     "x-server-version": "3.7.1",

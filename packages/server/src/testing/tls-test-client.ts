@@ -1,12 +1,15 @@
-/** A client that shows a given certificate, valid or not. */
+/** A TLS client for tests that presents a given certificate, valid or not. */
 import { connect } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
 
-/** The beginning of the server's answer to an HTTP request; null: it ended the connection. */
+/**
+ * Sends an HTTP request with the certificate chain `shown`. Resolves with the start of the response, or with null if
+ * the server closes the connection.
+ */
 export function requestWithCertificate(port: number, shown: readonly BuiltCertificate[]): Promise<string | null> {
   return new Promise((resolve) => {
     const [cert, key] = [shown.map((each) => each.pem).join(""), shown[0]!.keyPem];
-    // At its default security level OpenSSL refuses to show some of them.
+    // At its default security level, OpenSSL would not present some of the test certificates.
     const socket = connect({
       host: "127.0.0.1",
       port,

@@ -1,6 +1,6 @@
 /**
- * Describes the operation that a request asks of the store, with the names and attributes of etcd's spans. It decodes
- * the bytes of traced requests before the service has checked them.
+ * Describes the store operation of a traced request, with the span names and attributes that etcd uses. It decodes the
+ * request's bytes before the service has validated them.
  */
 import {
   CompactionRequest,
@@ -21,13 +21,13 @@ import type { Attributes } from "./span.ts";
 export interface Operation {
   readonly name: string;
   readonly attributes: Attributes;
-  /** The operation is proposed, and not only a read. */
+  /** True if the operation is proposed through Raft, false for a read. */
   readonly isProposed: boolean;
 }
 
 type OperationDecoder = (buffer: Uint8Array, start: number, end: number) => Operation;
 
-/** The most bytes of a text in a span, so that a batch of spans fits into a message. */
+/** The maximum size of a string attribute, so that a batch of spans fits into one message. */
 const TEXT_BYTES_MAX = 1024;
 
 const DECODERS: ReadonlyMap<string, OperationDecoder> = new Map([
@@ -70,7 +70,7 @@ const DECODERS: ReadonlyMap<string, OperationDecoder> = new Map([
   })),
 ]);
 
-/** The operation of a request; null if the method has no span for it, or the request cannot be decoded. */
+/** Returns the operation of a request, or null if the method has no operation span or the request cannot be decoded. */
 export function operationOf(path: string, buffer: Uint8Array, start: number, end: number): Operation | null {
   const read = DECODERS.get(path);
   return read === undefined ? null : readable(() => read(buffer, start, end));
@@ -87,7 +87,7 @@ export function watchAttributes(request: WatchCreateRequest): Attributes {
   };
 }
 
-/** The decoded message; null if it is malformed, which the service will tell the client. */
+/** Returns the decoded message, or null if it is malformed. The service reports that error to the client. */
 export function readable<T>(read: () => T): T | null {
   try {
     return read();

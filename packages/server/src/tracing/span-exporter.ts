@@ -1,7 +1,7 @@
 /**
- * Sends finished spans to the collector in batches, every few seconds or when many have gathered. If the collector is
- * slow or gone, spans wait in a queue of at most a few megabytes, and further ones are dropped. A batch that the collector refuses
- * is dropped too, at once or after a while of trying, and the later ones are sent.
+ * Sends finished spans to the OTLP collector in batches, every few seconds or when a batch is full. If the collector is
+ * slow or down, spans wait in a queue of at most a few megabytes, and further ones are dropped. A batch that the
+ * collector rejects is dropped, immediately or after retries, and later batches are still sent.
  */
 import { connect } from "node:net";
 import type { Clock, Log, Timer, Timers } from "@quorate/platform";
@@ -16,7 +16,7 @@ const BATCH_SPANS = 512;
 const PAUSE_MS = 5000;
 const TIMEOUT_MS = 10_000;
 
-/** How long a batch is sent again and again, if it may be, and the longest pause that a collector can ask for. */
+/** How long a batch is retried after retryable errors. It also caps the delay that a collector can request. */
 const RETRY_WINDOW_MS = 60_000;
 
 export interface ExporterDeps {
@@ -34,15 +34,18 @@ export class SpanExporter {
   readonly #queue: EncodedSpan[] = [];
   #droppedCount = 0;
   #isSending = false;
-  /** The last batch could not be sent. */
+  /** True if the last batch could not be sent. */
   #isFailing = false;
-  /** Since when a collector has refused the oldest spans, which it may yet take (ms); null if it has not. */
+  /**
+   * The monotonic time at which the collector first rejected the oldest batch with a retryable error, or null if it has
+   * not.
+   */
   #rejectedSinceMs: number | null = null;
-  /** The collector had something to say against the last batch that it took. */
+  /** True if the collector reported a partial success for the last accepted batch. */
   #isPartial = false;
   #isStopped = false;
   #timer: Timer | null = null;
-  /** Set while we stop. Called when all spans have been sent, or when sending fails. */
+  /** Set during shutdown. Called when all spans have been sent, or when sending fails. */
   #drained: (() => void) | null = null;
 
   constructor(collector: TracingConfig["collector"], resource: Attributes, deps: ExporterDeps) {
@@ -63,7 +66,7 @@ export class SpanExporter {
     else this.#sendLater();
   }
 
-  /** Sends the remaining spans, which may take `timeoutMs` at most, and closes the connection. */
+  /** Sends the remaining spans, waiting at most `timeoutMs`, and closes the connection. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.#queue.length > 0) {
       await new Promise<void>((resolve) => {
@@ -113,12 +116,12 @@ export class SpanExporter {
       this.#report(error);
       if (error === null) this.#reportPartial(partialSuccess(response!));
       if (error?.code === StatusCode.DeadlineExceeded) {
-        // The connection may be dead, which the system would notice only after a quarter of an hour.
+        // Reconnect, because the connection may be dead and the kernel would need 15 minutes to notice.
         this.#client.close();
         this.#client = this.#newClient();
       }
       const isStopping = this.#drained !== null;
-      // After a refusal the next batch waits its turn, unless there will be none.
+      // After a rejection the next batch waits for the timer, unless the exporter is stopping.
       const enough = isStopping ? 1 : error === null ? BATCH_SPANS : Number.POSITIVE_INFINITY;
       if (pauseMs === null && this.#queue.length >= enough) this.#send();
       else if (this.#drained !== null) this.#drained();
@@ -126,9 +129,9 @@ export class SpanExporter {
     });
   }
 
-  /** How long to wait before the refused spans are sent again; null if they are not to be. */
+  /** Returns the delay before the failed batch is retried, or null if it must be dropped. */
   #retryDelayMs(error: RpcError): number | null {
-    // Nobody has refused them: the collector is away.
+    // The collector never received the batch, so it has not rejected it.
     if (error.isUnseen) return 0;
     const pauseMs = retryAfterMs(error);
     if (pauseMs === null) return null;
@@ -137,7 +140,7 @@ export class SpanExporter {
     return nowMs - this.#rejectedSinceMs < RETRY_WINDOW_MS ? Math.min(pauseMs, RETRY_WINDOW_MS) : null;
   }
 
-  /** Logs when sending begins to fail, and when it works again. */
+  /** Logs when exporting starts to fail, and when it recovers. */
   #report(error: RpcError | null): void {
     const { log } = this.#deps;
     if (error !== null && !this.#isFailing) log.warn("failed to export traces", { error });
@@ -146,7 +149,7 @@ export class SpanExporter {
     if (error === null) this.#droppedCount = 0;
   }
 
-  /** Logs when the collector begins to leave out spans, or to warn of something. */
+  /** Logs when the collector starts to report partial successes: rejected spans or warnings. */
   #reportPartial(partial: PartialSuccess | null): void {
     if (partial !== null && !this.#isPartial) {
       const fields = { "rejected-spans": partial.rejectedCount, error: partial.message };
@@ -164,7 +167,7 @@ const SCOPES: Readonly<Record<Scope, string>> = {
   operations: "go.etcd.io/etcd",
 };
 
-/** Bits of a span's flags: it is known whether the parent is in another process, and it is in one. */
+/** The span flag bits: whether it is known if the parent span is remote, and whether it is remote. */
 const IS_REMOTE_KNOWN = 0x100;
 const IS_REMOTE = 0x200;
 const ERROR = 2;
@@ -176,7 +179,10 @@ interface EncodedSpan {
 
 const writer = new Writer();
 
-/** Encodes spans for OTLP (opentelemetry.proto.collector.trace.v1), by hand, because it takes only a dozen fields. */
+/**
+ * Encodes a span for OTLP (opentelemetry.proto.collector.trace.v1). The encoder is handwritten because it needs only a
+ * dozen fields.
+ */
 export function encodeSpan(span: Span): EncodedSpan {
   const { origin, attributes, events, failure, endMs } = span;
   writer.reset();
@@ -208,7 +214,7 @@ export function encodeSpan(span: Span): EncodedSpan {
   return { scope: origin.scope, bytes: writer.copy() };
 }
 
-/** Encodes a whole request. `resource` describes the sender of the spans. */
+/** Encodes an OTLP export request. `resource` describes the sender of the spans. */
 function encodeExport(resource: Attributes, spans: readonly EncodedSpan[]): Uint8Array {
   const request = new Writer(64 * 1024);
   const ofResource = request.begin(0x0a);
@@ -252,7 +258,7 @@ function bytesField(tag: number, hex: string): void {
   writer.bytesField(tag, bytes, 0, bytes.length);
 }
 
-/** Writes a time as nanoseconds since 1970. */
+/** Writes a time as nanoseconds since the Unix epoch. */
 function timeField(tag: number, timeMs: number): void {
   writer.byte(tag);
   writer.ensure(8);
@@ -266,7 +272,7 @@ function fixed32(value: number): void {
   writer.position += 4;
 }
 
-/** After these errors the same batch may be sent again. */
+/** The status codes after which OTLP allows a batch to be retried. */
 const RETRYABLE_CODES: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.DeadlineExceeded,
@@ -279,13 +285,12 @@ const RETRYABLE_CODES: ReadonlySet<number> = new Set([
 const RETRY_INFO = "type.googleapis.com/google.rpc.RetryInfo";
 
 /**
- * What a collector's answer to a batch says by OTLP's rules: whether to send it again, and what it has left out.
- *
- * How long the collector wants to be left alone before the batch is sent again, 0 if it does not say; null if it is never to be.
+ * Applies OTLP's retry rules to a failed export. Returns the delay that the collector requests, 0 if it requests none,
+ * or null if the batch must not be retried.
  */
 function retryAfterMs({ code, trailers }: RpcError): number | null {
   const askedMs = readable(() => requestedDelayMs(trailers.get("grpc-status-details-bin") ?? ""));
-  // Without a time, what is exhausted may be the size of a message, and the batch will never be smaller.
+  // Without a retry delay, ResourceExhausted may mean that the message is too large, and a retry would fail again.
   if (code === StatusCode.ResourceExhausted) return askedMs;
   return RETRYABLE_CODES.has(code) ? (askedMs ?? 0) : null;
 }
@@ -295,7 +300,10 @@ interface PartialSuccess {
   readonly message: string;
 }
 
-/** What the collector has to say against a batch that it took; null if nothing. Those spans are not to be sent again. */
+/**
+ * Decodes the partial success in an export response, or returns null if there is none. Its rejected spans must not be
+ * retried.
+ */
 function partialSuccess(response: Uint8Array): PartialSuccess | null {
   return readable(() => {
     const partial = messagesAt(response, 0x0a).at(-1);
@@ -306,7 +314,7 @@ function partialSuccess(response: Uint8Array): PartialSuccess | null {
   });
 }
 
-/** Reads google.rpc.Status, whose details may include a RetryInfo. */
+/** Returns the retry delay from the RetryInfo in a google.rpc.Status, or null if there is none. */
 function requestedDelayMs(base64: string): number | null {
   for (const detail of messagesAt(Buffer.from(base64, "base64"), 0x1a)) {
     if (textAt(detail, 0x0a) !== RETRY_INFO) continue;

@@ -1,8 +1,8 @@
-/** A span: a piece of work on a request, with its times, attributes and events. */
+/** The types of a tracing span, and the parser for W3C Trace Context headers. */
 
 export type Attributes = Readonly<Record<string, string | number | bigint | boolean>>;
 
-/** The two instrumentation scopes (OTLP's term) of our spans: clients' calls, and operations on the store. */
+/** The two OTLP instrumentation scopes of Quorate's spans: client calls and store operations. */
 export type Scope = "calls" | "operations";
 
 export const SpanKind = { Internal: 1, Server: 2 } as const;
@@ -11,15 +11,15 @@ interface SpanOrigin {
   readonly scope: Scope;
   readonly name: string;
   readonly kind: number;
-  /** Hexadecimal, as {@link TraceContext} has them. */
+  /** The trace and span IDs are hexadecimal, as in {@link TraceContext}. */
   readonly traceId: string;
   readonly spanId: string;
-  /** "" if the span has no parent. */
+  /** The parent span's ID, or "" for a root span. */
   readonly parentId: string;
   readonly isParentRemote: boolean;
   readonly flags: number;
   readonly state: string;
-  /** In milliseconds since 1970, with fractions, as all times of a span. */
+  /** The start time. All times of a span are fractional milliseconds since the Unix epoch. */
   readonly startMs: number;
 }
 
@@ -27,7 +27,7 @@ export class Span {
   readonly origin: SpanOrigin;
   attributes: Attributes;
   readonly events: { readonly name: string; readonly timeMs: number }[] = [];
-  /** Why the work failed, if the server is to blame; null otherwise. */
+  /** The error message if the work failed through the server's fault, otherwise null. */
   failure: string | null = null;
   endMs = 0;
 
@@ -42,24 +42,23 @@ export class Span {
 }
 
 export interface TraceContext {
-  /** Hexadecimal: 32 and 16 digits. */
+  /** The trace ID has 32 hex digits, and the span ID has 16. */
   readonly traceId: string;
   readonly spanId: string;
   readonly isSampled: boolean;
-  /** The trace's flags that are passed on: 1 for a sampled trace, 2 for a random trace id. */
+  /** The trace flags to propagate: 1 for a sampled trace, 2 for a random trace ID. */
   readonly flags: number;
-  /** The content of `tracestate`, which is passed on as it is; "" if there is none. */
+  /** The `tracestate` header, which is propagated unchanged, or "" if there is none. */
   readonly state: string;
 }
 
 const KNOWN_FLAGS = 3;
-/** The most characters of `tracestate` that the standard requires to be passed on. */
+/** The length of `tracestate` that the standard requires to be propagated. */
 const STATE_MAX = 512;
 
 /**
- * Reads which trace a request belongs to, from its headers `traceparent` and `tracestate` (W3C Trace Context).
- *
- * The trace of a request; null if it has no valid `traceparent`, so that it begins a trace of its own.
+ * Parses a request's `traceparent` and `tracestate` headers (W3C Trace Context). Returns null without a valid
+ * `traceparent`, in which case the request starts a new trace.
  */
 export function traceContextOf(parent: string | undefined, state: string | undefined): TraceContext | null {
   if (parent === undefined) return null;

@@ -1,4 +1,4 @@
-/** A member's distributed tracing: a span for each call of a client that is sampled. Loaded only with --enable-distributed-tracing. */
+/** Distributed tracing: creates a span for each sampled client call. Loaded only with --enable-distributed-tracing. */
 
 import type { Socket } from "node:net";
 import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
@@ -14,7 +14,7 @@ const LAST_SPANS_MS = 1000;
 
 export interface Tracing {
   readonly calls: RpcHooks;
-  /** Sends the last spans. Resolves when that is done, or after a second. */
+  /** Flushes the remaining spans. Resolves when that is done, or after one second. */
   stop(): Promise<void>;
 }
 
@@ -39,20 +39,20 @@ const SAMPLED = 1;
 const WATCH = "/etcdserverpb.Watch/Watch";
 const GRANT = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
-/** Methods that are proposed, but have no span for the operation. */
+/** Matches the methods that are proposed through Raft but have no operation span. */
 const PROPOSING = /^\/etcdserverpb\.(?:Auth\/|Maintenance\/Alarm$)/;
 const SENT = "Send raft proposal";
 const RECEIVED = "Receive raft result";
 
 /** The names of status codes by number, as OpenTelemetry writes them: "DEADLINE_EXCEEDED". */
 const CODE_NAMES: readonly string[] = Object.keys(StatusCode).map((name) =>
-  // gRPC spells it with two l, Go with one.
+  // gRPC spells it "Cancelled", and Go "Canceled".
   name
     .replace("Canceled", "Cancelled")
     .replace(/(?<=[a-z])(?=[A-Z])/g, "_")
     .toUpperCase(),
 );
-/** The codes that count as a failure of the server. */
+/** The status codes that count as server errors. */
 const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.Unknown,
   StatusCode.DeadlineExceeded,
@@ -61,9 +61,9 @@ const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.Unavailable,
   StatusCode.DataLoss,
 ]);
-/** The codes of requests that were refused before the store was asked. */
+/** The status codes of requests that were rejected before reaching the store. */
 const REJECTED_EARLY: ReadonlySet<number> = new Set([StatusCode.InvalidArgument, StatusCode.ResourceExhausted]);
-/** The codes of calls for which no entry was applied, or for which that is not known. */
+/** The status codes of calls whose entry was not applied, or may not have been. */
 const UNAPPLIED: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.DeadlineExceeded,
@@ -71,16 +71,16 @@ const UNAPPLIED: ReadonlySet<number> = new Set([
   StatusCode.Unauthenticated,
 ]);
 const STATUS_TEXT_MAX = 1024;
-/** The most watches or renewals of one stream that have a span at a time. */
+/** The maximum number of open watch or lease renewal spans per stream. */
 const PARTS_MAX = 1000;
 
 interface TracedCall {
   readonly span: Span;
-  /** The span of the operation on the store; null if there is none, or none yet. */
+  /** The span of the store operation, or null if there is none yet. */
   operation: Span | null;
-  /** The span that gets the events about the proposal. */
+  /** The span to which the proposal events are added. */
   proposing: Span | null;
-  /** The spans of a stream's requests: of watches by their id, of renewals in the order of their answers. */
+  /** The spans of a stream's requests: watches by watch ID, and lease renewals in response order. */
   readonly parts: Map<number, Span>;
   nextPart: number;
 }
@@ -89,24 +89,24 @@ interface CallTracerOptions {
   readonly samplesPerMillion: number;
   readonly clock: Clock;
   readonly random: Random;
-  /** Gets each span when it has ended. */
+  /** Receives each finished span. */
   finished(span: Span): void;
 }
 
 /**
- * Makes spans of clients' calls, as etcd does: one for the call, and within it one for the operation on the store.
+ * Creates spans for client calls as etcd does: one for the call, with a child span for the store operation.
  *
  *   etcdserverpb.KV/Put ├──────────────────────────┤      its parent: the client's span, if `traceparent` names one
  *   put                   ├──●──────────────────●─┤       ● Send raft proposal, Receive raft result
  *
- * A call that belongs to a client's trace is traced if that trace is sampled; of the others the configured share is. A
- * call that is not traced costs a look at one header.
+ * A call that is part of a client's trace is traced if that trace is sampled. Other calls are sampled at the configured
+ * rate. An untraced call costs only a header lookup.
  */
 class CallTracer implements RpcHooks {
   readonly #options: CallTracerOptions;
-  /** Kept here, because the call's own field for hooks belongs to programs that embed the server. */
+  /** The state of each traced call. The call's own hook slot is reserved for programs that embed the server. */
   readonly #traced = new Map<ObservedCall, TracedCall>();
-  /** Added to the monotonic clock to get the wall clock's time with fractions of milliseconds. */
+  /** The offset from the monotonic clock to the wall clock, which gives wall times with sub-millisecond precision. */
   #wallAheadMs = 0;
 
   constructor(options: CallTracerOptions) {
@@ -152,13 +152,13 @@ class CallTracer implements RpcHooks {
     const traced = this.#traced.get(call);
     if (traced === undefined) return;
     if (path === GRANT) {
-      // The id may have been chosen by the server, so it is taken from the answer.
+      // Read the lease ID from the response, because the server may have chosen it.
       const { operation } = traced;
       const answer = buffer && readable(() => LeaseGrantResponse.decode(buffer, start, start + bytes));
       if (operation && answer) operation.attributes = { ...operation.attributes, id: answer.ID };
       return;
     }
-    // Renewals are answered in their order.
+    // Keep-alive responses are sent in request order.
     const [oldest] = traced.parts.keys();
     if (oldest !== undefined) this.#endPart(traced, oldest);
   }
@@ -180,8 +180,8 @@ class CallTracer implements RpcHooks {
   }
 
   /**
-   * Begins the span of a new watch, or ends that of a cancelled one. A watch without an id gets
-   * the next free number from 0 on.
+   * Starts the span of a new watch, or ends the span of a canceled one. A watch without an ID is assigned the next free
+   * number, starting at 0.
    */
   #watchRequested(traced: TracedCall, buffer: Uint8Array, start: number, end: number): void {
     const request = readable(() => WatchRequest.decode(buffer, start, end));
@@ -230,7 +230,7 @@ class CallTracer implements RpcHooks {
     this.#options.finished(span);
   }
 
-  /** A random id of `words` times eight hexadecimal digits, not all of them 0. */
+  /** Returns a random, nonzero ID of `words` × 8 hex digits. */
   #id(words: number): string {
     let id = "";
     for (let i = 0; i < words; i++)
@@ -241,7 +241,7 @@ class CallTracer implements RpcHooks {
     return /[^0]/.test(id) ? id : this.#id(words);
   }
 
-  /** Milliseconds since 1970, with fractions. Follows the wall clock when that is set. */
+  /** Returns fractional milliseconds since the Unix epoch, following any step of the wall clock. */
   #nowMs(): number {
     const { clock } = this.#options;
     const monotonicMs = clock.monotonicMs();
@@ -251,7 +251,7 @@ class CallTracer implements RpcHooks {
   }
 }
 
-/** The member's address that the call came to. A Unix socket has none. */
+/** Returns the attributes for the local address that received the call. A Unix socket has none. */
 function addressOf({ connection }: ObservedCall): Attributes {
   const { localAddress, localPort } = connection.socket as Partial<Socket>;
   if (localAddress === undefined || localPort === undefined) return {};

@@ -1,7 +1,7 @@
 /**
- * A gRPC client in memory: its connection is a stream that passes requests straight to the server and
- * counts the bytes of the answers. It encodes headers as grpc-go does: as text the first time, and later by
- * their index in the HPACK table.
+ * An in-memory gRPC client for the JIT warm-up. Its connection passes requests directly to the server and counts the
+ * response bytes. It encodes headers as grpc-go does: as literals the first time, and then by their index in the HPACK
+ * table.
  */
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
@@ -28,7 +28,7 @@ class MemorySocket extends Duplex {
 
 export class MemoryClient {
   readonly #socket = new MemorySocket();
-  /** The dynamic table as the server's decoder has it, newest first. */
+  /** A mirror of the server's HPACK dynamic table, newest entry first. */
   readonly #table: string[] = [];
   readonly #blocks = new Map<string, Buffer>();
   #nextStreamId = 1;
@@ -36,7 +36,7 @@ export class MemoryClient {
   /** Resolves when the connection accepts requests. */
   static async connect(server: RpcServer): Promise<MemoryClient> {
     const client = new MemoryClient(server);
-    // A stream begins to flow in the tick after its "data" listener was added.
+    // A stream starts flowing one tick after its "data" listener is added.
     await new Promise<void>((resolve) => process.nextTick(resolve));
     return client;
   }
@@ -52,7 +52,7 @@ export class MemoryClient {
     ]);
   }
 
-  /** The bytes of all answers so far. */
+  /** The total number of response bytes received. */
   get responseBytes(): number {
     return this.#socket.writtenBytes;
   }

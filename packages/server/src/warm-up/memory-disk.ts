@@ -1,6 +1,6 @@
 /**
- * A disk in memory for the rehearsal's log. Writes are durable at once, but report that in the
- * next turn, as a real disk would.
+ * An in-memory disk for the WAL of the JIT warm-up. Writes complete immediately but call back in the next event-loop
+ * turn, like a real disk.
  */
 import { Buffer } from "node:buffer";
 import { type Disk, type DiskFile, type Timers, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";

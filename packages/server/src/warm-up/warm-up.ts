@@ -1,12 +1,12 @@
 /**
- * Runs a member's hot paths before clients come ({@link WarmUpCluster}), because code that has not run yet is interpreted at
- * first, and compiled while clients wait. After a warm-up the first writes at a new leader take two thirds of the
- * processor time. It takes 25 MB of memory, which the compiler would need anyway as soon as clients come.
+ * JIT warm-up: runs a member's hot paths on an in-memory cluster ({@link WarmUpCluster}) before clients arrive, because
+ * V8 would otherwise interpret and compile the code while they wait. After a warm-up, the first writes on a new leader
+ * take two thirds of the CPU time. It uses 25 MB of memory, which the compiler would need anyway once clients arrive.
  *
- * The warm-up runs in slices, between which the starting member handles its disk and messages from
- * others. A start waits for it no longer than `waitMs`. The rest runs afterwards, as long as the member
- * has no clients that it could delay. It pauses while the member catches up: a snapshot arrives and is read a little
- * in each turn, so slices in between would make that take several times as long.
+ * The warm-up runs in time slices, between which the starting member handles disk I/O and peer messages. Startup waits
+ * at most `waitMs` for it. The rest runs afterwards, as long as there are no clients to delay. It pauses while the
+ * member catches up: a snapshot is received and read a little in each event-loop turn, so interleaved slices would make
+ * that several times slower.
  */
 
 import { Buffer } from "node:buffer";
@@ -40,21 +40,18 @@ interface WarmUpOptions {
   readonly timers: Timers;
   /** The returned promise resolves after this time at the latest, even if the warm-up is not done. */
   readonly waitMs: number;
-  /** Whether the warm-up may go on after `waitMs`; asked before each slice. */
+  /** True if the warm-up may continue after `waitMs`. Checked before each time slice. */
   readonly isIdle: () => boolean;
-  /** Whether the member is getting what it has missed from its leader. The warm-up pauses meanwhile. */
+  /** True while the member is catching up with its leader. The warm-up pauses meanwhile. */
   readonly isCatchingUp: () => boolean;
   /** How many calls to make. Default {@link CALLS}. */
   readonly calls?: number;
   readonly log: Log;
 }
 
-/**
- * After this many calls V8 has compiled the path of a write well; two or four times as
- * many make later writes no faster.
- */
+/** After this many calls V8 has optimized the write path. Two or four times as many make later writes no faster. */
 const CALLS = 1000;
-/** How long a slice may take, well below a heartbeat. */
+/** The length of a time slice, well below the heartbeat interval. */
 const SLICE_MS = 5;
 const PAUSE_MS = 10;
 
@@ -63,7 +60,7 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
   const { clock, timers, waitMs, isIdle, isCatchingUp, calls = CALLS, log } = options;
   const waitUntilMs = clock.monotonicMs() + waitMs;
   return new Promise((resolve) => {
-    // Also for a broken invariant: it is one of members in memory, which share no state with the real one and are dropped.
+    // Even a broken invariant is only logged: the in-memory members share no state with the real one and are discarded.
     const failed = (error: unknown): void => {
       log.warn("the warm-up failed; the first requests will take longer", { error });
       resolve();
@@ -96,15 +93,15 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
   });
 }
 
-/** A leader and a follower. */
+/** The size of the in-memory cluster: a leader and a follower. */
 const MEMBERS = 2;
 const SEGMENT_BYTES = 1024 * 1024;
 const KEYS = 100;
 const ROUNDS_PER_HEARTBEAT = 50;
 const HEARTBEAT_MS = 100;
-/** Far more than the promises that opening a member takes. */
+/** A bound on the promise steps for opening a member, far above what is needed. */
 const OPENING_STEPS_MAX = 1000;
-/** Far more heartbeats than an election takes. */
+/** A bound on the heartbeats for an election, far above what is needed. */
 const ELECTION_HEARTBEATS_MAX = 1000;
 const VALUE = Buffer.alloc(256, "v");
 const DIRECTORY = "/rehearsal";
@@ -117,15 +114,14 @@ const Path = {
 } as const;
 
 /**
- * Runs a cluster of two members in memory and sends it the most common requests, to get
- * the code on their paths compiled:
+ * Runs a two-member cluster in memory and sends it the most common requests, so that V8 compiles their code paths:
  *
  *   MemoryClient ──▶ RpcServer ──▶ services ──▶ Member ──┬─▶ Wal ──▶ MemoryDisk
  *                                                │  ▲    └─▶ Backend ──▶ MemoryStorage
  *                                                ▼  │
- *                                          another Member, which follows
+ *                                          a follower Member
  *
- * It has its own clock, random numbers, metrics and log, and shares nothing but code with the member that is starting.
+ * It has its own clock, random numbers, metrics and logger, and shares only code with the real member.
  */
 class WarmUpCluster {
   /** The number of calls made so far. */
@@ -156,7 +152,7 @@ class WarmUpCluster {
     platform.turn();
   }
 
-  /** Makes a put, a read and two transactions, one after the other, as a single client does. */
+  /** Sends a put, a range and two transactions sequentially, like a single client. */
   round(): void {
     const n = this.#rounds++;
     const name = key(n % KEYS);
@@ -214,7 +210,7 @@ class MemoryMember {
   }
 }
 
-/** Delivers each message to its member in the next turn. */
+/** Delivers each Raft message to its recipient in the next turn of the in-memory event loop. */
 class MemoryNetwork {
   readonly #platform: MemoryPlatform;
   readonly #owners = new Map<bigint, PeerNetworkCallbacks>();
@@ -258,7 +254,7 @@ async function openParts(at: number, platform: MemoryPlatform): Promise<MemberRe
   }).finally(() => {
     isOpen = true;
   });
-  // Opening waits for the log, whose disk answers in the next turn of this world.
+  // Opening waits for the WAL, whose disk completes only in the next in-memory turn, so drive the turns here.
   for (let i = 0; i < OPENING_STEPS_MAX && !isOpen; i++) {
     platform.turn();
     await Promise.resolve();
@@ -267,7 +263,7 @@ async function openParts(at: number, platform: MemoryPlatform): Promise<MemberRe
   return opened;
 }
 
-/** Time passes and turns run only when the rehearsal says so. Its random numbers use up none of the system's. */
+/** A manually driven clock and event loop for the warm-up, with seeded random numbers instead of the system's. */
 class MemoryPlatform extends ManualPlatform implements Random {
   readonly #random = new SeededRandom(1);
 
@@ -276,7 +272,10 @@ class MemoryPlatform extends ManualPlatform implements Random {
   }
 }
 
-/** The surroundings of one member. Clock and random numbers are shared by both members, and each has its own disk. */
+/**
+ * Returns the platform of one in-memory member. Both members share the clock and random numbers, and each has its own
+ * disk.
+ */
 function platformOf(platform: MemoryPlatform): Platform {
   return {
     disk: new MemoryDisk(platform),
@@ -293,7 +292,7 @@ function key(n: number): Buffer {
   return Buffer.from(`rehearsal/${String(n).padStart(6, "0")}`);
 }
 
-/** The transaction by which Kubernetes creates a key: put it if it does not exist, else read it. */
+/** Encodes the transaction with which Kubernetes creates a key: put it if it does not exist, otherwise read it. */
 function createOf(name: Buffer): Uint8Array {
   return TxnRequest.encode({
     compare: [{ target: CompareTarget.MOD, key: name, modRevision: 0 }],

@@ -1,11 +1,11 @@
 /**
- * Answers /ui/cluster.json: how all members are, for the console's page about the cluster. A browser can ask only the member that
- * it has the page from, so that member asks the others.
+ * Serves /ui/cluster.json, the status of all members, for the console's cluster page. A browser can call only the
+ * member that served the page, so that member queries the others.
  *
- *   browser ─▶ may this user see a member's report? ─▶ the latest report, or a new one ─┬─▶ this member
- *                                                                                       └─▶ the others, at their peer ports
+ *   browser ─▶ authorization check ─▶ the cached report, or a new one ─┬─▶ this member
+ *                                                                      └─▶ the other members, at their peer ports
  *
- * Reports are made only when somebody asks, and at most two a second, however many ask.
+ * Reports are collected only on demand, and at most twice a second, however many clients request them.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type CallOrigin, httpStatusOf, type Services } from "@quorate/gateway";
@@ -32,7 +32,10 @@ export class ClusterReports {
     this.#report = sharedReports(sources, clock);
   }
 
-  /** Whoever may ask for a member's report gets as much of all. Others get what that call is refused with. */
+  /**
+   * Authorizes the request by calling the Report RPC as the same user. The user sees the same level of detail for all
+   * members, or receives that call's error.
+   */
   handle(exchange: HttpExchange): void {
     const call = this.#services.unary(originOf(exchange), REPORT, {}, (failure, own) => {
       if (failure !== null) return exchange.respond(httpStatusOf(failure.code), JSON_HEADERS, JSON.stringify(failure));
@@ -41,14 +44,17 @@ export class ClusterReports {
     exchange.owner = { cancelled: () => call.abandon() };
   }
 
-  /** The page does without the cluster's version; programs that read the same address have always found it. */
+  /**
+   * Returns the report with the cluster version. The console does not need the version, but programs that read this URL
+   * may rely on it.
+   */
   async #make(): Promise<ClusterReport & { readonly clusterVersion: string | null }> {
     const report = await this.#report();
     return { ...report, clusterVersion: this.#sources.member.state.membership.clusterVersion };
   }
 }
 
-/** The call for the report is made in the name of whoever asks, as a call of the JSON API is. */
+/** Returns a call origin with the HTTP request's credentials, so that the RPC runs as that user, as in the JSON API. */
 function originOf({ connection, request }: HttpExchange): CallOrigin {
   const metadata = (name: string): string | undefined => (name === "authorization" ? request.header(name) : undefined);
   return {

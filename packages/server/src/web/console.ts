@@ -1,6 +1,6 @@
 /**
- * The console below /ui/: its files, the report on the cluster that its first page shows, and the log-in at a learner, which
- * refuses the one of etcd's API.
+ * Serves the web console under /ui/: its static files, the cluster report for its first page, and a login route that
+ * also works on a learner, which rejects etcd's Authenticate call.
  */
 
 import { createHash } from "node:crypto";
@@ -16,7 +16,7 @@ import type { FrontEnd } from "./http-router.ts";
 const REPORT_PATH = "/ui/cluster.json";
 const LOGIN_PATH = "/ui/log-in";
 
-/** `login` takes what /v3/auth/authenticate takes. */
+/** Returns the handler for /ui/. `login` accepts the same requests as /v3/auth/authenticate. */
 export function consoleFrontEnd(
   sources: ClusterReportSources,
   services: Services,
@@ -35,7 +35,7 @@ export function consoleFrontEnd(
 
 const IS_SOURCE = import.meta.filename.endsWith(".ts");
 const DIRECTORY = join(import.meta.dirname, IS_SOURCE ? "../../../../dist/console" : "console");
-/** How long the files stay in memory when nobody asks for them. */
+/** How long the console's files stay cached in memory after the last request. */
 const KEPT_MS = 60_000;
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -45,7 +45,10 @@ const TYPES: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
-/** The page runs its own scripts alone, asks its own member alone, and cannot be shown inside another page. */
+/**
+ * The Content Security Policy: the page may run only its own scripts, connect only to its own member, and not be
+ * framed.
+ */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -64,15 +67,16 @@ const SAFETY: HeaderFields = {
 const PLAIN: HeaderFields = { "content-type": "text/plain; charset=utf-8", ...SAFETY };
 
 /**
- * Serves the console's files, which `npm run build` puts into dist/console/: each as it is, and compressed as NAME.gz.
+ * Serves the console's static files, which `npm run build` writes to dist/console/, both plain and compressed as
+ * NAME.gz.
  *
- * Browsers ask every time whether a file has changed, and are told by its ETag. So after an upgrade of the member nobody sees an
- * old page, or an old script in a new one. The files stay in memory while somebody uses the console.
+ * Browsers revalidate each file by its ETag on every use, so after an upgrade nobody sees a stale page or script. The
+ * files are cached in memory while the console is in use.
  */
 export class ConsoleFiles {
   readonly #timers: Timers;
   readonly #directory: string;
-  /** By name. null: they are not in memory. */
+  /** The cached files by name, or null if they are not in memory. */
   #files: Promise<ReadonlyMap<string, Buffer>> | null = null;
   #evictionTimer: Timer | null = null;
 
@@ -81,13 +85,13 @@ export class ConsoleFiles {
     this.#directory = directory;
   }
 
-  /** `path`: "/", or one below /ui. */
+  /** Serves a file or a redirect. `path` is "/" or a path under /ui. */
   handle(exchange: HttpExchange, path: string): void {
     const { method } = exchange.request;
     if (method !== "GET" && method !== "HEAD") {
       exchange.respond(405, { ...PLAIN, allow: "GET, HEAD" }, "Method Not Allowed\n");
     } else if (path === "/" || path === "/ui") {
-      // Relative, because a proxy may show this server below a path of its own.
+      // The redirect is relative, because a proxy may mount this server under a path prefix.
       exchange.respond(302, { ...SAFETY, location: "ui/", "cache-control": "no-cache", vary: "accept" }, "");
     } else void this.#send(exchange, path.slice("/ui/".length) || "index.html");
   }
@@ -112,7 +116,7 @@ export class ConsoleFiles {
     }
   }
 
-  /** Empty if they were never built. */
+  /** Returns the cached files, loading them if needed. The map is empty if the console has not been built. */
   #read(): Promise<ReadonlyMap<string, Buffer>> {
     this.#files ??= readAll(this.#directory);
     this.#evictionTimer?.cancel();
@@ -124,7 +128,7 @@ export class ConsoleFiles {
 }
 
 async function readAll(directory: string): Promise<ReadonlyMap<string, Buffer>> {
-  // Importing it would load node:readline with every start.
+  // A static import would load node:readline at every startup.
   const { readdir, readFile } = process.getBuiltinModule("node:fs/promises");
   try {
     const names = await readdir(directory);

@@ -1,4 +1,4 @@
-/** Loads the faces of the member for people and tools, and gives them what they need of it. */
+/** Lazily loads the HTTP front ends: the JSON API, the /kv/ API and the web console. */
 
 import type { Platform } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
@@ -8,9 +8,9 @@ import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
 import type { FrontEnd, FrontEnds } from "./http-router.ts";
 
 export interface FrontEndDeps {
-  /** With the checks around them. */
+  /** The RPC methods, wrapped in their interceptors. */
   readonly methods: readonly [string, Method][];
-  /** Those that are not served to clients. One with the path of another takes its place. */
+  /** Internal methods that are not served to clients. Each overrides a public method with the same path. */
   readonly innerMethods: readonly [string, Method][];
   readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
@@ -30,7 +30,7 @@ export async function loadFrontEnds(
   const { clock, timers, random } = platform;
   const all = [...methods, ...innerMethods];
   const services = new LocalMethods(all, timers);
-  // A request below /kv/ counts as the calls that it takes.
+  // In the metrics, a /kv/ request counts as the RPCs that it makes.
   const counted = new LocalMethods(all, timers, hooks === null ? null : { hooks, clock });
   const limits = { maxMessageBytes, maxRequestBytes };
   const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };

@@ -1,10 +1,10 @@
 /**
- * Decides by its path who answers an HTTP request of a client that is not gRPC:
+ * Routes a client's non-gRPC HTTP request by its path:
  *
  *   /v3/…            the JSON API          ┐
- *   /kv/…            keys as plain URLs    ├ loaded with the first request for one of them
- *   /ui/…            the console           ┘ also / for browsers, which say that they take HTML
- *   everything else  the endpoints: /health, /metrics, /version, /debug/
+ *   /kv/…            keys as plain URLs    ├ front ends, loaded at the first request for any of them
+ *   /ui/…            the console           ┘ also / for browsers, which accept HTML
+ *   everything else  the monitoring endpoints: /health, /metrics, /version, /debug/
  */
 
 import type { Log } from "@quorate/platform";
@@ -12,13 +12,13 @@ import type { HttpExchange, HttpRequest } from "@quorate/rpc";
 import type { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
 
-/** Answers what lies below one path. */
+/** Handles the requests under one path prefix. */
 export type FrontEnd = (exchange: HttpExchange, path: string) => void;
 
 export interface FrontEnds {
   readonly json: FrontEnd;
   readonly keys: FrontEnd;
-  /** null: it is turned off. */
+  /** The web console, or null if it is disabled. */
   readonly console: FrontEnd | null;
 }
 
@@ -29,14 +29,14 @@ export interface HttpRouterDeps {
   readonly origins: Origins;
   isAuthEnabled(): boolean;
   readonly log: Log;
-  /** Loads the faces; null: they are turned off. */
+  /** Loads the front ends. Null if they are disabled. */
   readonly loadFrontEnds: (() => Promise<FrontEnds>) | null;
 }
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
   #frontEnds: FrontEnds | null = null;
-  /** Set while the faces are being loaded, so that requests which come meanwhile share them. */
+  /** Set while the front ends are loading, so that concurrent requests share one load. */
   #loading: Promise<FrontEnds> | null = null;
 
   constructor(deps: HttpRouterDeps) {
@@ -54,7 +54,7 @@ export class HttpRouter {
     else if (!this.#admits(exchange, name)) return;
     else if (this.#frontEnds !== null) this.#dispatch(this.#frontEnds, name, exchange, path);
     else {
-      // Meanwhile the body waits with the connection.
+      // The request body stays buffered in the connection until the front ends have loaded.
       this.#loading ??= this.#load(loadFrontEnds);
       void this.#loading.then(
         (frontEnds) => {
@@ -74,7 +74,7 @@ export class HttpRouter {
   #dispatch(frontEnds: FrontEnds, name: keyof FrontEnds, exchange: HttpExchange, path: string): void {
     const frontEnd = frontEnds[name];
     if (frontEnd !== null) return frontEnd(exchange, path);
-    // What is turned off is a path like any that does not exist.
+    // A disabled front end responds like an unknown path.
     exchange.commonHeaders = {};
     this.#endpoint(exchange);
   }
@@ -91,7 +91,10 @@ export class HttpRouter {
     }
   }
 
-  /** Whether the request may be answered by a face. If not, it is refused here; so are questions about what is allowed. */
+  /**
+   * True if the request may be passed to a front end. Otherwise this method has responded, with a rejection or to a
+   * CORS preflight.
+   */
   #admits(exchange: HttpExchange, name: keyof FrontEnds): boolean {
     const { request } = exchange;
     const { access, names, origins } = this.#deps;
@@ -100,8 +103,9 @@ export class HttpRouter {
       exchange.respond(rejection.status, rejection.headers, rejection.body);
       return false;
     }
-    // As in etcd, whose gateway would call the services in its own name. But a browser cannot leave its certificate out, and the
-    // console needs this API. The name counts for neither.
+    // Reject a client certificate with a common name, as etcd does, whose gateway would call the services under its own
+    // identity. The console is exempt, because it needs this API and a browser cannot omit its certificate. The common
+    // name is not used for authentication in either case.
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {
@@ -127,7 +131,7 @@ const PLAIN = { "content-type": "text/plain; charset=utf-8", "x-content-type-opt
 function frontEndOf(path: string, request: HttpRequest): keyof FrontEnds | null {
   if (path.startsWith("/v3/") || path === "/v3" || path.startsWith("/v3beta/")) return "json";
   if (path === "/kv" || path.startsWith("/kv/")) return "keys";
-  // Whoever joins a base URL and a path gets two slashes. The JSON API redirects them, as etcd does.
+  // Clients that concatenate a base URL and a path often send two slashes. The JSON API redirects them, as etcd does.
   if (path.startsWith("//") && /^\/+v3(?:beta)?\//.test(path)) return "json";
   const isPage = path === "/" && request.header("accept")?.includes("text/html") === true;
   return isPage || path === "/ui" || path.startsWith("/ui/") ? "console" : null;
