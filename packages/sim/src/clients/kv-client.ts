@@ -6,7 +6,7 @@ import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quor
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
-import { describeAnswer, describeOperation } from "../oracles/kv-formatting.ts";
+import { describeOperation, describeResponse } from "../oracles/kv-formatting.ts";
 import type { KvOperation, ModelRejection } from "../oracles/kv-model.ts";
 import type { History, KvRequest } from "../oracles/strict-serializability.ts";
 import { callOf } from "./kv-request-codec.ts";
@@ -91,19 +91,19 @@ export class KvClient {
     );
     const ended = this.#enforceDeadline(at, operation, requiresLeader);
     this.inFlight++;
-    const told = (result: CallResult): void => {
+    const outcomeText = (result: CallResult): void => {
       this.inFlight--;
       ended();
       if (result.bytes === null) this.#failed(at, kvRequest, result.error);
       else {
-        const answer = read(result.messages);
-        sim.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
+        const response = read(result.messages);
+        sim.trace.line(this.name, () => `told by ${at.name}: ${describeResponse(operation, response)}`);
         sim.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
-        this.#history.succeeded(kvRequest, answer);
+        this.#history.succeeded(kvRequest, response);
       }
       done?.(result.bytes !== null, result);
     };
-    calls.call(at, path, type, request, timeoutMs, told, undefined, metadata);
+    calls.call(at, path, type, request, timeoutMs, outcomeText, undefined, metadata);
   }
 
   /**
@@ -126,9 +126,9 @@ export class KvClient {
     const outcome = error === null ? `has no answer from ${at.name}` : `told by ${at.name}: ${error.message}`;
     sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(request.operation)}`);
     const reason = MODEL_REJECTIONS.find(isIt) ?? null;
-    const isRefused = reason !== null || OTHER_REJECTIONS.some(isIt);
-    sim.count(isRefused ? "callsRefused" : "callsUndecided");
-    if (isRefused) this.#history.rejected(request, reason);
+    const isRejected = reason !== null || OTHER_REJECTIONS.some(isIt);
+    sim.count(isRejected ? "callsRefused" : "callsUndecided");
+    if (isRejected) this.#history.rejected(request, reason);
     else if (error?.code === ERRORS.EmptyKey.code) {
       throw sim.verdict.violate("strict-serializability", "valid requests are not called invalid", error.message);
     }

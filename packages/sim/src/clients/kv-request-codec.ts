@@ -16,11 +16,11 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import {
-  type Answer,
   type Delete,
-  EMPTY_ANSWER,
+  EMPTY_RESPONSE,
   type KeyRange,
   type KvOperation,
+  type KvResponse,
   type Put,
   type Range,
   type Txn,
@@ -33,20 +33,20 @@ export interface KvCall {
   readonly path: string;
   readonly type: MessageType<object>;
   readonly request: object;
-  read(messages: readonly Buffer[]): Answer;
+  read(messages: readonly Buffer[]): KvResponse;
 }
 
 export function callOf(operation: KvOperation): KvCall {
   switch (operation.kind) {
     case "put":
-      return call("Put", PutRequest, putRequest(operation), PutResponse, putAnswer);
+      return call("Put", PutRequest, putRequest(operation), PutResponse, fromPutResponse);
     case "delete":
-      return call("DeleteRange", DeleteRangeRequest, deleteRequest(operation), DeleteRangeResponse, deleteAnswer);
+      return call("DeleteRange", DeleteRangeRequest, deleteRequest(operation), DeleteRangeResponse, fromDeleteResponse);
     case "txn":
-      return call("Txn", TxnRequest, txnRequest(operation), TxnResponse, txnAnswer);
+      return call("Txn", TxnRequest, txnRequest(operation), TxnResponse, fromTxnResponse);
     default:
       if (operation.streamed !== true)
-        return call("Range", RangeRequest, rangeRequest(operation), RangeResponse, rangeAnswer);
+        return call("Range", RangeRequest, rangeRequest(operation), RangeResponse, fromRangeResponse);
       return { path: `${SERVICE}/RangeStream`, type: RangeRequest, request: rangeRequest(operation), read: readChunks };
   }
 }
@@ -59,17 +59,17 @@ function call<Request extends object, Response extends object>(
   method: string,
   type: MessageType<Request>,
   request: Init<Request>,
-  answerType: MessageType<Response>,
-  answerOf: (response: Response) => Answer,
+  responseType: MessageType<Response>,
+  convert: (response: Response) => KvResponse,
 ): KvCall {
-  const read = ([bytes]: readonly Buffer[]): Answer => answerOf(answerType.decode(bytes!, 0, bytes!.length));
+  const read = ([bytes]: readonly Buffer[]): KvResponse => convert(responseType.decode(bytes!, 0, bytes!.length));
   return { path: `${SERVICE}/${method}`, type: type as MessageType<object>, request, read };
 }
 
 /** Merges the chunks of a RangeStream response. The last chunk has all fields except the earlier keys. */
-function readChunks(messages: readonly Buffer[]): Answer {
+function readChunks(messages: readonly Buffer[]): KvResponse {
   const chunks = messages.map((bytes) => RangeStreamResponse.decode(bytes, 0, bytes.length).rangeResponse!);
-  return rangeAnswer({ ...chunks.at(-1)!, kvs: chunks.flatMap(({ kvs }) => kvs) });
+  return fromRangeResponse({ ...chunks.at(-1)!, kvs: chunks.flatMap(({ kvs }) => kvs) });
 }
 
 const SORT_TARGETS = {
@@ -131,25 +131,25 @@ function requestOp(operation: KvOperation): Init<RequestOp> {
   return operation.kind === "txn" ? { requestTxn: txnRequest(operation) } : { requestRange: rangeRequest(operation) };
 }
 
-function rangeAnswer({ header, kvs, count, more }: RangeResponse): Answer {
-  return { ...EMPTY_ANSWER, revision: header?.revision ?? 0, keys: kvs.map(keyStateOf), count, more };
+function fromRangeResponse({ header, kvs, count, more }: RangeResponse): KvResponse {
+  return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: kvs.map(keyStateOf), count, more };
 }
 
-function putAnswer({ header, prevKv }: PutResponse): Answer {
-  return { ...EMPTY_ANSWER, revision: header?.revision ?? 0, keys: prevKv === undefined ? [] : [keyStateOf(prevKv)] };
+function fromPutResponse({ header, prevKv }: PutResponse): KvResponse {
+  return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: prevKv === undefined ? [] : [keyStateOf(prevKv)] };
 }
 
-function deleteAnswer({ header, deleted, prevKvs }: DeleteRangeResponse): Answer {
-  return { ...EMPTY_ANSWER, revision: header?.revision ?? 0, keys: prevKvs.map(keyStateOf), count: deleted };
+function fromDeleteResponse({ header, deleted, prevKvs }: DeleteRangeResponse): KvResponse {
+  return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: prevKvs.map(keyStateOf), count: deleted };
 }
 
-function txnAnswer({ header, succeeded, responses }: TxnResponse): Answer {
-  return { ...EMPTY_ANSWER, revision: header?.revision ?? 0, succeeded, answers: responses.map(opAnswer) };
+function fromTxnResponse({ header, succeeded, responses }: TxnResponse): KvResponse {
+  return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, succeeded, responses: responses.map(fromResponseOp) };
 }
 
-function opAnswer({ responseRange, responsePut, responseDeleteRange, responseTxn }: ResponseOp): Answer {
-  if (responseRange !== undefined) return rangeAnswer(responseRange);
-  if (responsePut !== undefined) return putAnswer(responsePut);
-  if (responseDeleteRange !== undefined) return deleteAnswer(responseDeleteRange);
-  return responseTxn === undefined ? EMPTY_ANSWER : txnAnswer(responseTxn);
+function fromResponseOp({ responseRange, responsePut, responseDeleteRange, responseTxn }: ResponseOp): KvResponse {
+  if (responseRange !== undefined) return fromRangeResponse(responseRange);
+  if (responsePut !== undefined) return fromPutResponse(responsePut);
+  if (responseDeleteRange !== undefined) return fromDeleteResponse(responseDeleteRange);
+  return responseTxn === undefined ? EMPTY_RESPONSE : fromTxnResponse(responseTxn);
 }

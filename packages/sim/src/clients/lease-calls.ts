@@ -205,8 +205,8 @@ export class LeaseCalls {
     const sentMs = sim.time.nowMs;
     sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
     calls.call(at, path, type, request, TIMEOUT_MS, (result) => {
-      const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
-      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
+      const outcomeText = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
+      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${outcomeText}`);
       done(result, sentMs);
     });
   }

@@ -99,7 +99,7 @@ export class WatchClient {
   #addWatcher(rng: Prng, generator: KvOperationGenerator): void {
     const { ledger, sim } = this.#cluster;
     if (this.#watchers.length === WATCHERS_MAX) this.#cancel(rng.pick(this.#watchers));
-    const wish = {
+    const options = {
       ...generator.keys(),
       prevKv: rng.oneIn(2),
       noPut: rng.oneIn(8),
@@ -107,20 +107,22 @@ export class WatchClient {
       fragment: rng.oneIn(2),
       progressNotify: rng.oneIn(3),
     };
-    if ((wish.end ?? "").length > 1 && wish.end! <= wish.key) return;
+    if ((options.end ?? "").length > 1 && options.end! <= options.key) return;
     const start = rng.pick([0, 0, generator.revision(), generator.revision(), ledger.revision + 1 + rng.below(30)]);
-    const watcher = new WatchHistory(this.#name, wish, rng.oneIn(20) ? -1 : start, { ledger, verdict: sim.verdict });
+    const watcher = new WatchHistory(this.#name, options, rng.oneIn(20) ? -1 : start, { ledger, verdict: sim.verdict });
     this.#watchers.push(watcher);
     if (this.#connection === null) this.#connect(rng);
     else this.#create(this.#connection, watcher);
   }
 
   #create(connection: Connection, watcher: WatchHistory): void {
-    const { options: wish } = watcher;
-    const filters = [...(wish.noPut ? [FilterType.NOPUT] : []), ...(wish.noDelete ? [FilterType.NODELETE] : [])];
+    const { options } = watcher;
+    const filters = [...(options.noPut ? [FilterType.NOPUT] : []), ...(options.noDelete ? [FilterType.NODELETE] : [])];
     this.#cluster.sim.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
     connection.creating.push(watcher);
-    this.#send(connection, { createRequest: { ...wish, ...bytesOfRange(wish), filters, startRevision: watcher.next } });
+    this.#send(connection, {
+      createRequest: { ...options, ...bytesOfRange(options), filters, startRevision: watcher.next },
+    });
   }
 
   /** Cancels a watcher. Its events are still checked until the member confirms the cancellation. */
@@ -213,10 +215,10 @@ export class WatchClient {
     } else if (events.length === 0) {
       this.#progressed(watcher, revision);
     } else {
-      const told = events.map(watchedEventOf);
-      trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(told)}`);
+      const outcomeText = events.map(watchedEventOf);
+      trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(outcomeText)}`);
       this.#cluster.sim.count(response.fragment ? "watchFragments" : "watchResponses");
-      watcher.received(told, response.fragment);
+      watcher.received(outcomeText, response.fragment);
     }
   }
 

@@ -204,15 +204,15 @@ export function createDetachedNode(
   callbacks: Partial<SimNodeListener>,
 ): SimNode {
   const ignore = (): void => {};
-  const owner: SimNodeListener = {
+  const listener: SimNodeListener = {
     sim: cluster.sim,
-    hostOf: (node) => new SimHost(node, owner, cluster.repairs),
+    hostOf: (node) => new SimHost(node, listener, cluster.repairs),
     linksOf: (node) => cluster.linksOf(node),
     ...{ opening: ignore, opened: ignore, failed: ignore, started: ignore, afterEvent: ignore, ended: ignore },
     exited: (node) => node.kill(),
     ...callbacks,
   };
-  return new SimNode(owner, name, identity);
+  return new SimNode(listener, name, identity);
 }
 
 /** Returns the identities of the members m1, m2, … of a new cluster with this --initial-cluster-token. */

@@ -14,7 +14,7 @@ import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
 
 /** A donor's response. It includes the snapshot if one was requested. */
-type Answer = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
+type DonorResponse = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
 
 interface RepairedCluster {
   readonly sim: SimRun;
@@ -66,10 +66,10 @@ export class SimRepairs implements Repairs {
   }
 
   #donor(node: SimNode, other: SimNode, { identity }: OfflineWal): Donor {
-    const ask = (leastIndex: number, form: DatabaseRequest["form"]): Promise<Answer> =>
+    const ask = (leastIndex: number, form: DatabaseRequest["form"]): Promise<DonorResponse> =>
       new Promise((resolve) => {
-        const isStranger = other.state === "up" && other.member.state.membership.clusterId !== identity.clusterId;
-        if (isStranger) resolve({ kind: "failed", message: "cluster ID mismatch" });
+        const isForeign = other.state === "up" && other.member.state.membership.clusterId !== identity.clusterId;
+        if (isForeign) resolve({ kind: "failed", message: "cluster ID mismatch" });
         else this.#ask(node, other, { memberId: node.id, leastIndex, form }, resolve);
       });
     return {
@@ -87,12 +87,12 @@ export class SimRepairs implements Repairs {
   }
 
   /** Sends a request to a donor. `done` is called once, in an event of the requesting process. */
-  #ask(from: SimNode, to: SimNode, request: DatabaseRequest, done: (answer: Answer) => void): void {
+  #ask(from: SimNode, to: SimNode, request: DatabaseRequest, done: (answer: DonorResponse) => void): void {
     const { network, sim } = this.#cluster;
     const { process } = from;
     const isOpen = (): boolean => to.state === "up" && !network.isCut(from.id, to.id) && !network.isCut(to.id, from.id);
     let isOver = false;
-    const answerAfter = (delayMs: number, answer: Answer): void => {
+    const answerAfter = (delayMs: number, answer: DonorResponse): void => {
       process.after(delayMs, () => {
         if (isOver) return;
         isOver = true;
@@ -111,7 +111,7 @@ export class SimRepairs implements Repairs {
   }
 }
 
-function answerOf(donor: SimNode, outcome: DatabaseOutcome): Answer {
+function answerOf(donor: SimNode, outcome: DatabaseOutcome): DonorResponse {
   if (outcome.kind !== "given") return outcome;
   if (outcome.snapshot === null) return { kind: "offered" };
   const { path, message } = outcome.snapshot;

@@ -26,8 +26,8 @@ interface Link {
   /** The number of active faults that cut this link. `stalls` counts those that stall it. */
   cuts: number;
   /** The numbers of active faults that silently drop all messages, and all messages with entries. */
-  swallowsAll: number;
-  swallowsEntries: number;
+  dropsAll: number;
+  dropsEntries: number;
   stalls: number;
   /** The deliveries that a stall is holding back. */
   held: (() => void)[];
@@ -72,8 +72,8 @@ export class SimNetwork implements MessageCarrier {
 
   /** True if a fault blocks traffic from `from` to `to`, so that a connection between them stalls or breaks. */
   isBlocked(from: NodeId, to: NodeId, hasEntries: boolean): boolean {
-    const { cuts, stalls, swallowsAll, swallowsEntries } = this.#link(from, to);
-    return cuts + stalls + swallowsAll + (hasEntries ? swallowsEntries : 0) > 0;
+    const { cuts, stalls, dropsAll, dropsEntries } = this.#link(from, to);
+    return cuts + stalls + dropsAll + (hasEntries ? dropsEntries : 0) > 0;
   }
 
   /** True if `to` is listening and the link is open in both directions. */
@@ -152,11 +152,11 @@ export class SimNetwork implements MessageCarrier {
     const to = from.machineOf(message.to);
     const { conditions } = this;
     const link = this.#link(from.id, to);
-    const isSwallowed = link.swallowsAll > 0 || (link.swallowsEntries > 0 && message.entries.length > 0);
-    const isLost = isSwallowed || link.cuts > 0 || link.rng.oneIn(conditions.lostOneIn);
+    const isDropped = link.dropsAll > 0 || (link.dropsEntries > 0 && message.entries.length > 0);
+    const isLost = isDropped || link.cuts > 0 || link.rng.oneIn(conditions.lostOneIn);
     this.#sim.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
     if (isLost) {
-      if (!isSwallowed && link.rng.oneIn(3)) from.unreachable(to);
+      if (!isDropped && link.rng.oneIn(3)) from.unreachable(to);
       return;
     }
     const bytes = encodeMessage(message);
@@ -178,7 +178,7 @@ export class SimNetwork implements MessageCarrier {
     const lateMs = rng.oneIn(conditions.lateOneIn) ? rng.between(0, conditions.lateMs) : 0;
     const end = (): void => {
       if (link.stalls > 0) link.held.push(end);
-      else if (link.cuts + link.swallowsAll === 0 && !rng.oneIn(conditions.lostOneIn)) arrive();
+      else if (link.cuts + link.dropsAll === 0 && !rng.oneIn(conditions.lostOneIn)) arrive();
       else if (rng.oneIn(2)) broken();
     };
     this.#sim.time.after(conditions.delayMs * rng.between(0.5, 1.5) + lateMs, end);
@@ -284,8 +284,8 @@ export class SimNetwork implements MessageCarrier {
       link = {
         rng: this.#sim.prngs.get(`link ${from} ${to}`),
         cuts: 0,
-        swallowsAll: 0,
-        swallowsEntries: 0,
+        dropsAll: 0,
+        dropsEntries: 0,
         stalls: 0,
         held: [],
         lastArrivalMs: 0,

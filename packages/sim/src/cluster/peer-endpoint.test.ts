@@ -11,12 +11,12 @@ function endpointOf(id: bigint, owner: Partial<PeerNetworkCallbacks>): SimEndpoi
 }
 
 test("the snapshot file of a removed sender is passed to the member, which is responsible for deleting it", () => {
-  const heard: string[] = [];
-  const sender = endpointOf(1n, { removedFromCluster: (by) => heard.push(`removed, says ${by}`) });
+  const calls: string[] = [];
+  const sender = endpointOf(1n, { removedFromCluster: (by) => calls.push(`removed, says ${by}`) });
   const receiver = endpointOf(2n, {
     isRemoved: (id) => id === 1n,
-    receiveSnapshot: (_message, path) => heard.push(path),
+    receiveSnapshot: (_message, path) => calls.push(path),
   });
   receiver.receiveSnapshot(sender, new Message(MessageType.Snap, 2n, 1n), "snap/tmp1-9", () => {});
-  assert.deepEqual(heard, ["removed, says 2", "snap/tmp1-9"]);
+  assert.deepEqual(calls, ["removed, says 2", "snap/tmp1-9"]);
 });

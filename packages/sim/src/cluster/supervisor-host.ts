@@ -87,14 +87,14 @@ export class SimHost implements Host, NodeHost {
 
   constructor(
     node: SimNode,
-    owner: SimNodeListener,
+    listener: SimNodeListener,
     repairs: Repairs,
     environment: HostEnvironment = fixedIdentity(node),
   ) {
     this.#environment = environment;
     this.#supervisor = new Supervisor(this, environment.admission);
     this.#node = node;
-    this.#listener = owner;
+    this.#listener = listener;
     this.#repairs = repairs;
     this.#process = node.process;
   }
@@ -160,12 +160,12 @@ export class SimHost implements Host, NodeHost {
       coverage.reach(`a supervisor asks for ${action.kind}`);
     }
     time.wantMicrotasks();
-    const outcome = await this.#carryOut(action).catch((error: Error) => this.#failed(action, error));
+    const outcome = await this.#execute(action).catch((error: Error) => this.#failed(action, error));
     time.wantMicrotasks();
     return this.#process.isEnded ? new Promise(() => {}) : outcome;
   }
 
-  async #carryOut(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
+  async #execute(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const node = this.#node;
     const { paths } = this;
     const environment = this.#environment;

@@ -25,7 +25,7 @@ const MANIFEST = /^db[^/]*\/manifest$/;
  * The offset of a manifest's first edit, without which the database cannot be opened (mvcc/src/storage/manifest.ts).
  */
 const FIRST_EDIT_AT = 4100;
-const STAMP_BYTES = 12;
+const TRAILER_BYTES = 12;
 const WAL_ERRORS = ["WalCorrupt", "WalVersion"];
 
 export const CORRUPTION_FAULTS: readonly Fault[] = [
@@ -282,7 +282,7 @@ function writtenBytesOf({ disk }: SimNode, path: string): number {
   const bytes = Buffer.from(disk.contents(path).buffer);
   const sequence = Number.parseInt(path.slice(path.lastIndexOf("/") + 1), 16);
   let end = 0;
-  while (end + SECTOR_BYTES <= bytes.length && bytes.readUInt32LE(end + SECTOR_BYTES - STAMP_BYTES) === sequence)
+  while (end + SECTOR_BYTES <= bytes.length && bytes.readUInt32LE(end + SECTOR_BYTES - TRAILER_BYTES) === sequence)
     end += SECTOR_BYTES;
   return end;
 }

@@ -19,13 +19,13 @@ export const LEADER_FAULTS: readonly Fault[] = [
       const { process } = leader;
       const pauseMs = rng.pick([0, 1, 1]) * rng.between(1000, 4000);
       const stopsClock = rng.oneIn(2);
-      const unheardMs = pauseMs + (pauseMs > 0 && rng.oneIn(2) ? 0 : rng.between(0, 3 * cluster.sim.config.electionMs));
+      const stalledMs = pauseMs + (pauseMs > 0 && rng.oneIn(2) ? 0 : rng.between(0, 3 * cluster.sim.config.electionMs));
       const pause =
         pauseMs === 0 ? "" : `, and PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`;
-      cluster.sim.trace.line(leader.name, () => `SEEMS GONE for ${unheardMs.toFixed(0)} ms${pause}`);
+      cluster.sim.trace.line(leader.name, () => `SEEMS GONE for ${stalledMs.toFixed(0)} ms${pause}`);
       for (const { id } of others) {
-        undoLater(cluster.network.stall(leader.id, id), unheardMs);
-        undoLater(cluster.network.stall(id, leader.id), unheardMs);
+        undoLater(cluster.network.stall(leader.id, id), stalledMs);
+        undoLater(cluster.network.stall(id, leader.id), stalledMs);
       }
       cluster.network.ended(leader);
       if (pauseMs === 0) return true;

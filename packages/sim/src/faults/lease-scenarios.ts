@@ -55,10 +55,10 @@ export class LeaseScenarios implements Actor {
     this.#nemesis = nemesis;
     this.#calls = new LeaseCalls("loyal", cluster, oracles);
     if (config.profile !== "leases" || config.memberCount < 3) return;
-    const hasLateFounder = prngs.parameter("late founder", [true, true, false, false, false]);
-    const lateRng = hasLateFounder && config.settings.leaseCheckpointMs !== null ? sim.step("late") : null;
+    const hasLateMember = prngs.parameter("late founder", [true, true, false, false, false]);
+    const lateRng = hasLateMember && config.settings.leaseCheckpointMs !== null ? sim.step("late") : null;
     if (lateRng !== null) {
-      const context = (it: FaultContext): void => this.#restartWithoutFounder(it);
+      const context = (it: FaultContext): void => this.#restartWithoutOneMember(it);
       sim.time.after(0, () => nemesis.injectNow({ name: "lateFounder", profiles: [], inject: context }, lateRng));
     }
     if (!prngs.parameter("lease plots", [true, true, false, false, false])) return;
@@ -88,7 +88,7 @@ export class LeaseScenarios implements Actor {
    * Restarts the other members while one initial member is partitioned. A new cluster stays at version 3.0.0 until its
    * leader has reached every initial member.
    */
-  #restartWithoutFounder({ cluster, victim, later, suspendFaults }: FaultContext): void {
+  #restartWithoutOneMember({ cluster, victim, later, suspendFaults }: FaultContext): void {
     const { time, trace, config } = cluster.sim;
     const { electionMs, heartbeatMs, settings } = config;
     const others = cluster.live().filter((node) => node !== victim);

@@ -46,9 +46,9 @@ export const WRITE_BURST_FAULTS: readonly Fault[] = [
       trace.line(victim.name, () => "IS OVERLOADED");
       victim.timing.turnMs = electionMs;
       undoLater(() => Object.assign(victim.timing, { turnMs: machine.turnMs }), 3 * electionMs);
-      const ifBehind = (node: SimNode): SimNode | undefined =>
+      const ifLagging = (node: SimNode): SimNode | undefined =>
         node === victim && node.raft.committed > node.member.consensus.appliedIndex + 5 ? node : undefined;
-      whenTriggered(context, ifBehind, () => stallInbound(context, victim, 2 * electionMs));
+      whenTriggered(context, ifLagging, () => stallInbound(context, victim, 2 * electionMs));
       return true;
     },
   },

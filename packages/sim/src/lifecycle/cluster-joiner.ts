@@ -217,11 +217,11 @@ export class Joiner {
     };
   }
 
-  #request<Answer>(
+  #request<Response>(
     urls: readonly string[],
-    handle: (machine: JoiningMachine) => Answer | null | Promise<Answer | null>,
+    handle: (machine: JoiningMachine) => Response | null | Promise<Response | null>,
     timeouts = 1,
-  ): Promise<Answer | null> {
+  ): Promise<Response | null> {
     const { node, sim } = this.#machine;
     const from: Caller = { id: node.id, process: node.process };
     return this.#fleet.request(from, urls, timeouts * sim.config.electionMs, handle);

@@ -107,17 +107,17 @@ export class DataDirectory {
     const { disk } = this.#node;
     const [rename, remove] = [disk.rename.bind(disk), disk.remove.bind(disk)];
     const isBelow = (path: string): boolean => path.startsWith(`${mountPoint}/`);
-    const refuseIfBusy = (path: string): void => {
+    const rejectIfBusy = (path: string): void => {
       if (this.#isMounted && `${mountPoint}/`.startsWith(`${path}/`)) throw systemError("EBUSY", path);
     };
     makeDurably(disk, mountPoint);
     disk.rename = (from, to) => {
-      for (const path of [from, to]) refuseIfBusy(path);
+      for (const path of [from, to]) rejectIfBusy(path);
       if (isBelow(from) !== isBelow(to)) throw systemError("EXDEV", from);
       rename(from, to);
     };
     disk.remove = (path) => {
-      refuseIfBusy(path);
+      rejectIfBusy(path);
       remove(path);
     };
   }

@@ -122,17 +122,17 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
    * Sends a request to a peer port. `handle` runs in the target process, and returns null if nothing there handles the
    * request. Resolves with null if no response arrives within `limitMs`. Never settles if the caller's process exits.
    */
-  request<Answer>(
+  request<Response>(
     from: Caller,
     urls: readonly string[],
     limitMs: number,
-    handle: (machine: Machine) => Answer | null | Promise<Answer | null>,
-  ): Promise<Answer | null> {
+    handle: (machine: Machine) => Response | null | Promise<Response | null>,
+  ): Promise<Response | null> {
     const { network, sim } = this;
     const { id, process } = from;
     const to = this.machineAt(urls);
     return new Promise((resolve) => {
-      const settle = (answer: Answer | null): void => {
+      const settle = (answer: Response | null): void => {
         limit.cancel();
         sim.time.wantMicrotasks();
         resolve(answer);
@@ -140,7 +140,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
       const limit = process.after(limitMs, () => settle(null));
       if (to === undefined) return;
       const broken = (): void => process.deliver(() => settle(null));
-      const reply = (answer: Answer | null): void =>
+      const reply = (answer: Response | null): void =>
         network.carryRequest(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
       const arrive = (): void => {
         if (to.node.process.isEnded) return reply(null);

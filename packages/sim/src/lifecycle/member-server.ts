@@ -340,7 +340,7 @@ export class MemberServer implements Routing, Caller {
     const url = fleet.sim.prngs.get("dials").pick(gate.urlsOf(id, peerUrls));
     const [sender, header] = [this.#sender(), gate.header];
     const respond = ({ running }: ServerMachine) =>
-      running === null ? null : running.#answerDial(this, sender, header, id);
+      running === null ? null : running.#respondToDial(this, sender, header, id);
     this.#streams.set(id, null);
     const dialled = fleet.request(this, [url], fleet.sim.config.electionMs, respond).then((answer) => {
       this.#streams.delete(id);
@@ -354,7 +354,7 @@ export class MemberServer implements Routing, Caller {
     fleet.watch(dialled);
   }
 
-  #answerDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
+  #respondToDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
     const { gate } = this.#monitor;
     const news = this.supersessionFor(sender);
     if (news !== null) return { kind: "superseded", news };

@@ -210,11 +210,11 @@ export class Operator {
         directory.unmerged = withoutMerged(directory.unmerged, clusterId, copy.revision, peerUrl);
   }
 
-  #request<Answer>(
+  #request<Response>(
     at: Machine,
     urls: readonly string[],
-    handle: (machine: Machine) => Answer | null,
-  ): Promise<Answer | null> {
+    handle: (machine: Machine) => Response | null,
+  ): Promise<Response | null> {
     const deployment = this.#deployment;
     const from = { id: at.node.id, process: deployment.outside };
     return deployment.request(from, urls, deployment.sim.config.electionMs, handle);

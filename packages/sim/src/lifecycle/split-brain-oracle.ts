@@ -42,7 +42,7 @@ export class SplitBrainOracle {
       const newerBy = this.#clusters.indexOf(cluster) - this.#clusters.indexOf(other.cluster);
       if (newerBy > 0) this.#validate(other, write);
       else if (newerBy < 0) this.#validate(write, other);
-      else if (other !== write && other.server.memberId === write.server.memberId) this.#judgeCopies(other, write);
+      else if (other !== write && other.server.memberId === write.server.memberId) this.#checkCopies(other, write);
     }
   }
 
@@ -50,7 +50,7 @@ export class SplitBrainOracle {
    * Checks two machines that acknowledged writes as the same member. That is legal only one after the other, because
    * the member may have moved.
    */
-  #judgeCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
+  #checkCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;
     const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;
     throw this.#deployment.sim.verdict.violate("no-split-brain", "no two processes run as one member", detail);

@@ -218,9 +218,10 @@ function wrongWith(history: readonly WatchEvent[], sessions: readonly WatchSessi
     const where = `session ${number + 1}, from ${startRevision}`;
     for (const events of responses) {
       for (const event of events) {
-        const due = history[next];
+        const expected = history[next];
         if (event.revision < startRevision) return `${where}: ${describe(event)} is before the start`;
-        if (due === undefined || !isSame(event, due)) return `${where}: ${misplaced(event, due, history, next)}`;
+        if (expected === undefined || !isSame(event, expected))
+          return `${where}: ${misplaced(event, expected, history, next)}`;
         next++;
       }
       const last = events.at(-1);
@@ -230,19 +231,19 @@ function wrongWith(history: readonly WatchEvent[], sessions: readonly WatchSessi
       }
     }
   }
-  const due = history[next];
-  return due !== undefined && due.revision <= through ? `never saw ${describe(due)}` : null;
+  const expected = history[next];
+  return expected !== undefined && expected.revision <= through ? `never saw ${describe(expected)}` : null;
 }
 
 function misplaced(
   event: WatchEvent,
-  due: WatchEvent | undefined,
+  expected: WatchEvent | undefined,
   history: readonly WatchEvent[],
   next: number,
 ): string {
   const at = history.findIndex((other) => isSame(other, event));
   const what = at === -1 ? "which never happened" : at < next ? "again" : "too early";
-  return `saw ${describe(event)} ${what}, ${due === undefined ? "when nothing more" : describe(due)} was due`;
+  return `saw ${describe(event)} ${what}, ${expected === undefined ? "when nothing more" : describe(expected)} was due`;
 }
 
 function isSame(a: WatchEvent, b: WatchEvent): boolean {

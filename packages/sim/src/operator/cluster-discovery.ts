@@ -76,11 +76,11 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
   const { process } = node;
   const { time } = cluster.sim;
   const { network } = cluster;
-  const ask = <Answer>(
+  const ask = <Response>(
     url: string,
     timeoutMs: number,
-    request: (requests: PeerRequests, asked: SimNode, answer: (answer: Answer) => void) => void,
-  ): Promise<Answer> =>
+    request: (requests: PeerRequests, asked: SimNode, answer: (answer: Response) => void) => void,
+  ): Promise<Response> =>
     new Promise((resolve, reject) => {
       const asked = cluster.runningMembers().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
       const limit = process.after(asked === undefined ? network.conditions.delayMs : timeoutMs, () => {
@@ -88,7 +88,7 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
         reject(new Error("no answer"));
       });
       if (asked === undefined || !network.isConnected(node.id, asked.id)) return;
-      const answer = (value: Answer): void => {
+      const answer = (value: Response): void => {
         const arrive = (): void => {
           limit.cancel();
           resolve(value);

@@ -85,9 +85,9 @@ export class VersionUpgrades implements Actor {
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const due = this.#lowest().cluster;
+    const expected = this.#lowest().cluster;
     const isSettled = this.#cluster.runningMembers().every(({ member: { state } }) => {
-      return state.membership.clusterVersion === due && state.storageVersion === due;
+      return state.membership.clusterVersion === expected && state.storageVersion === expected;
     });
     const rule = "at rest the cluster and all storages have the version of the oldest member";
     return this.pendingForService() ?? (isSettled ? null : this.#pending(rule));

@@ -212,12 +212,12 @@ export class EqualState implements Actor {
     const keys = this.#ledger.keysAt(store.revision);
     for (const id of lessor.leases()) {
       const own = String([...lessor.keyTexts(id)].sort());
-      const due = String(keys.filter(({ lease }) => lease === id).map(({ key }) => key));
-      if (own === due) continue;
+      const expected = String(keys.filter(({ lease }) => lease === id).map(({ key }) => key));
+      if (own === expected) continue;
       throw this.#violation(
         "leases hold the keys that name them",
         node,
-        `has [${own}] on lease ${id}, due is [${due}]`,
+        `has [${own}] on lease ${id}, due is [${expected}]`,
       );
     }
   }
@@ -229,26 +229,26 @@ export class EqualState implements Actor {
       const bytes = records.toBytes(i);
       own.push(keyStateOf(KeyValue.decode(bytes, 0, bytes.length)));
     }
-    const due = this.#ledger.keysAt(revision);
-    if (isSameList(own, due, isSameKey)) return;
+    const expected = this.#ledger.keysAt(revision);
+    if (isSameList(own, expected, isSameKey)) return;
     const without = (keys: KeyState[], others: KeyState[]): string =>
       describeList(
         keys.filter((key) => !others.some((other) => isSameKey(key, other))),
         describeKey,
       );
-    const detail = `has [${without(own, due)}] at revision ${revision}, due is [${without(due, own)}]`;
+    const detail = `has [${without(own, expected)}] at revision ${revision}, due is [${without(expected, own)}]`;
     throw this.#violation("a database holds the keys that were applied", node, detail);
   }
 
   #compareLiveBytes(node: SimNode): void {
     const { revision, index } = node.member.state.store;
-    let dueBytes = 0;
+    let expectedBytes = 0;
     for (const state of this.#ledger.keysAt(revision)) {
       const record = { ...state, key: Buffer.from(state.key, "latin1"), value: Buffer.from(state.value, "latin1") };
-      dueBytes += KeyValue.encode(record).length + RECORD_OVERHEAD_BYTES;
+      expectedBytes += KeyValue.encode(record).length + RECORD_OVERHEAD_BYTES;
     }
-    if (index.liveBytes === dueBytes) return;
-    const detail = `counts ${index.liveBytes} at revision ${revision}, due is ${dueBytes}`;
+    if (index.liveBytes === expectedBytes) return;
+    const detail = `counts ${index.liveBytes} at revision ${revision}, due is ${expectedBytes}`;
     throw this.#violation("the quota counts the bytes of the live keys", node, detail);
   }
 

@@ -1,5 +1,5 @@
 /** Formats the KV model's operations and responses for traces and violation messages. */
-import type { Answer, Compare, KeyRange, KvOperation } from "./kv-model.ts";
+import type { Compare, KeyRange, KvOperation, KvResponse } from "./kv-model.ts";
 import { describeKey, describeList, describeValue } from "./revision-ledger.ts";
 
 export function describeRange({ key, end = "" }: KeyRange): string {
@@ -26,12 +26,12 @@ export function describeOperation(operation: KvOperation): string {
   return `if [${describeList(compares, describeCompare)}] then [${yes}] else [${no}]`;
 }
 
-export function describeAnswer(operation: KvOperation, answer: Answer): string {
-  const { revision, keys, count, more, succeeded, answers } = answer;
+export function describeResponse(operation: KvOperation, response: KvResponse): string {
+  const { revision, keys, count, more, succeeded, responses } = response;
   const parts = revision === 0 ? [] : [`revision ${revision}`];
   if (operation.kind === "txn") {
     const branch = succeeded ? operation.success : operation.failure;
-    const inner = describeList(answers, (each, at) => describeAnswer(branch[at] ?? operation, each));
+    const inner = describeList(responses, (each, at) => describeResponse(branch[at] ?? operation, each));
     parts.push(`${succeeded ? "then" : "else"} [${inner}]`);
   } else if (operation.kind !== "put") parts.push(`count ${count}`);
   if (keys.length > 0) parts.push(`[${describeList(keys, describeKey)}]`);

@@ -61,8 +61,8 @@ export interface Txn {
 
 export type KvOperation = Range | Put | Delete | Txn;
 
-/** The response to any kind of operation. Fields that do not apply have the values of {@link EMPTY_ANSWER}. */
-export interface Answer {
+/** The response to any kind of operation. Fields that do not apply have the values of {@link EMPTY_RESPONSE}. */
+export interface KvResponse {
   /** The header revision. It is 0 for a nested transaction, which has no header. */
   readonly revision: number;
   /** The keys that a range returned, or the previous key-values of a put or delete. */
@@ -71,21 +71,28 @@ export interface Answer {
   readonly count: number;
   readonly more: boolean;
   readonly succeeded: boolean;
-  readonly answers: readonly Answer[];
+  readonly responses: readonly KvResponse[];
 }
 
-export const EMPTY_ANSWER: Answer = { revision: 0, keys: [], count: 0, more: false, succeeded: false, answers: [] };
+export const EMPTY_RESPONSE: KvResponse = {
+  revision: 0,
+  keys: [],
+  count: 0,
+  more: false,
+  succeeded: false,
+  responses: [],
+};
 
 export type ModelRejection = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
 
 /** The result of executing one operation on the keys of one revision. The ledger is not modified. */
 export class Execution {
   /**
-   * If not empty, the operation must be rejected for one of these reasons, and `answer` and `events` are meaningless.
+   * If not empty, the operation must be rejected for one of these reasons, and `response` and `events` are meaningless.
    */
   readonly rejections: ModelRejection[] = [];
   readonly events: KeyEvent[] = [];
-  readonly answer: Answer;
+  readonly response: KvResponse;
   readonly #ledger: Ledger;
   readonly #before: number;
   readonly #compacted: number;
@@ -94,7 +101,7 @@ export class Execution {
     this.#ledger = ledger;
     this.#before = at.revision;
     this.#compacted = at.compactRevision;
-    this.answer = { ...this.#carryOut(operation), revision: this.#revision };
+    this.response = { ...this.#execute(operation), revision: this.#revision };
   }
 
   /** All changes of an operation share the next revision. */
@@ -102,18 +109,18 @@ export class Execution {
     return this.#before + (this.events.length > 0 ? 1 : 0);
   }
 
-  #carryOut(operation: KvOperation): Answer {
+  #execute(operation: KvOperation): KvResponse {
     if (operation.kind === "txn") {
       if ([operation.success, operation.failure].some(writesKeyTwice)) this.rejections.push("DuplicateKey");
       const succeeded = operation.compares.every((compare) => this.#holds(compare));
-      const answers = (succeeded ? operation.success : operation.failure).map((each) => this.#carryOut(each));
-      return { ...EMPTY_ANSWER, succeeded, answers };
+      const answers = (succeeded ? operation.success : operation.failure).map((each) => this.#execute(each));
+      return { ...EMPTY_RESPONSE, succeeded, responses: answers };
     }
     const fields = operation.kind === "range" ? this.#range(operation) : this.#write(operation);
-    return { ...EMPTY_ANSWER, ...fields, revision: this.#revision };
+    return { ...EMPTY_RESPONSE, ...fields, revision: this.#revision };
   }
 
-  #write(write: Put | Delete): Partial<Answer> {
+  #write(write: Put | Delete): Partial<KvResponse> {
     const old = this.#present(write);
     const keys = write.prevKv === true ? old : [];
     if (write.kind === "delete") {
@@ -132,7 +139,7 @@ export class Execution {
     return { keys };
   }
 
-  #range(range: Range): Partial<Answer> {
+  #range(range: Range): Partial<KvResponse> {
     const { revision = 0, limit = Number.POSITIVE_INFINITY, sortBy = "key" } = range;
     if (revision > this.#before) this.rejections.push("FutureRevision");
     if (revision > 0 && revision < this.#compacted) this.rejections.push("Compacted");
@@ -182,9 +189,9 @@ function writesKeyTwice(branch: readonly KvOperation[]): boolean {
   return writes.some((put) => put.kind === "put" && writes.some((other) => other !== put && covers(other, put.key)));
 }
 
-export function isSameAnswer(a: Answer, b: Answer): boolean {
+export function isSameResponse(a: KvResponse, b: KvResponse): boolean {
   const isSameHead = a.revision === b.revision && a.count === b.count && a.more === b.more;
-  const isSameTxn = a.succeeded === b.succeeded && isSameList(a.answers, b.answers, isSameAnswer);
+  const isSameTxn = a.succeeded === b.succeeded && isSameList(a.responses, b.responses, isSameResponse);
   return isSameHead && isSameTxn && isSameList(a.keys, b.keys, isSameKey);
 }
 

@@ -86,12 +86,12 @@ export class LeaseLifetimes implements Actor {
     const { electionMs, clockDrift } = this.#cluster.sim.config;
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
-    const told = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
-    if (lifetimes.length === 0) throw this.#violation("only a lease that lives is renewed", told);
+    const actual = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
+    if (lifetimes.length === 0) throw this.#violation("only a lease that lives is renewed", actual);
     // If the ID had several lifetimes in that interval, the response may refer to any of them.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
-    if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", told);
+    if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", actual);
     lifetime.promisedUntilMs = Math.max(lifetime.promisedUntilMs, untilMs);
     this.#checkEnd(lifetime);
   }
@@ -120,12 +120,12 @@ export class LeaseLifetimes implements Actor {
   checkKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
     if (!this.#requests.isFirstEra) return;
     const { ledger } = this.#cluster;
-    const told = String(keys.toSorted());
+    const actual = String(keys.toSorted());
     for (let revision = ledger.revision; revision >= oldestRevision; revision--) {
-      const due = ledger.keysAt(revision).filter(({ lease }) => lease === id);
-      if (String(due.map(({ key }) => key)) === told) return;
+      const expected = ledger.keysAt(revision).filter(({ lease }) => lease === id);
+      if (String(expected.map(({ key }) => key)) === actual) return;
     }
-    const detail = `lease ${id} is said to have [${told}], between revisions ${oldestRevision} and ${ledger.revision}`;
+    const detail = `lease ${id} is said to have [${actual}], between revisions ${oldestRevision} and ${ledger.revision}`;
     throw this.#violation("a lease is said to have the keys that name it", detail);
   }
 

@@ -40,10 +40,11 @@ export class MembershipRules implements Actor {
   }
 
   afterEvent(node: SimNode): void {
-    const due = this.#history.lists[this.#dueIndexes.get(node)!];
+    const expected = this.#history.lists[this.#dueIndexes.get(node)!];
     const hasProposed = node.raft.lastIndex > (this.#askedIndexes.get(node) ?? Number.POSITIVE_INFINITY);
     if (hasProposed) this.#askedIndexes.delete(node);
-    if (hasProposed || (due !== undefined && node.member.state.backend.appliedIndex >= due.index)) this.#check(node);
+    if (hasProposed || (expected !== undefined && node.member.state.backend.appliedIndex >= expected.index))
+      this.#check(node);
   }
 
   trigger(node: SimNode, name: string): void {
@@ -74,18 +75,18 @@ export class MembershipRules implements Actor {
     const list = this.#history.at(backend.appliedIndex);
     this.#dueIndexes.set(node, list === undefined ? 0 : this.#history.lists.indexOf(list) + 1);
     if (list === undefined) return;
-    const compare = (rule: string, found: string, due: string): void => {
-      if (found === due) return;
-      throw this.#violation(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${due}`);
+    const compare = (rule: string, found: string, expected: string): void => {
+      if (found === expected) return;
+      throw this.#violation(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${expected}`);
     };
     compare("members list what the log gives", this.#listText(membership.members()), this.#listText(list.members));
     compare("removed ids are remembered", this.#names(membership.removedIds()), this.#names(list.removed));
     const learners = list.members.filter((each) => each.isLearner).map(({ id }) => id);
-    const due = this.#configText({ voters: votersOf(list), learners });
+    const expected = this.#configText({ voters: votersOf(list), learners });
     const rule = "raft's configuration is the list of members";
-    compare(rule, this.#configText(confState), due);
+    compare(rule, this.#configText(confState), expected);
     // Raft adopts a snapshot's configuration before the state is replaced, so skip it while a snapshot is pending.
-    if (node.raft.pendingSnapshotIndex === 0) compare(rule, this.#configText(node.raft.status().config), due);
+    if (node.raft.pendingSnapshotIndex === 0) compare(rule, this.#configText(node.raft.status().config), expected);
   }
 
   #listText(members: readonly Listed[]): string {

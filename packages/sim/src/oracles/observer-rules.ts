@@ -75,7 +75,7 @@ export class ObserverRules implements Actor {
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const due = String(
+    const expected = String(
       this.#cluster
         .liveObservers()
         .map(({ name }) => name)
@@ -83,8 +83,8 @@ export class ObserverRules implements Actor {
     );
     for (const { name, member } of this.#cluster.runningMembers()) {
       const listed = String(member.replicationSender.observers.map((each) => each.name).sort());
-      if (listed === due) continue;
-      const detail = `${name} lists [${listed}], due is [${due}]`;
+      if (listed === expected) continue;
+      const detail = `${name} lists [${listed}], due is [${expected}]`;
       return { oracle: "observers", rule: "at rest every member knows the observers that run, and no others", detail };
     }
     return null;

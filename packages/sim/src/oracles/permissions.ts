@@ -193,9 +193,9 @@ export class Permissions {
     const { isEnabled, users, roles } = this.latest;
     const sinceMs = this.#cluster.sim.time.nowMs;
     const state = { index, sinceMs, isEnabled, users: new Map(users), roles: new Map(roles) };
-    const due = change(state, request);
-    if (due === error) return state;
-    const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, due is ${due ?? "success"}`;
+    const expected = change(state, request);
+    if (expected === error) return state;
+    const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, due is ${expected ?? "success"}`;
     throw this.#violation("changes of users and roles are rejected as by the model", detail);
   }
 
@@ -213,14 +213,14 @@ export class Permissions {
       Array.from(auth.users(), (user) => [user, auth.rolesOf(user)]),
       Array.from(auth.roles(), (role) => [role, grantsOf(role)]),
     ]);
-    const due = JSON.stringify([
+    const expected = JSON.stringify([
       [...users.keys()].sort().map((user) => [user, users.get(user)!.roles]),
       [...roles.keys()].sort().map((role) => [role, roles.get(role)]),
     ]);
-    if (own !== due)
+    if (own !== expected)
       throw this.#violation(
         "users and roles are the model's",
-        `${name} has ${own} after entry ${index}, due is ${due}`,
+        `${name} has ${own} after entry ${index}, due is ${expected}`,
       );
   }
 

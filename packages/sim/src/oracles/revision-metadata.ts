@@ -28,8 +28,8 @@ export class RevisionMetadataRules implements Actor {
   /** Revisions up to this one were created by an earlier cluster. */
   readonly #firstRevision: number;
   /** Revisions up to this one were transferred in a snapshot without their metadata. */
-  #excusedRevision = 0;
-  #excuseCount = 0;
+  #exemptRevision = 0;
+  #exemptionCount = 0;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -80,11 +80,11 @@ export class RevisionMetadataRules implements Actor {
       this.#fail("a stamp says what its entry carried", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
     }
     if (isAnyKnown) sim.count("stampsCompared");
-    if (lastUnknown <= this.#excusedRevision) return;
-    if (++this.#excuseCount > (sim.counts.snapshotsAsBbolt ?? 0)) {
+    if (lastUnknown <= this.#exemptRevision) return;
+    if (++this.#exemptionCount > (sim.counts.snapshotsAsBbolt ?? 0)) {
       this.#fail("a revision that is kept has its stamp", node, `lacks all up to ${lastUnknown}`);
     }
-    this.#excusedRevision = lastUnknown;
+    this.#exemptRevision = lastUnknown;
   }
 
   #fail(rule: string, node: SimNode, detail: string): never {

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Cluster } from "../cluster/cluster.ts";
 import { runSpecOf } from "../engine/run-spec.ts";
 import { SimRun } from "../engine/simulation-run.ts";
-import { type Answer, EMPTY_ANSWER, Execution, type KvOperation } from "./kv-model.ts";
+import { EMPTY_RESPONSE, Execution, type KvOperation, type KvResponse } from "./kv-model.ts";
 import { type KeyState, Ledger } from "./revision-ledger.ts";
 import { History, type KvRequest } from "./strict-serializability.ts";
 import { Verdict } from "./verdict.ts";
@@ -27,7 +27,7 @@ function fill(ledger: Ledger, upTo = 4): Ledger {
 
 const put = (key: string, value: string | null): KvOperation => ({ kind: "put", key, value });
 const txn = (...success: KvOperation[]): KvOperation => ({ kind: "txn", compares: [], success, failure: [] });
-const answer = (fields: Partial<Answer>): Answer => ({ ...EMPTY_ANSWER, ...fields });
+const response = (fields: Partial<KvResponse>): KvResponse => ({ ...EMPTY_RESPONSE, ...fields });
 const GET: KvOperation = { kind: "range", key: "ka" };
 const DELETE: KvOperation = { kind: "delete", key: "ka" };
 
@@ -36,33 +36,33 @@ function asked(operations: KvOperation[], askedAt: number, upTo = 4): { history:
   const ledger = new Ledger();
   const history = new History(ledger, new Verdict());
   const floor = { revision: askedAt, compactRevision: -1 };
-  const questions = operations.map((operation) => ({ client: "c", operation, era: 0, floor }));
-  for (const request of questions) history.invoked(request);
+  const requests = operations.map((operation) => ({ client: "c", operation, era: 0, floor }));
+  for (const request of requests) history.invoked(request);
   fill(ledger, upTo);
-  return { history, questions };
+  return { history, questions: requests };
 }
 
-function validate(operation: KvOperation, askedAt: number, told: Partial<Answer>): void {
-  const { history, questions } = asked([operation], askedAt);
-  history.succeeded(questions[0]!, answer(told));
+function validate(operation: KvOperation, askedAt: number, actual: Partial<KvResponse>): void {
+  const { history, questions: requests } = asked([operation], askedAt);
+  history.succeeded(requests[0]!, response(actual));
 }
 
 test("the model filters, sorts and limits a range, and counts all of its keys", () => {
   const range: KvOperation = { kind: "range", key: "k", end: "l", revision: 3, sortBy: "value", limit: 1 };
   const at = { revision: 4, compactRevision: 3 };
   const run = (operation: KvOperation): Execution => new Execution(fill(new Ledger()), operation, at);
-  assert.deepEqual(run(range).answer, answer({ revision: 4, keys: [B3], count: 2, more: true }));
-  assert.deepEqual(run({ ...range, maxCreateRevision: 2 }).answer, answer({ revision: 4, keys: [A3], count: 2 }));
-  const refused = txn({ ...range, revision: 2 }, { ...range, revision: 5 }, put("ka", null));
-  assert.deepEqual(run(refused).rejections, ["Compacted", "FutureRevision", "KeyNotFound"]);
+  assert.deepEqual(run(range).response, response({ revision: 4, keys: [B3], count: 2, more: true }));
+  assert.deepEqual(run({ ...range, maxCreateRevision: 2 }).response, response({ revision: 4, keys: [A3], count: 2 }));
+  const rejected = txn({ ...range, revision: 2 }, { ...range, revision: 5 }, put("ka", null));
+  assert.deepEqual(run(rejected).rejections, ["Compacted", "FutureRevision", "KeyNotFound"]);
 });
 
 test("in the model a range sees its transaction's changes, and a nested compare does not", () => {
   const compares = [{ key: "ka", field: "version", is: "=", operand: 1 } as const];
   const operation = txn(put("ka", "2"), { kind: "txn", compares, success: [GET], failure: [] });
   const model = new Execution(fill(new Ledger()), operation, { revision: 2, compactRevision: -1 });
-  const nested = answer({ succeeded: true, answers: [answer({ revision: 3, keys: [A3], count: 1 })] });
-  assert.deepEqual(model.answer.answers[1], nested);
+  const nested = response({ succeeded: true, responses: [response({ revision: 3, keys: [A3], count: 1 })] });
+  assert.deepEqual(model.response.responses[1], nested);
   assert.deepEqual(model.events, [{ key: "ka", state: A3 }]);
 });
 
@@ -77,18 +77,18 @@ test("an acknowledged write must be in the ledger, at a unique revision that is 
   validate(put("ka", "1"), 1, { revision: 2 });
   assert.throws(() => validate(put("ka", "lost"), 1, { revision: 2 }), { oracle: "nothing-lost" });
   assert.throws(() => validate(put("ka", "1"), 2, { revision: 2 }), /never older/);
-  const { history, questions } = asked([DELETE, DELETE], 3);
-  history.succeeded(questions[0]!, answer({ revision: 4, count: 1 }));
-  assert.throws(() => history.succeeded(questions[1]!, answer({ revision: 4, count: 1 })), /share a revision/);
+  const { history, questions: requests } = asked([DELETE, DELETE], 3);
+  history.succeeded(requests[0]!, response({ revision: 4, count: 1 }));
+  assert.throws(() => history.succeeded(requests[1]!, response({ revision: 4, count: 1 })), /share a revision/);
 });
 
 test("a rejection is valid only if the model also rejects at some revision between call and response", () => {
-  const refuse = (upTo: number): void => {
-    const { history, questions } = asked([put("ka", null)], 2, upTo);
-    history.rejected(questions[0]!, "KeyNotFound");
+  const reject = (upTo: number): void => {
+    const { history, questions: requests } = asked([put("ka", null)], 2, upTo);
+    history.rejected(requests[0]!, "KeyNotFound");
   };
-  refuse(4);
-  assert.throws(() => refuse(3), /refusals are those of the model/);
+  reject(4);
+  assert.throws(() => reject(3), /refusals are those of the model/);
 });
 
 test("each call with an unknown outcome can explain one revision, unless it was rejected or sent later", () => {
@@ -96,8 +96,8 @@ test("each call with an unknown outcome can explain one revision, unless it was 
   asked(all, 1).history.verify();
   assert.throws(() => asked(all.slice(1), 1).history.verify(), /explain revision 4/);
   assert.throws(() => asked(all, 2).history.verify(), /explain revision 2/);
-  const { history, questions } = asked(all, 1);
-  history.rejected(questions[1]!, null);
+  const { history, questions: requests } = asked(all, 1);
+  history.rejected(requests[1]!, null);
   assert.throws(() => history.verify(), /explain revision 3/);
 });
 
@@ -125,12 +125,12 @@ test("a watcher's events must be complete, ordered and unique, and split within 
   fragmented.received([a2, a3], true);
   fragmented.received([b3], false);
   assert.throws(() => fragmented.received([a3, b3], false), /in order, once/);
-  for (const told of [
+  for (const actual of [
     [a3, b3],
     [a2, b3, a3],
     [a2, a3],
   ])
-    assert.throws(() => watcher().received(told, false), /in order, once/);
+    assert.throws(() => watcher().received(actual, false), /in order, once/);
   assert.throws(() => watcher().received([a2], true), /only on request/);
 });
 

@@ -11,8 +11,8 @@
  * applied revision.
  */
 
-import { describeAnswer, describeOperation } from "./kv-formatting.ts";
-import { type Answer, Execution, isSameAnswer, type KvOperation, type ModelRejection } from "./kv-model.ts";
+import { describeOperation, describeResponse } from "./kv-formatting.ts";
+import { Execution, isSameResponse, type KvOperation, type KvResponse, type ModelRejection } from "./kv-model.ts";
 import {
   type Change,
   describeEvents,
@@ -64,32 +64,32 @@ export class History {
     if (request.operation.kind !== "range") this.#undecided.add(request);
   }
 
-  succeeded(request: KvRequest, answer: Answer): void {
+  succeeded(request: KvRequest, response: KvResponse): void {
     this.#undecided.delete(request);
     if (request.era !== this.#ledger.era) return;
     const { operation, floor } = request;
-    const { revision } = answer;
-    const isWrite = hasWritten(operation, answer);
+    const { revision } = response;
+    const isWrite = hasWritten(operation, response);
     const before = isWrite ? revision - 1 : revision;
-    const told = (): string => `${describeRequest(request)} and is told ${describeAnswer(operation, answer)}`;
+    const actual = (): string => `${describeRequest(request)} and is told ${describeResponse(operation, response)}`;
     if (before < floor.revision) {
-      const detail = `${told()}, but revision ${floor.revision} was applied before it asked`;
+      const detail = `${actual()}, but revision ${floor.revision} was applied before it asked`;
       throw this.#violation("answers are never older than their calls", detail);
     }
     if (revision > this.#ledger.revision)
-      throw this.#violation("answers come from revisions that were applied", told());
+      throw this.#violation("answers come from revisions that were applied", actual());
     const model = new Execution(this.#ledger, operation, { revision: before, compactRevision: floor.compactRevision });
-    if (model.rejections.length > 0 || !isSameAnswer(answer, model.answer)) {
-      const due = model.rejections[0] ?? describeAnswer(operation, model.answer);
-      throw this.#violation("answers are those of the model at their revision", `${told()}, due is ${due}`);
+    if (model.rejections.length > 0 || !isSameResponse(response, model.response)) {
+      const expected = model.rejections[0] ?? describeResponse(operation, model.response);
+      throw this.#violation("answers are those of the model at their revision", `${actual()}, due is ${expected}`);
     }
     if (!isWrite) return;
     const events = this.#ledger.change(revision)?.events ?? [];
     if (!isSameList(events, model.events, isSameEvent)) {
-      const detail = `${told()}, but that revision is ${describeEvents(events)}`;
+      const detail = `${actual()}, but that revision is ${describeEvents(events)}`;
       throw this.#verdict.violate("nothing-lost", "an acknowledged write is in the history", detail);
     }
-    if (!this.#unclaimed.delete(revision)) throw this.#violation("no two writes share a revision", told());
+    if (!this.#unclaimed.delete(revision)) throw this.#violation("no two writes share a revision", actual());
   }
 
   /**
@@ -151,10 +151,10 @@ export class History {
 }
 
 /** True if the response shows that the operation changed the store. */
-function hasWritten(operation: KvOperation, answer: Answer): boolean {
-  if (operation.kind !== "txn") return operation.kind === "put" || (operation.kind === "delete" && answer.count > 0);
-  const branch = answer.succeeded ? operation.success : operation.failure;
-  return branch.some((each, at) => at < answer.answers.length && hasWritten(each, answer.answers[at]!));
+function hasWritten(operation: KvOperation, response: KvResponse): boolean {
+  if (operation.kind !== "txn") return operation.kind === "put" || (operation.kind === "delete" && response.count > 0);
+  const branch = response.succeeded ? operation.success : operation.failure;
+  return branch.some((each, at) => at < response.responses.length && hasWritten(each, response.responses[at]!));
 }
 
 function describeRequest({ client, operation }: KvRequest): string {

@@ -75,12 +75,12 @@ export class WatchHistory {
     const received = this.#fragments;
     this.#fragments = [];
     const last = received.at(-1)!.revision;
-    const due = this.expectedUpTo(last);
-    if (!isSameList(received, due, (a, b) => a.revision === b.revision && isSameEvent(a, b))) {
-      const detail = `is told ${describeEvents(received)} up to revision ${last}, due is ${describeEvents(due)}`;
+    const expected = this.expectedUpTo(last);
+    if (!isSameList(received, expected, (a, b) => a.revision === b.revision && isSameEvent(a, b))) {
+      const detail = `is told ${describeEvents(received)} up to revision ${last}, due is ${describeEvents(expected)}`;
       throw this.#violation("watchers get every event, in order, once, and each revision whole", detail);
     }
-    for (const [at, event] of received.entries()) this.#checkPrevious(event, due[at]!.previous);
+    for (const [at, event] of received.entries()) this.#checkPrevious(event, expected[at]!.previous);
     this.next = last + 1;
   }
 
@@ -110,20 +110,20 @@ export class WatchHistory {
   /** Returns the events up to this revision that the watcher has yet to receive. */
   expectedUpTo(last: number): WatchedEvent[] {
     const { options } = this;
-    const due: WatchedEvent[] = [];
+    const expected: WatchedEvent[] = [];
     for (let revision = this.next; revision <= Math.min(last, this.#ledger.revision); revision++) {
       for (const { key, state } of this.#ledger.change(revision)?.events ?? []) {
         if (!covers(options, key) || (state === null ? options.noDelete : options.noPut) === true) continue;
         const previous = options.prevKv === true ? this.#ledger.keyAt(key, revision - 1) : null;
-        due.push({ key, state, revision, previous });
+        expected.push({ key, state, revision, previous });
       }
     }
-    return due;
+    return expected;
   }
 
-  #checkPrevious({ key, revision, previous }: WatchedEvent, due: KeyState | null): void {
-    if (isSameKey(previous, due) || (previous === null && revision <= this.#ledger.compactRevision)) return;
-    const [received, right] = [previous, due].map((each) => (each === null ? "nothing" : describeKey(each)));
+  #checkPrevious({ key, revision, previous }: WatchedEvent, expected: KeyState | null): void {
+    if (isSameKey(previous, expected) || (previous === null && revision <= this.#ledger.compactRevision)) return;
+    const [received, right] = [previous, expected].map((each) => (each === null ? "nothing" : describeKey(each)));
     const detail = `is told that ${key} was ${received} before revision ${revision}, due is ${right}`;
     throw this.#violation("prev_kv is the key just before its event, unless that is compacted", detail);
   }

@@ -50,18 +50,21 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   await proceed();
   disk.crash();
 
-  const asides = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
-  const aside = asides.map((name) => `${DATA}/aside/${name}/member`).find((path) => disk.exists(path)) ?? "/nowhere";
-  const lacking = (original: SimDisk, placeOf: (path: string) => string): string[] =>
+  const quarantines = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
+  const quarantined =
+    quarantines.map((name) => `${DATA}/aside/${name}/member`).find((path) => disk.exists(path)) ?? "/nowhere";
+  const lacking = (original: SimDisk, targetOf: (path: string) => string): string[] =>
     original.paths().filter((path) => {
       if (!path.startsWith(`${MEMBER_DIRECTORY}/`) || (path.startsWith(`${WAL}/`) && !path.endsWith(".wal")))
         return false;
-      const place = placeOf(path);
-      return !disk.exists(place) || Buffer.compare(disk.contents(place), original.contents(path)) !== 0;
+      const target = targetOf(path);
+      return !disk.exists(target) || Buffer.compare(disk.contents(target), original.contents(path)) !== 0;
     });
   const wrong = [
     ...lacking(successor, (path) => path.replace(WAL, walDirectory)).map((path) => `the new ${path} is not in place`),
-    ...lacking(survivor, (path) => path.replace(MEMBER_DIRECTORY, aside)).map((path) => `the old ${path} is not kept`),
+    ...lacking(survivor, (path) => path.replace(MEMBER_DIRECTORY, quarantined)).map(
+      (path) => `the old ${path} is not kept`,
+    ),
     ...disk
       .readDirectory(walDirectory)
       .flatMap((name) =>

@@ -46,7 +46,7 @@ class ForcedCluster implements Actor {
   readonly #isFlagForgotten: boolean;
   /** The survivor's last log index at its forced start, or null before that start. */
   #lastIndex: number | null = null;
-  #isJudged = false;
+  #isChecked = false;
 
   constructor(recovery: Recovery, next: Cluster, heldRevision: number) {
     const { old, rng } = recovery;
@@ -93,8 +93,8 @@ class ForcedCluster implements Actor {
   }
 
   afterEvent(node: SimNode): void {
-    if (this.#isJudged || node !== this.#node || node.member.state.backend.appliedIndex < this.#lastIndex!) return;
-    this.#isJudged = true;
+    if (this.#isChecked || node !== this.#node || node.member.state.backend.appliedIndex < this.#lastIndex!) return;
+    this.#isChecked = true;
     const { old } = this.#recovery;
     const next = this.#next;
     const { verdict } = next.sim;

@@ -55,7 +55,7 @@ export class JoinTokens {
     if (at === null || !operator.allowsChanges) return;
     const hasRoom = operator.history.latest.members.length < MEMBERS_MAX;
     const isNew = hasRoom && (this.#tokens.length === 0 || rng.oneIn(3));
-    const token = isNew ? this.#invite(at, rng) : rng.pickIfAny(this.#tokens.slice(-3));
+    const token = isNew ? this.#issue(at, rng) : rng.pickIfAny(this.#tokens.slice(-3));
     if (token === null) return;
     for (const name of token.holders) {
       const isPlaced = name === token.admitted;
@@ -65,7 +65,7 @@ export class JoinTokens {
     }
   }
 
-  #invite(at: SimNode, rng: Prng): JoinToken {
+  #issue(at: SimNode, rng: Prng): JoinToken {
     const { operator, sim } = this.#cluster;
     const memberId = (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
     const seconds = rng.pick([0, 2, 5, 3600]);

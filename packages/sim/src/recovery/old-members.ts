@@ -36,10 +36,10 @@ interface Running {
   /**
    * True if a query to the new cluster's first member has failed, so the old member may not know that it was replaced.
    */
-  isExcused: boolean;
+  mayBeUnaware: boolean;
 }
 
-type Answer = { kind: "answered"; news: Supersession } | { kind: "unreachable"; message: string };
+type SupersessionResponse = { kind: "answered"; news: Supersession } | { kind: "unreachable"; message: string };
 
 const DIAL_EVERY_MS = 500;
 const FOLLOWING = `${DATA}/member.following`;
@@ -145,7 +145,7 @@ export class OldMembers implements Actor {
     time.after(config.network.delayMs, answer, asked.process);
   }
 
-  #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<Answer> {
+  #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<SupersessionResponse> {
     const { time, config } = this.#next.sim;
     const { delayMs } = config.network;
     const { process } = asker;
@@ -156,7 +156,7 @@ export class OldMembers implements Actor {
       const end = (news: Supersession | null, isReached: boolean): void => {
         if (isOver) return;
         isOver = true;
-        running.isExcused ||= !isReached && urls.includes(peerUrlOf(this.#first.name));
+        running.mayBeUnaware ||= !isReached && urls.includes(peerUrlOf(this.#first.name));
         time.wantMicrotasks();
         resolve(news === null ? { kind: "unreachable", message: "no news" } : { kind: "answered", news });
       };
@@ -175,7 +175,7 @@ export class OldMembers implements Actor {
   #openToClients(node: SimNode, running: Running): void {
     const { sim } = this.#next;
     if (node.state !== "up") return;
-    if (running.isExcused || !knows(node, this.#first)) return sim.count("oldMembersUnwarned");
+    if (running.mayBeUnaware || !knows(node, this.#first)) return sim.count("oldMembersUnwarned");
     sim.trace.line(node.name, () => "of the old cluster opens to clients");
     probe(this.#old, node, (isAccepted) => {
       if (!isAccepted) return;

@@ -70,7 +70,7 @@ export class OldObservers implements Actor {
     // Skip a cluster with a different ID: the server would reject the replication stream by its headers.
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
-    let judgedIndex = 0;
+    let checkedIndex = 0;
     let hasDiverged = false;
     const identity = { kind: "observer", memberId: old.id, clusterId, members: [], token: "" } as const;
     const node = createDetachedNode(next, `old${old.name}`, identity, {
@@ -89,7 +89,7 @@ export class OldObservers implements Actor {
         // A resynced observer may apply entries from before the new cluster's reference history begins, so it is
         // checked only once it is ready.
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
-        judgedIndex = 0;
+        checkedIndex = 0;
         this.#undecided.add(node);
         sim.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
       },
@@ -99,9 +99,9 @@ export class OldObservers implements Actor {
         if (isReady && this.#undecided.delete(node))
           sim.count(hasDiverged ? "oldObserversResynced" : "oldObserversLetIn");
         const { backend, store } = node.member.state;
-        if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === judgedIndex || store.isWriting)
+        if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === checkedIndex || store.isWriting)
           return;
-        judgedIndex = backend.appliedIndex;
+        checkedIndex = backend.appliedIndex;
         this.#validate(node);
       },
     });

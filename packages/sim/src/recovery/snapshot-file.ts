@@ -58,11 +58,11 @@ export function leasesAndUsersOf(storage: Storage): string {
 }
 
 /** Describes the difference between two lists of keys, or returns null if they are equal. */
-export function differenceOfKeys(found: readonly KeyState[], due: readonly KeyState[]): string | null {
-  if (isSameList(found, due, isSameKey)) return null;
+export function differenceOfKeys(found: readonly KeyState[], expected: readonly KeyState[]): string | null {
+  if (isSameList(found, expected, isSameKey)) return null;
   const without = (keys: readonly KeyState[], others: readonly KeyState[]): string =>
     String(keys.filter((key) => !others.some((other) => isSameKey(key, other))).map(describeKey));
-  return `has [${without(found, due)}], due is [${without(due, found)}]`;
+  return `has [${without(found, expected)}], due is [${without(expected, found)}]`;
 }
 
 /**
